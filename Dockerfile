@@ -13,7 +13,7 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
-RUN cargo build --release --locked --package quire --bin quire
+RUN cargo build --release --locked --package quire-db --bin quire
 
 FROM debian:bookworm-slim
 RUN groupadd --gid 10001 quire \

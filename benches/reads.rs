@@ -1,55 +1,49 @@
-//! Point reads through the VFS against the same reads of a plain SQLite file in WAL mode: in
-//! autocommit, and inside BEGIN. One process, one thread, warm.
+//! Compares point reads through the VFS with those of a plain SQLite file in WAL mode. There is one
+//! process with one thread and warm caches.
 //!
 //! `cargo bench --bench reads` prints medians of alternating rounds and their ratios, and then
-//! divan's own figures. `-- --check` exits with 1 where a ratio is below its bar; a filter, as in
-//! `-- quire`, has divan's figures only.
+//! divan's figures. `-- --check` exits with 1 if a ratio is below its limit. With a filter, as in
+//! `-- quire`, only divan's figures are printed.
 //!
-//! Both sides prepare once, bind an integer key, step, and look at one text of 100 bytes. The bars
-//! are for a cache that holds the whole database; the second line of each is for the cache that a
-//! node gives to a reader, which holds a sixth of it.
-//!
-//! Rounds are measured in time of the thread on a processor, which other work on the machine does
-//! not count towards: nothing here waits for a disk.
+//! The limits apply to a cache for the whole database. The second line of each mode uses a reader's
+//! cache on a node, which holds a sixth of it. Rounds are measured in processor time of the thread,
+//! which excludes other work on the machine.
 
 use std::hint::black_box;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quire::base::{DatabaseName, Randomness, SplitMix};
-use quire::codec::Reader;
-use quire::disk::{Disk, RealDisk};
-use quire::log::LogId;
-use quire::pages::delta::DeltaHeader;
-use quire::pages::store::Place;
-use quire::pages::{Catalog, Store};
 use quire::sqlite::{
     Cancel, Columns, Connection, ConnectionOptions, RowSink, SqlError, Surplus, TempSpace, Value,
     ValueRef, View,
 };
+use quire_base::codec::Reader;
+use quire_base::{DatabaseName, Randomness, SplitMix};
+use quire_disk::{Disk, RealDisk};
+use quire_store::log::LogId;
+use quire_store::pages::{Catalog, DeltaHeader, Place, Store};
 
 const ROWS: u64 = 100_000;
 const SCHEMA: &str = "CREATE TABLE bench(id INTEGER PRIMARY KEY, v TEXT NOT NULL)";
-/// Some rows at a time, so that no delta is so large that it would go in parts.
+/// Inserts some rows at a time, so that no delta has to go in parts.
 const FILL: &str = "WITH RECURSIVE c(i) AS (VALUES(?1) UNION ALL SELECT i+1 FROM c WHERE i < ?2)
      INSERT INTO bench SELECT i, hex(randomblob(50)) FROM c";
 const ROWS_AT_ONCE: u64 = 5_000;
 const SELECT: &str = "SELECT v FROM bench WHERE id = ?1";
 
-/// What a node gives to a reader (and SQLite by default to a connection).
+/// Cache of a reader on a node, and SQLite's default for a connection.
 const CACHE_KIB: u32 = 2 << 10;
-/// More than the database has.
+/// Cache for the whole database.
 const CACHE_ALL_KIB: u32 = 64 << 10;
 
 const ROUNDS: usize = 21;
 const READS_IN_ROUND: u32 = 10_000;
 
-/// In a node's reader and inside of a transaction: at least so many times plain SQLite's rate.
+/// Smallest ratio of rates to plain SQLite, with a cache for the whole database.
 const BAR_AUTOCOMMIT: f64 = 1.0;
 const BAR_IN_BEGIN: f64 = 0.9;
 
-/// Whether all reads of a round are one transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mode {
     Autocommit,
@@ -60,7 +54,7 @@ enum Mode {
 trait Side {
     fn begin(&self);
     fn end(&self);
-    /// The length of the row's text.
+    /// Returns the length of the row's text.
     fn read(&self, key: i64) -> usize;
 }
 
@@ -86,11 +80,11 @@ impl Side for Plain {
 }
 
 struct Quire {
-    /// As a node reads in autocommit: shared, on the applied version.
+    /// Shared connection on the applied version, as a node reads in autocommit.
     reader: Connection,
-    /// As a node reads inside of a transaction: the session's own.
+    /// Session's own connection, as a node reads inside a transaction.
     own: Connection,
-    /// Made once: it belongs to who calls, and plain SQLite's side has nothing like it.
+    /// Made once, because the caller provides it and plain SQLite has nothing like it.
     cancel: Cancel,
 }
 
@@ -115,7 +109,7 @@ impl RowSink for Length {
 impl Quire {
     fn run(&self, connection: &Connection, sql: &str, params: &[Value]) -> usize {
         let mut sink = Length::default();
-        let ran = connection.run_quickly(sql, params, Surplus::Refused, &self.cancel, &mut sink);
+        let ran = connection.try_short(sql, params, Surplus::Refused, &self.cancel, &mut sink);
         ran.expect("quick").expect(sql);
         sink.0
     }
@@ -136,7 +130,7 @@ impl Side for Quire {
     }
 }
 
-/// The same rows on both sides, in files of one temporary directory.
+/// The same rows for both sides, in files of one temporary directory.
 struct Fixture {
     dir: tempfile::TempDir,
     space: Arc<TempSpace>,
@@ -171,7 +165,7 @@ impl Fixture {
             let place = Place { index, ordinal: 1 };
             fixture.store.apply(&header, &outgoing.bytes, place).expect("applied");
         }
-        // Into the base file, as on a node that has rested.
+        // Into the base file, as on an idle node.
         catalog.applied().last = Some(LogId { term: 1, index });
         catalog.checkpoint().expect("a checkpoint");
         assert!(!fixture.store.is_dirty() && fixture.store.overlay_bytes() == 0);
@@ -224,7 +218,6 @@ impl Fixture {
     }
 }
 
-/// A side with the keys that it is asked for.
 struct Load {
     side: Box<dyn Side>,
     keys: SplitMix,
@@ -248,7 +241,7 @@ impl Load {
         black_box(self.side.read(key as i64))
     }
 
-    /// Nanoseconds for one read, over one round.
+    /// Returns the nanoseconds for one read, over one round.
     fn round(&self, mode: Mode) -> f64 {
         within(&*self.side, mode, || {
             let start = processor_time();
@@ -281,7 +274,7 @@ fn median(mut figures: Vec<f64>) -> f64 {
     figures[figures.len() / 2]
 }
 
-/// Alternating rounds; the medians of both sides, and how many times the rate of plain SQLite.
+/// Runs alternating rounds. Returns the ratio of Quire's rate to plain SQLite's.
 fn compare(fixture: &Fixture, cache_kib: u32, mode: Mode) -> f64 {
     let quire = Load::warm(Box::new(fixture.quire(cache_kib)));
     let plain = Load::warm(Box::new(fixture.plain(cache_kib)));

@@ -1,12 +1,12 @@
-//! A client of a cluster, begun by `quire up`: cargo run --example driver
+//! A client of a cluster that `quire up` started: cargo run --example driver
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use quire::driver::{
+use quire_client::params;
+use quire_client::{
     Client, Options, ReadFrom, ReadLevel, Server, ServerStore, TransactionOptions, YamlStore,
 };
-use quire::params;
 use serde::Deserialize;
 
 #[derive(Debug, Deserialize)]
@@ -17,7 +17,7 @@ struct Item {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    // One address is enough: the file then has all members, also those that come later.
+    // One address is enough: the client later stores all members in the file.
     let store = Arc::new(YamlStore::new(std::env::temp_dir().join("quire-example.yaml")));
     if store.get().await?.is_empty() {
         store.set(vec![Server::at("127.0.0.1:9001")]).await?;
@@ -31,13 +31,13 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         (put, params!["salt", 5]),
     ])
     .await?;
-    // Run again where somebody else was in the way, or the leader went away before the commit.
+    // Retried after a conflict, or if the leader failed before the commit.
     let options = TransactionOptions { retries_max: 3, ..TransactionOptions::default() };
     shop.transaction_with(options, |mut tx| async move {
         tx.execute("UPDATE item SET stock = stock - 1 WHERE name = ?", params!["tea"]).await
     })
     .await?;
-    // Any member will do, and what it has applied.
+    // Any member may answer, with the data that it has applied.
     let anywhere = shop.read_from(ReadFrom::Any).read_level(ReadLevel::Local);
     let items: Vec<Item> = anywhere.query_as("SELECT name, stock FROM item", params![]).await?;
     for Item { name, stock } in items {

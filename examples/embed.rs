@@ -1,7 +1,7 @@
-//! A node inside an application: one member that founds a cluster of its own, and a client of it.
+//! A node inside an application: one member that founds a cluster alone, and a client of it.
 
-use quire::driver::{Client, Options};
 use quire::node::{Config, Node};
+use quire_client::{Client, Options};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -1,12 +1,12 @@
-//! An application on several machines that share a database: its schema is brought up to date when
-//! all machines run the same program, by the last of them. Here there is one machine.
+//! An application on several machines that share a database. The last machine with the new program
+//! updates the schema. In this example there is one machine.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use quire::cluster::{Cluster, Module, Polling, RealSleeper, Registration, WaitOptions};
-use quire::driver::{MemoryStore, Options, Server};
 use quire::node::{Config, Node};
+use quire_client::{MemoryStore, Options, Server};
+use quire_schema::{Cluster, Module, Polling, RealSleeper, Registration, WaitOptions};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -16,7 +16,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         Config { data_dir, address: address.clone(), bootstrap: true, ..Config::default() };
     let node = Node::start(config).await?;
 
-    // What an application adds: its updates, who it is, and the wait. Updates are mostly files:
+    // The application adds its updates, its identity, and the wait. Updates are usually files:
     // Module::read("app", Path::new("schema")).
     let updates = [
         ("0001_note.sql", "CREATE TABLE note(text TEXT);"),

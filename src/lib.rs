@@ -1,38 +1,27 @@
-//! Quire: replicated SQLite. Three or more nodes hold one SQLite database (and many more by
-//! name); write transactions run on real SQLite at the leader, on a virtual file system of ours;
-//! the bytes of the pages that they change are what Raft replicates: *the Raft log is the
-//! write-ahead log*.
+//! Quire: replicated SQLite. Three or more nodes hold the same SQLite databases. Write transactions
+//! run on real SQLite at the leader, on a virtual file system. Raft replicates the bytes of the
+//! pages that they change: *the Raft log is the write-ahead log*.
 //!
-//! The modules, bottom up (a module uses only modules above it in this list):
+//! This crate is the node. It uses `quire-base`, `quire-disk`, `quire-store` (log and pages),
+//! [`client`] and [`schema`], which work without it.
 //!
-//! | module | what it is |
+//! A module uses only modules above it in this list:
+//!
+//! | module | content |
 //! |---|---|
-//! | [`base`] | errors' fate, limits, ids, clock, randomness: what everything else must ask for |
-//! | [`codec`] | bytes to values and back: checksums and primitive layouts |
-//! | [`disk`] | the only door to files |
-//! | [`log`] | the Raft log on disk |
-//! | [`pages`] | the versioned page store |
-//! | [`sqlite`] | SQLite over `pages` |
+//! | [`sqlite`] | SQLite over the page store |
 //! | [`raft`] | openraft adapters, no policy and no SQL |
-//! | [`member`] | one member's core: write pipeline, reads, lifecycle |
-//! | [`wire`] | the dqlite protocol as pure encode and decode |
-//! | [`driver`] | the client |
-//! | [`cluster`] | the gate that schemas pass: nodes, levels, updates |
-//! | [`server`] | the doors: one listener, sessions, gateway, peers |
-//! | [`node`] | one running node put together |
-//! | [`cli`] | the subcommands of `quire` |
+//! | [`member`] | one member: writes, reads, leadership, membership |
+//! | [`server`] | listener, sessions, connections of clients and peers |
+//! | [`node`] | assembly of a running node |
+//! | [`cli`] | subcommands of `quire` |
 
-pub mod base;
 pub mod cli;
-pub mod cluster;
-pub mod codec;
-pub mod disk;
-pub mod driver;
-pub mod log;
 pub mod member;
 pub mod node;
-pub mod pages;
 pub mod raft;
 pub mod server;
 pub mod sqlite;
-pub mod wire;
+
+pub use quire_client as client;
+pub use quire_schema as schema;

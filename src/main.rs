@@ -1,10 +1,10 @@
-//! The `quire` program: parses the command line and hands over to [`quire::cli`].
+//! The `quire` program: calls [`quire::cli`].
 
 use std::process::ExitCode;
 
 use tikv_jemallocator::Jemalloc;
 
-/// The system's allocator kept over a hundred megabytes when a thousand clients had left.
+/// The system's allocator kept over 100 MB after a thousand clients had left.
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 

@@ -1,14 +1,14 @@
-//! Tests of Quire with real processes: see `tests/`. This is what they stand on: a [`Cluster`] of
-//! `quire serve` processes on free ports of this machine, in a temporary directory, that can be
-//! killed, stopped, paused and started again one by one.
+//! Tests of Quire with real processes.
 //!
-//! The program is `$QUIRE_BIN`, or the one that was built beside the tests (built here, with the
-//! tests' profile, where it is not).
+//! A [`Cluster`] runs `quire serve` processes on free ports of this machine, in a temporary
+//! directory. A test can kill, stop, pause and restart each of them.
 //!
-//! It waits for conditions, with generous deadlines, and never for time to pass.
+//! The program is `$QUIRE_BIN`. Without that variable, Cargo builds it with the tests' profile.
 //!
-//! *Invariant*: only processes started here get signals, each by its own id, and all are gone
-//! when the [`Cluster`] is dropped; if a test fails, the end of each node's log is printed.
+//! A test waits for a condition until a generous deadline, and never for a fixed time.
+//!
+//! *Invariant*: only processes started here get signals, each by its own id. Dropping the
+//! [`Cluster`] ends all of them. If a test fails, the end of each node's log is printed.
 
 pub mod chaos;
 pub mod check;
@@ -31,42 +31,39 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use quire::driver::{self, Client, NodeInfo};
+use quire_client::{self, Client, NodeInfo};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::chaos::relay::Relay;
 
-/// How long anything may take that should take a moment: this machine may be busy.
+/// Timeout of a step that usually takes a moment: this machine may be busy.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// How many clusters of one test program run at a time: more would measure the machine.
+/// Limit of clusters that one test program runs at a time. More would test only the machine.
 const CLUSTERS_MAX: usize = 2;
 
 static PLACES: Semaphore = Semaphore::const_new(CLUSTERS_MAX);
 
-/// How much of a node's log is printed when a test fails.
+/// Bytes of a node's log that are printed when a test fails.
 const LOG_TAIL_BYTES: usize = 8 << 10;
 
-/// How a cluster is started.
 #[derive(Clone)]
 pub struct Options {
-    /// How many nodes.
     pub nodes: usize,
-    /// More flags of `quire serve`, for every node.
+    /// Extra flags of `quire serve`, for every node.
     pub flags: Vec<String>,
-    /// Variables of the environment, for every node.
     pub environment: Vec<(String, String)>,
-    /// What all that is said to a node passes through: each tells the others an address of it.
+    /// Relay that carries all traffic to the nodes. Each node announces an address of the relay.
     pub relay: Option<Arc<Relay>>,
-    /// How many files and sockets each node may open, if not as many as this process.
+    /// Limit of open files and sockets of each node. `None`: the limit of this process.
     pub files_max: Option<u32>,
-    /// Another program than the one that is tested.
+    /// Program to run instead of the tested one.
     pub program: Option<PathBuf>,
 }
 
 impl Options {
-    /// `nodes` nodes with the default configuration, but that as many vote as can.
+    /// Returns the default configuration for `nodes` nodes, of which as many as possible vote.
     pub fn new(nodes: usize) -> Options {
         let (flags, environment) = (Vec::new(), Vec::new());
         let (relay, files_max, program) = (None, None, None);
@@ -77,44 +74,40 @@ impl Options {
         }
     }
 
-    /// Puts a relay between the nodes, and before them.
+    /// Puts a relay between the nodes, and between clients and nodes.
     pub fn relay(mut self, relay: &Arc<Relay>) -> Options {
         self.relay = Some(relay.clone());
         self
     }
 
-    /// Gives every node this configuration file.
     pub fn config(mut self, path: &Path) -> Options {
         self.flags.extend(["--config".to_owned(), path.display().to_string()]);
         self
     }
 
-    /// Sets a key of every node's configuration.
     pub fn set(mut self, key: &str, value: &str) -> Options {
         self.flags.extend(["--set".to_owned(), format!("{key}={value}")]);
         self
     }
 }
 
-/// The largest odd number up to `count`: how many of so many members vote at most.
+/// Returns the largest odd number up to `count`: the most voters among `count` members.
 fn odd(count: usize) -> usize {
     (count - 1) / 2 * 2 + 1
 }
 
-/// A cluster that the tests of one file share: started by the first that asks for it, stopped when
-/// the last one that has it is done.
+/// A cluster that the tests of one file share. The first test starts it, and the last one stops it.
 pub struct Shared {
     running: tokio::sync::Mutex<std::sync::Weak<Cluster>>,
     options: fn() -> Options,
 }
 
 impl Shared {
-    /// One that is started with these options.
     pub const fn new(options: fn() -> Options) -> Shared {
         Shared { running: tokio::sync::Mutex::const_new(std::sync::Weak::new()), options }
     }
 
-    /// The cluster.
+    /// Returns the running cluster. If none runs, starts one.
     pub async fn get(&self) -> Result<Arc<Cluster>> {
         let mut running = self.running.lock().await;
         if let Some(cluster) = running.upgrade() {
@@ -126,37 +119,37 @@ impl Shared {
     }
 }
 
-/// A running cluster; nodes are numbered from 1, as their ids are.
+/// A running cluster. Nodes are numbered from 1; the number is the node's id.
 pub struct Cluster {
     options: Options,
     dir: Option<tempfile::TempDir>,
     nodes: Vec<Node>,
-    /// One of [`CLUSTERS_MAX`]; none for a cluster that a test launches beside its first.
+    /// One of [`CLUSTERS_MAX`] places. `None` for a cluster that a test starts after its first.
     place: Option<SemaphorePermit<'static>>,
 }
 
 struct Node {
     id: usize,
-    /// What it tells the others.
+    /// Address that the node announces to the others.
     address: String,
-    /// Where it listens, if that is another one.
+    /// Address at which the node listens, if it differs.
     listen: Option<String>,
     dir: PathBuf,
     child: Option<Child>,
     paused: bool,
-    /// It founds the cluster; the others join it.
+    /// True when the node founds the cluster, false when the node joins.
     founds: bool,
-    /// More flags of this node alone.
+    /// Extra flags of this node only.
     flags: Vec<String>,
 }
 
 impl Cluster {
-    /// Starts a cluster of `nodes` nodes and waits until all of them vote and know the leader.
+    /// Starts `nodes` nodes. Waits until all are members and as many as possible vote.
     pub async fn start(nodes: usize) -> Result<Cluster> {
         Cluster::start_with(Options::new(nodes)).await
     }
 
-    /// The same with options.
+    /// Starts a cluster with options, and waits like [`Cluster::start`].
     pub async fn start_with(options: Options) -> Result<Cluster> {
         let place = PLACES.acquire().await?;
         let mut cluster = Cluster::launch(options)?;
@@ -165,7 +158,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// The same; once all nodes vote, they change their roles on request only.
+    /// Starts a cluster, and then restarts each node with automatic role changes off.
     pub async fn start_by_hand(nodes: usize) -> Result<Cluster> {
         let mut cluster = Cluster::start(nodes).await?;
         cluster.set("roles.automatic", "false");
@@ -177,7 +170,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Starts the processes and does not wait for anything.
+    /// Starts the processes without waiting for anything.
     pub fn launch(options: Options) -> Result<Cluster> {
         let dir = tempfile::tempdir()?;
         let relay = options.relay.as_deref();
@@ -192,44 +185,40 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// The addresses of all nodes, by id.
     pub fn addresses(&self) -> Vec<String> {
         self.nodes.iter().map(|node| node.address.clone()).collect()
     }
 
-    /// The address of node `id`.
     pub fn address(&self, id: usize) -> &str {
         &self.node(id).address
     }
 
-    /// Where node `id` itself listens: past the relay, if there is one.
+    /// Returns the address at which node `id` itself listens, behind the relay.
     pub fn direct(&self, id: usize) -> &str {
         let node = self.node(id);
         node.listen.as_deref().unwrap_or(&node.address)
     }
 
-    /// All addresses as the client commands take them.
+    /// Returns all addresses in the form that the client commands take.
     pub fn servers(&self) -> String {
         self.addresses().join(",")
     }
 
-    /// The data directory of node `id`.
     pub fn dir(&self, id: usize) -> &Path {
         &self.node(id).dir
     }
 
-    /// The ids of the nodes that run and are not paused.
+    /// Returns the ids of the nodes that run and are not paused.
     pub fn running(&self) -> Vec<usize> {
         let runs = |node: &&Node| node.child.is_some() && !node.paused;
         self.nodes.iter().filter(runs).map(|node| node.id).collect()
     }
 
-    /// The process id of node `id`, if it runs.
     pub fn pid(&self, id: usize) -> Option<u32> {
         self.node(id).child.as_ref().map(Child::id)
     }
 
-    /// Starts node `id` on the data that it has. Fine when it runs.
+    /// Starts node `id` on its existing data. Does nothing if the node runs.
     pub fn restart(&mut self, id: usize) -> Result<()> {
         let others: Vec<String> =
             self.nodes.iter().filter(|n| n.id != id).map(|n| n.address.clone()).collect();
@@ -242,7 +231,7 @@ impl Cluster {
         self.node_mut(id).end(Signal::KILL).map(drop)
     }
 
-    /// Kills all nodes that run, before waiting for any of them.
+    /// Kills all running nodes, and only then waits for their ends.
     pub fn kill_all(&mut self) -> Result<()> {
         for node in &self.nodes {
             node.signal(Signal::KILL)?;
@@ -255,12 +244,12 @@ impl Cluster {
         self.node_mut(id).end(Signal::TERM)
     }
 
-    /// The ids of all nodes that there ever were.
+    /// Returns the ids of all nodes, also of stopped ones.
     pub fn all(&self) -> impl Iterator<Item = usize> {
         self.nodes.iter().map(|node| node.id)
     }
 
-    /// How node `id` ended, if it did so by itself.
+    /// Returns the exit status of node `id` if the node ended by itself.
     pub fn has_ended(&mut self, id: usize) -> Result<Option<ExitStatus>> {
         let child = self.node_mut(id).child.as_mut();
         Ok(child.map(Child::try_wait).transpose()?.flatten())
@@ -272,14 +261,14 @@ impl Cluster {
         let mut child = node.child.take().with_context(|| format!("node {id} does not run"))?;
         let ended = wait_for("a node to end by itself", async || Ok(child.try_wait()?)).await;
         if ended.is_err() {
-            // Ended with the cluster.
+            // Dropping the cluster ends this child.
             node.child = Some(child);
         }
         Ok(ended.with_context(|| format!("node {id}"))?.code())
     }
 
-    /// Pauses node `id` (SIGSTOP), and waits until each of its threads has stopped: the signal
-    /// alone lets them answer for another moment.
+    /// Pauses node `id` (SIGSTOP), and waits until each of its threads has stopped. Right after the
+    /// signal, threads can still answer for a moment.
     pub fn pause(&mut self, id: usize) -> Result<()> {
         let node = self.node_mut(id);
         node.signal(Signal::STOP)?;
@@ -298,7 +287,6 @@ impl Cluster {
         self.node(id).signal(Signal::HUP)
     }
 
-    /// Lets a paused node go on (SIGCONT).
     pub fn resume(&mut self, id: usize) -> Result<()> {
         let node = self.node_mut(id);
         node.signal(Signal::CONT)?;
@@ -306,13 +294,13 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until all nodes that run agree on a leader that runs, and returns its id.
+    /// Waits until all running nodes agree on a running leader, and returns its id.
     pub async fn wait_for_leader(&self) -> Result<usize> {
         let what = format!("nodes {:?} to agree on a leader", self.running());
         wait_for(&what, async || Ok(self.leader().await)).await
     }
 
-    /// Waits until all nodes agree on a leader, all are members, and as many vote as can.
+    /// Waits until all nodes agree on a leader, all are members, and as many as possible vote.
     async fn wait_for_members(&mut self) -> Result<()> {
         let nodes = self.nodes.len();
         wait_for("all nodes to be members, and voters", async || {
@@ -328,7 +316,7 @@ impl Cluster {
         .await
     }
 
-    /// The members as the leader knows them; none where the nodes do not agree on one.
+    /// Returns the members that the leader lists, or none while the nodes disagree on the leader.
     pub async fn members(&self) -> Vec<NodeInfo> {
         let Some(leader) = self.leader().await else { return Vec::new() };
         let Ok(client) = self.client() else { return Vec::new() };
@@ -336,8 +324,8 @@ impl Cluster {
         client.cluster().await.unwrap_or_default()
     }
 
-    /// The roles of nodes 1, 2, ... as the leader knows them: `V` voter, `S` stand-by, `-` spare,
-    /// blank for one that is no member.
+    /// Returns the roles of nodes 1, 2, ... that the leader lists: `V` voter, `S` stand-by, `-`
+    /// spare, blank for a node that is no member.
     pub async fn roles(&self) -> String {
         let members = self.members().await;
         let letter = |node: &Node| {
@@ -353,7 +341,7 @@ impl Cluster {
         roles.trim_end().to_owned()
     }
 
-    /// Waits until the members have these roles, as [`Cluster::roles`] writes them.
+    /// Waits until [`Cluster::roles`] returns `roles`.
     pub async fn wait_for_roles(&self, roles: &str) -> Result<()> {
         let mut seen = String::new();
         let what = format!("the roles {roles:?}");
@@ -365,7 +353,7 @@ impl Cluster {
         waited.with_context(|| format!("the roles are {seen:?}"))
     }
 
-    /// Gives a new node a place: its id is the next one. It is not started.
+    /// Adds a new node with the next id, without starting it.
     pub fn prepare(&mut self) -> Result<usize> {
         let id = self.nodes.len() + 1;
         let dir = self.dir.as_ref().context("a cluster that runs")?.path();
@@ -374,21 +362,21 @@ impl Cluster {
         Ok(id)
     }
 
-    /// Starts a new node, which joins; its id is the next one.
+    /// Starts a new node with the next id. The node joins the cluster.
     pub fn grow(&mut self) -> Result<usize> {
         let id = self.prepare()?;
         self.restart(id)?;
         Ok(id)
     }
 
-    /// Gives a node another address, from its next start on.
+    /// Gives a node a new address from its next start.
     pub fn readdress(&mut self, id: usize) -> Result<()> {
         self.node_mut(id).address = free_address()?;
         Ok(())
     }
 
-    /// Each of these nodes gets the address of the next one, the last that of the first, from their
-    /// next starts on.
+    /// Gives each of these nodes the address of the next one from its next start. The last node
+    /// gets the address of the first.
     pub fn trade_addresses(&mut self, ids: &[usize]) {
         let addresses: Vec<String> = ids.iter().map(|id| self.address(*id).to_owned()).collect();
         for (id, address) in ids.iter().zip(addresses.into_iter().cycle().skip(1)) {
@@ -396,27 +384,27 @@ impl Cluster {
         }
     }
 
-    /// Node `id` joins the others from its next start on, also the one that founded the cluster.
+    /// Makes node `id` join the others from its next start, even if the node founded the cluster.
     pub fn join(&mut self, id: usize) {
         self.node_mut(id).founds = false;
     }
 
-    /// Gives a node more flags of `quire serve`, from its next start on.
+    /// Gives a node extra flags of `quire serve` from its next start.
     pub fn flag(&mut self, id: usize, flags: &[&str]) {
         self.node_mut(id).flags.extend(flags.iter().map(|flag| (*flag).to_owned()));
     }
 
-    /// Sets a key of every node's configuration, from its next start on.
+    /// Sets a key of every node's configuration from its next start.
     pub fn set(&mut self, key: &str, value: &str) {
         self.options = self.options.clone().set(key, value);
     }
 
-    /// From their next start on all nodes run the program that is tested.
+    /// Makes all nodes run the tested program from their next start.
     pub fn upgrade(&mut self) {
         self.options.program = None;
     }
 
-    /// A field of node `id`'s `/proc/PID/status` (VmHWM, RssAnon), in bytes.
+    /// Returns a field of node `id`'s `/proc/PID/status` (VmHWM, RssAnon), in bytes.
     pub fn memory_bytes(&self, id: usize, field: &str) -> Result<u64> {
         let pid = self.pid(id).with_context(|| format!("node {id} does not run"))?;
         let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
@@ -425,19 +413,20 @@ impl Cluster {
         Ok(kib.with_context(|| format!("no {field} of node {id}"))?.parse::<u64>()? << 10)
     }
 
-    /// A client of the whole cluster that follows its leader.
+    /// Returns a client that follows the leader.
     pub fn client(&self) -> Result<Client> {
-        let options = driver::Options { connections_max: 128, ..driver::Options::default() };
+        let options =
+            quire_client::Options { connections_max: 128, ..quire_client::Options::default() };
         Ok(Client::new(self.addresses(), options)?)
     }
 
-    /// A bare connection to the leader, with `database` open.
+    /// Opens `database` on a bare connection to the leader.
     pub async fn raw(&self, database: &str) -> Result<raw::Raw> {
         let leader = self.wait_for_leader().await?;
         raw::Raw::open(self.address(leader), database).await
     }
 
-    /// Folds what each member has applied into its database files.
+    /// Makes each running member checkpoint `database`.
     pub async fn checkpoint(&self, database: &str) -> Result<()> {
         for id in self.running() {
             self.client()?.at(self.address(id))?.checkpoint(database).await?;
@@ -445,7 +434,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// The leader that all nodes that run agree on, if there is one now.
+    /// Returns the leader if all running nodes agree on one.
     pub async fn leader(&self) -> Option<usize> {
         let mut found = None;
         for id in self.running() {
@@ -460,17 +449,17 @@ impl Cluster {
         self.running().contains(&leader).then_some(leader)
     }
 
-    /// Runs a `quire` command, `--server` with all addresses added, and returns what it printed.
+    /// Runs a `quire` command with `--server` and all addresses, and returns its output.
     pub fn quire(&self, arguments: &[&str]) -> Result<Output> {
         quire_on(&self.servers(), arguments)
     }
 
-    /// The same with the address of node `id` alone.
+    /// Runs a `quire` command with the address of node `id` only.
     pub fn quire_at(&self, id: usize, arguments: &[&str]) -> Result<Output> {
         quire_on(self.address(id), arguments)
     }
 
-    /// The log of node `id` so far, all its lives together.
+    /// Returns the log of node `id` over all its starts.
     pub fn log(&self, id: usize) -> String {
         let bytes = std::fs::read(self.node(id).log_path()).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
@@ -494,8 +483,8 @@ impl Drop for Cluster {
                 eprintln!("node {}: {error:#}", node.id);
             }
         }
-        // The test harness shows what a test printed only where the test failed; whether one that
-        // returns an error has failed cannot be seen here.
+        // The harness hides this output when the test passes. A test that fails by returning an
+        // error cannot be recognized here, so every test prints.
         let in_test = std::thread::current().name().is_some_and(|name| name != "main");
         if !in_test && !std::thread::panicking() {
             return;
@@ -517,7 +506,7 @@ impl Drop for Cluster {
 }
 
 impl Node {
-    /// One that listens at `address`, or behind the relay.
+    /// Prepares a node that listens at `address`, or at a relay's address for the others.
     fn new(id: usize, address: String, dir: &Path, relay: Option<&Relay>) -> Result<Node> {
         let (address, listen) = match relay {
             Some(relay) => (relay.add(id, &address)?, Some(address)),
@@ -563,22 +552,21 @@ impl Node {
             command.args(["--join", &others.join(",")]);
         }
         command.args(&options.flags).args(&self.flags).envs(options.environment.iter().cloned());
-        // The pipe: should this process be killed, its nodes stop by themselves.
+        // If this process is killed, the pipe closes and its nodes stop by themselves.
         command.stdin(Stdio::piped()).stdout(duplicate(&log)?).stderr(duplicate(&log)?);
         self.child = Some(command.spawn().with_context(|| format!("node {}", self.id))?);
         self.paused = false;
         Ok(())
     }
 
-    /// Sends a signal, if the node runs.
     fn signal(&self, signal: Signal) -> Result<()> {
         let Some(child) = &self.child else { return Ok(()) };
         let pid = Pid::from_raw(i32::try_from(child.id())?).context("no process id")?;
-        // Not waited for yet, so the id is its own, even if it has ended.
+        // Nothing has waited for the child yet, so no other process can have its id.
         kill_process(pid, signal).with_context(|| format!("{signal:?} to node {}", self.id))
     }
 
-    /// Ends the node by `signal` and returns its exit code, if it ran and ended by itself.
+    /// Ends the node by `signal`. Returns its exit code, or `None` if there is none.
     fn end(&mut self, signal: Signal) -> Result<Option<i32>> {
         self.signal(signal)?;
         if self.paused {
@@ -606,7 +594,7 @@ fn duplicate(file: &File) -> Result<Stdio> {
 
 fn all_threads_stopped(pid: u32) -> Result<bool> {
     for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
-        // One that has ended meanwhile has stopped as well.
+        // A thread that has ended meanwhile counts as stopped.
         let status = std::fs::read_to_string(thread?.path().join("status")).unwrap_or_default();
         let state = status.lines().find_map(|line| line.strip_prefix("State:"));
         if state.is_some_and(|state| !state.trim_start().starts_with(['T', 't', 'Z', 'X'])) {
@@ -616,19 +604,19 @@ fn all_threads_stopped(pid: u32) -> Result<bool> {
     Ok(true)
 }
 
-/// Runs a `quire` command with these servers, and returns what it printed.
+/// Runs a `quire` command with these servers, and returns its output.
 pub fn quire_on(servers: &str, arguments: &[&str]) -> Result<Output> {
     let mut command = Command::new(program()?);
     let names = match arguments {
         ["cluster" | "schema", ..] | ["sessions", "end", ..] => 2,
         _ => 1,
     };
-    let (names, rest) = arguments.split_at_checked(names).context("no command")?;
+    let (names, rest) = arguments.split_at_checked(names).context("no quire command was given")?;
     command.args(names).args(["--server", servers]).args(rest);
     Ok(command.stdin(Stdio::null()).output()?)
 }
 
-/// Asks `condition` again and again until it answers something; an error after [`PATIENCE`].
+/// Repeats `condition` until it returns a value. Returns an error after [`PATIENCE`].
 pub async fn wait_for<T>(
     what: &str,
     mut condition: impl AsyncFnMut() -> Result<Option<T>>,
@@ -639,39 +627,38 @@ pub async fn wait_for<T>(
             return Ok(answer);
         }
         if Instant::now() > deadline {
-            bail!("waited {} s in vain for {what}", PATIENCE.as_secs());
+            bail!("timed out after {} s while waiting for {what}", PATIENCE.as_secs());
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
-/// The address of the leader that the node at `address` knows.
 pub async fn leader_known_to(address: &str) -> Option<String> {
     let answer = quire::cli::ask::leader(address, Duration::from_secs(2)).await;
     Some(answer.ok()??.address)
 }
 
-/// Ports of nodes: below those that Linux gives to outgoing connections.
+/// Ports for nodes, below the range that Linux uses for outgoing connections.
 const PORTS: Range<u16> = 10_000..32_000;
 
-/// So many ports are looked at for free ones.
+/// Limit of attempts to find free ports.
 const PORT_TRIES_MAX: usize = 10_000;
 
-/// An address that nobody listens at.
+/// Returns an address at which no process listens.
 pub fn free_address() -> Result<String> {
     let port = free_ports(1)?.pop().context("a free port")?;
     Ok(format!("127.0.0.1:{port}"))
 }
 
-/// `count` free ports in a row. The system itself gives away no ports of this range.
-/// When it did, it gave the port of a node to another test before that node had started.
+/// Returns `count` free ports in a row, from a range that the system never assigns itself. An
+/// assigned port could go to another test before the node has started.
 pub fn free_ports(count: usize) -> Result<Vec<u16>> {
     static TRIED: AtomicU32 = AtomicU32::new(0);
-    // Each program begins elsewhere.
+    // Each test program starts its search at another port.
     let first = std::process::id().wrapping_mul(101);
     let is_free = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_ok();
     for _ in 0..PORT_TRIES_MAX {
-        // Tests that ask at the same time get ports of their own.
+        // The shared counter gives concurrent tests different ports.
         let next = first.wrapping_add(TRIED.fetch_add(u32::try_from(count)?, Ordering::Relaxed));
         let next = u16::try_from(next % u32::from(PORTS.end - PORTS.start))?;
         let ports: Vec<u16> = (PORTS.start + next..).take(count).collect();
@@ -682,12 +669,11 @@ pub fn free_ports(count: usize) -> Result<Vec<u16>> {
     bail!("no {count} free ports in a row in {PORTS:?}")
 }
 
-/// The `quire` program under test.
 pub fn program() -> Result<&'static Path> {
     static PROGRAM: OnceLock<Result<PathBuf, String>> = OnceLock::new();
     match PROGRAM.get_or_init(|| find_program().map_err(|error| format!("{error:#}"))) {
         Ok(path) => Ok(path),
-        Err(error) => Err(anyhow!("there is no program to test: {error}")),
+        Err(error) => Err(anyhow!("cannot find or build the quire program: {error}")),
     }
 }
 
@@ -696,8 +682,8 @@ fn find_program() -> Result<PathBuf> {
         let path = PathBuf::from(path);
         return if path.is_file() { Ok(path) } else { Err(anyhow!("QUIRE_BIN is {path:?}")) };
     }
-    // A test is TARGET/PROFILE/deps/NAME, the program TARGET/PROFILE/quire. Cargo brings it up to
-    // date, quickly where it is.
+    // The test is TARGET/PROFILE/deps/NAME, and the program is TARGET/PROFILE/quire. Cargo builds
+    // the program only if needed.
     let test = std::env::current_exe()?;
     let profile_dir = test.ancestors().nth(2).context("where the tests are")?;
     let profile = profile_dir.file_name().and_then(|name| name.to_str()).unwrap_or("debug");

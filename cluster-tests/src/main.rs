@@ -1,5 +1,4 @@
-//! The program of the tests that run for longer than CI has time, and of those that need a process
-//! for each of their runs.
+//! The program for tests that are too long for CI, and for tests that need a process per run.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -9,9 +8,9 @@ use anyhow::{Context, Result, ensure};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use cluster_tests::sim;
 use cluster_tests::soak::{Portion, Results, Rung, soak};
-use quire::base::planted::{self, Bug};
+use quire_base::planted::{self, Bug};
 
-/// Where figures are kept.
+/// Default file of the soak results.
 const RESULTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/soak/results.jsonl");
 
 #[derive(Parser)]
@@ -22,38 +21,36 @@ struct Program {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Runs one seed of the simulation: a violation is repeated by its seed alone.
+    /// Runs one seed of the simulation. The same seed repeats a violation.
     Sim(Seed),
-    /// Runs a portion of a rung, and prints what it counted.
+    /// Runs a portion of a rung, and prints its counts.
     Portion {
-        /// Which.
         #[arg(long)]
         rung: Rung,
-        /// The seed.
         #[arg(long)]
         seed: u64,
-        /// How many: cuts, damages, calls, seeds; seconds of a nemesis.
+        /// Number of cuts, damages, calls or seeds, or seconds of a nemesis.
         #[arg(long)]
         count: u64,
         /// Plants this bug first.
         #[arg(long)]
         bug: Option<String>,
     },
-    /// Runs portions of all rungs in turn, and adds what they counted to the results.
+    /// Runs portions of all rungs in turn, and adds their counts to the results.
     Soak {
-        /// For how long.
+        /// Duration in minutes.
         #[arg(long)]
         minutes: u64,
-        /// Only these.
+        /// Runs only these rungs.
         #[arg(long)]
         rung: Vec<Rung>,
-        /// The results.
+        /// The results file.
         #[arg(long, default_value = RESULTS)]
         results: PathBuf,
     },
     /// Adds up the results of this commit.
     Totals {
-        /// The results.
+        /// The results file.
         #[arg(long, default_value = RESULTS)]
         results: PathBuf,
     },
@@ -61,19 +58,18 @@ enum Command {
 
 #[derive(Args)]
 struct Seed {
-    /// The seed.
     #[arg(long)]
     seed: u64,
-    /// For how many simulated seconds there are faults.
+    /// Simulated seconds with faults.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
-    /// Print what happens.
+    /// Prints the trace.
     #[arg(long)]
     print: bool,
-    /// Plant this bug.
+    /// Plants this bug.
     #[arg(long)]
     bug: Option<String>,
-    /// Print the nodes' log as this filter says.
+    /// Prints the nodes' log with this filter.
     #[arg(long)]
     log: Option<String>,
 }
@@ -97,7 +93,10 @@ fn main() -> ExitCode {
 fn plant(bug: Option<&str>) -> Result<()> {
     let Some(name) = bug else { return Ok(()) };
     let bug = Bug::named(name).with_context(|| format!("there is no bug `{name}`"))?;
-    ensure!(planted::plant(bug), "it was settled before which bug this process has");
+    ensure!(
+        planted::plant(bug),
+        "this process already has a planted bug: plant it before the first use"
+    );
     Ok(())
 }
 

@@ -1,5 +1,5 @@
-//! A client as bare as can be: one socket, frames and bytes, no driver in between. It says exactly
-//! what a test wants said, at the moment it wants it said, also what no honest client says.
+//! A bare client: one socket, frames and bytes, without a driver. A test controls each byte and its
+//! timing, and can send what no honest client sends.
 //!
 //! *Invariant*: every wait for the server ends after [`PATIENCE`](crate::PATIENCE).
 
@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 
 use anyhow::{Context, Result, bail};
 use bytes::BytesMut;
-use quire::wire::{
+use quire_client::wire::{
     End, Frame, FrameDecoder, Handshake, Params, Request, Response, RowsDecoder, Step, Value,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -16,26 +16,25 @@ use tokio::time::timeout;
 
 use crate::PATIENCE;
 
-/// A frame of the server's is at most this large here.
+/// Size limit of a frame from the server.
 const FRAME_BYTES_MAX: usize = 256 << 20;
 
-/// One connection.
 pub struct Raw {
     stream: TcpStream,
     decoder: FrameDecoder,
 }
 
-/// A whole answer: a message, or the rows of all its parts.
+/// A whole answer: one message, or the rows of all its Rows messages.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Said {
-    /// One message that is not of rows.
+    /// One message other than Rows.
     Message(Response),
-    /// All rows, in how many messages.
+    /// All rows, and the number of messages that carried them.
     Rows(Vec<Vec<Value>>, usize),
 }
 
 impl Said {
-    /// The code and text of a Failure.
+    /// Returns the code and text of a Failure.
     pub fn failure(&self) -> Option<(u64, String)> {
         match self {
             Said::Message(Response::Failure { code, message }) => {
@@ -45,7 +44,7 @@ impl Said {
         }
     }
 
-    /// The one integer of the one row.
+    /// Returns the integer in the first column of the first row.
     pub fn integer(&self) -> Option<i64> {
         match self {
             Said::Rows(rows, _) => match rows.first()?.first()? {
@@ -58,14 +57,14 @@ impl Said {
 }
 
 impl Raw {
-    /// Connects and says nothing.
+    /// Connects without sending anything.
     pub async fn dial(address: &str) -> Result<Raw> {
         let stream = timeout(PATIENCE, TcpStream::connect(address)).await??;
         stream.set_nodelay(true)?;
         Ok(Raw { stream, decoder: FrameDecoder::new(FRAME_BYTES_MAX) })
     }
 
-    /// Connects from an address of this machine and says the current protocol.
+    /// Connects from the address `source` of this machine, and sends the current handshake.
     pub async fn connect_from(source: Ipv4Addr, address: &str) -> Result<Raw> {
         let socket = TcpSocket::new_v4()?;
         socket.bind((source, 0).into())?;
@@ -76,7 +75,7 @@ impl Raw {
         Ok(raw)
     }
 
-    /// Connects and says the current protocol.
+    /// Connects and sends the current handshake.
     pub async fn connect(address: &str) -> Result<Raw> {
         let mut raw = Raw::dial(address).await?;
         raw.send_bytes(&Handshake::Current.bytes()).await?;
@@ -92,13 +91,12 @@ impl Raw {
         }
     }
 
-    /// Sends bytes as they are.
     pub async fn send_bytes(&mut self, bytes: &[u8]) -> Result<()> {
         timeout(PATIENCE, self.stream.write_all(bytes)).await.context("the socket is full")??;
         Ok(())
     }
 
-    /// Sends requests, in one write, without waiting for anything.
+    /// Sends requests in one write, without waiting for answers.
     pub async fn send(&mut self, requests: &[Request]) -> Result<()> {
         let mut out = BytesMut::new();
         for request in requests {
@@ -107,7 +105,7 @@ impl Raw {
         self.send_bytes(&out).await
     }
 
-    /// The next frame; `None` when the server has closed the connection.
+    /// Returns the next frame, or `None` when the server has closed the connection.
     pub async fn frame(&mut self) -> Result<Option<Frame>> {
         loop {
             if let Some(frame) = self.decoder.next_frame()? {
@@ -121,13 +119,12 @@ impl Raw {
         }
     }
 
-    /// The next message.
     pub async fn response(&mut self) -> Result<Response> {
         let frame = self.frame().await?.context("the server closed the connection")?;
         Ok(Response::decode(&frame)?)
     }
 
-    /// The next whole answer.
+    /// Reads the next whole answer.
     pub async fn answer(&mut self) -> Result<Said> {
         let mut rows = Vec::new();
         for messages in 1.. {
@@ -148,12 +145,12 @@ impl Raw {
         self.answer().await
     }
 
-    /// Runs statements for their effect.
+    /// Runs statements that return no rows.
     pub async fn exec(&mut self, sql: &str) -> Result<Said> {
         self.ask(&exec_sql(sql)).await
     }
 
-    /// Runs statements for their effect, which must succeed.
+    /// Runs statements that must succeed. Returns the last insert id and the affected row count.
     pub async fn run(&mut self, sql: &str) -> Result<(i64, u64)> {
         match self.exec(sql).await? {
             Said::Message(Response::Result { last_insert_id, rows_affected }) => {
@@ -163,18 +160,17 @@ impl Raw {
         }
     }
 
-    /// Runs one statement for its rows.
     pub async fn query(&mut self, sql: &str) -> Result<Said> {
         self.ask(&query_sql(sql)).await
     }
 
-    /// The one integer that a query gives.
+    /// Returns the integer that a query yields.
     pub async fn integer(&mut self, sql: &str) -> Result<i64> {
         let said = self.query(sql).await?;
         said.integer().with_context(|| format!("{sql}: {said:?}"))
     }
 
-    /// Whether the server closes the connection, and says nothing before.
+    /// Returns true when the server closes the connection without another frame.
     pub async fn is_closed(&mut self) -> Result<bool> {
         Ok(self.frame().await?.is_none())
     }
@@ -185,7 +181,7 @@ impl Raw {
     }
 }
 
-/// Adds a Rows message's rows.
+/// Adds the rows of a Rows message to `rows`, and returns how the message ends.
 pub fn add_rows(body: &[u8], rows: &mut Vec<Vec<Value>>) -> Result<End> {
     let mut decoder = RowsDecoder::new(body)?;
     let mut row = Vec::new();
@@ -197,20 +193,16 @@ pub fn add_rows(body: &[u8], rows: &mut Vec<Vec<Value>>) -> Result<End> {
     }
 }
 
-/// Opens a database.
 pub fn open(database: &str) -> Request {
     Request::Open { name: database.into(), flags: 0, vfs: "volatile".into() }
 }
 
-/// Statements without parameters, for their effect.
 pub fn exec_sql(sql: &str) -> Request {
     Request::ExecSql { database: 0, sql: sql.into(), params: Params::new([]) }
 }
 
-/// One statement without parameters, for its rows.
 pub fn query_sql(sql: &str) -> Request {
     Request::QuerySql { database: 0, sql: sql.into(), params: Params::new([]) }
 }
 
-/// Asks to stop what is running.
 pub const INTERRUPT: Request = Request::Interrupt { database: 0 };

@@ -1,12 +1,12 @@
-//! Long runs: portions of every rung in turn, each in a process of its own, for as long as there is
-//! time; what came of each goes to a results file, so that figures add up over runs of one commit.
+//! Long runs: portions of all rungs in turn, each in its own process, until the time is over. A
+//! results file adds up the counts of all runs of one commit.
 //!
-//! A portion is a rung, a seed and a count, and can be repeated by these alone ([`Portion`]). Which
-//! comes next is the one whose rung has had the least of its share of the time so far; its seed is
-//! the next that the file does not have for this commit.
+//! A portion is a rung, a seed and a count, which together repeat the portion ([`Portion`]). The
+//! next portion belongs to the rung that got the least of its share of time. Its seed follows the
+//! last seed of that rung in the file.
 //!
-//! *Invariant*: a line of the results is written when its portion has ended, whole or not at all;
-//! nothing is taken for done that the file does not have.
+//! *Invariant*: a line of the results is written whole, after its portion has ended. Only portions
+//! in the file count as done.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -23,23 +23,23 @@ use crate::chaos::{Nemesis, Plan, Work, files, hostile, run};
 use crate::sim::many::Many;
 use crate::storage::{cuts, damage, fails};
 
-/// A rung, or one of its sweeps.
+/// A rung of the tests, or one of its sweeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Rung {
-    /// R3: the power fails under a node.
+    /// R3: the power fails under one node.
     Cuts,
-    /// R3: it fails under three nodes at one moment.
+    /// R3: the power fails under three nodes at one moment.
     CutsOfThree,
-    /// R3: it fails under a follower that receives a snapshot.
+    /// R3: the power fails under a follower that receives a snapshot.
     Receptions,
     /// R4: bytes of a stopped node change.
     Damage,
-    /// R4: the same of one of three, which its peers repair.
+    /// R4: bytes of one of three nodes change, and its peers repair the node.
     DamageOfThree,
-    /// R4: the same of all three.
+    /// R4: bytes of all three nodes change.
     DamageOfAll,
-    /// R4: what a follower had received of a snapshot changes.
+    /// R4: bytes of a partly received snapshot change.
     DamageOfReceptions,
     /// R5: calls to the disk fail.
     Calls,
@@ -47,14 +47,14 @@ pub enum Rung {
     Simulation,
     /// R7: real processes under a nemesis.
     Nemeses,
-    /// R7: hostile clients beside ordinary ones.
+    /// R7: hostile clients together with ordinary ones.
     Hostile,
     /// R7: files of stopped nodes are cut, emptied, removed and changed.
     Files,
 }
 
 impl Rung {
-    /// How much of one portion there is, and which part of the time it gets.
+    /// Returns the count of one portion, and the rung's share of the time.
     fn portion(self) -> (u64, u32) {
         match self {
             Rung::Cuts => (1_000, 2),
@@ -73,26 +73,24 @@ impl Rung {
     }
 }
 
-/// A piece of work that its words alone repeat.
+/// A piece of work that its arguments repeat.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Portion {
-    /// What.
     pub rung: Rung,
-    /// From which seed on.
+    /// Seed, or the first of several.
     pub seed: u64,
-    /// How many: cuts, damages, calls, seeds; seconds of a nemesis.
+    /// Number of cuts, damages, calls or seeds, or seconds of a nemesis.
     pub count: u64,
 }
 
-/// What was counted.
 pub type Counts = BTreeMap<String, u64>;
 
 impl Portion {
-    /// Does it here, in this process. `program` is this package's.
+    /// Runs the portion in this process. `program` is this package's program.
     ///
     /// # Errors
     ///
-    /// Something that must hold does not. (A panic says so, too.)
+    /// A required property does not hold. A panic means the same.
     pub fn run(&self, program: &Path, bug: Option<&str>) -> Result<Counts> {
         let Portion { seed, count, .. } = *self;
         let owned = |counts: BTreeMap<&'static str, u64>| {
@@ -125,7 +123,7 @@ impl Portion {
                     lasting,
                     compare: true,
                 };
-                // With little else to do a node gave no memory back.
+                // A node with little other load once failed to free its memory.
                 let readers =
                     hostile::Plan { long_steps: 0, unfinished_frames: 0, compare: false, ..all };
                 let runtime = tokio::runtime::Runtime::new()?;
@@ -135,7 +133,7 @@ impl Portion {
         }
     }
 
-    /// The words that repeat it.
+    /// Returns the arguments that repeat the portion.
     pub fn words(&self) -> Vec<String> {
         let rung = self.rung.to_possible_value().map(|value| value.get_name().to_owned());
         let (seed, count) = (self.seed.to_string(), self.count.to_string());
@@ -144,7 +142,7 @@ impl Portion {
     }
 }
 
-/// Seeds one after the other: as many portions run as there are processors.
+/// Runs seeds one after the other. The soak already runs a portion on each processor.
 fn simulate(program: &Path, seed: u64, count: u64, bug: Option<&str>) -> Result<Counts> {
     let mut counts = Counts::new();
     let mut violations = Vec::new();
@@ -167,7 +165,7 @@ fn simulate(program: &Path, seed: u64, count: u64, bug: Option<&str>) -> Result<
     Ok(counts)
 }
 
-/// One run of real processes: workloads and nemeses in turn.
+/// Runs real processes once. The seed selects the workload, the nemesis and the number of nodes.
 fn nemesis(seed: u64, seconds: u64) -> Result<BTreeMap<&'static str, u64>> {
     let pick = |of: u64, every: u64| usize::try_from(seed / every % of).unwrap_or(0);
     let kinds = Nemesis::ALL.len() as u64;
@@ -189,19 +187,14 @@ fn nemesis(seed: u64, seconds: u64) -> Result<BTreeMap<&'static str, u64>> {
 /// A line of the results.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Line {
-    /// What was tested.
     pub commit: String,
-    /// What was done.
     pub portion: Portion,
-    /// How long it took.
     pub seconds: f64,
-    /// What was counted.
     pub counts: Counts,
-    /// What is wrong, if something is.
+    /// Description of the violation, if there was one.
     pub violation: Option<String>,
 }
 
-/// The results so far.
 pub struct Results {
     path: PathBuf,
     commit: String,
@@ -209,7 +202,7 @@ pub struct Results {
 }
 
 impl Results {
-    /// Those in a file, which need not be there, of the commit that is checked out.
+    /// Reads the results of the checked-out commit from a file. A missing file means no results.
     pub fn open(path: &Path) -> Result<Results> {
         let text = match fs::read_to_string(path) {
             Ok(text) => text,
@@ -223,12 +216,12 @@ impl Results {
         Ok(Results { path: path.to_owned(), commit, lines })
     }
 
-    /// What is next: of the given rungs the one that had the least of its share.
+    /// Returns the next portion, for the rung that got the least of its share of time.
     pub fn next(&self, rungs: &[Rung], under_way: &[Portion]) -> Option<Portion> {
         let spent = |rung: Rung| {
             let done: f64 =
                 self.lines.iter().filter(|l| l.portion.rung == rung).map(|l| l.seconds).sum();
-            // One that is under way counts as if it took a minute.
+            // A running portion counts as one minute.
             let more = under_way.iter().filter(|portion| portion.rung == rung).count() as f64;
             (done + 60.0 * more) / f64::from(rung.portion().1)
         };
@@ -238,7 +231,7 @@ impl Results {
         Some(Portion { rung, seed: last.unwrap_or(0) + 1, count: rung.portion().0 })
     }
 
-    /// Adds a line, in the file too.
+    /// Adds a line, also to the file.
     pub fn add(&mut self, line: Line) -> Result<()> {
         if let Some(dir) = self.path.parent() {
             fs::create_dir_all(dir)?;
@@ -250,12 +243,11 @@ impl Results {
         Ok(())
     }
 
-    /// The commit that the figures are of.
     pub fn commit(&self) -> &str {
         &self.commit
     }
 
-    /// What all portions of each rung have counted; and what is wrong.
+    /// Returns the summed counts of each rung, and the lines with violations.
     pub fn totals(&self) -> (BTreeMap<Rung, Counts>, Vec<&Line>) {
         let mut totals = BTreeMap::<Rung, Counts>::new();
         for line in &self.lines {
@@ -269,7 +261,7 @@ impl Results {
     }
 }
 
-/// The commit that is checked out; its tree must be what was built.
+/// Returns the checked-out commit. The program must be built from the same tree.
 fn commit() -> Result<String> {
     let git = |args: &[&str]| -> Result<String> {
         let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
@@ -282,11 +274,11 @@ fn commit() -> Result<String> {
     Ok(if changed.is_empty() { commit } else { format!("{commit} and changes") })
 }
 
-/// Runs portions until the time is over; those under way then are waited for.
+/// Runs portions until the time is over, and then waits for the running ones.
 ///
 /// # Errors
 ///
-/// Portions could not be run, or the results not be written. Violations are in the results.
+/// A portion cannot run, or the results cannot be written. Violations are in the results.
 pub fn soak(
     program: &Path,
     results: &mut Results,
@@ -323,7 +315,7 @@ pub fn soak(
     Ok(())
 }
 
-/// A portion in a process of its own.
+/// A portion in its own process.
 struct Running {
     portion: Portion,
     begun: Instant,

@@ -1,25 +1,25 @@
-//! A picture of a run (SVG): what each client did and how it ended, who led, and which faults there
-//! were, over one axis of time. It is looked at by a person when a run has failed.
+//! Draws a picture (SVG) of a run over time: operations with their outcomes, leaders and faults. A
+//! person looks at the picture when a run has failed.
 //!
-//! *Invariant*: the picture is well-formed whatever the labels are, and no larger than a few
-//! megabytes: of more than [`BARS_MAX`] operations only a sample is drawn, and the picture says so.
-//! What is not plain, refused or unknown, goes first into the sample.
+//! *Invariant*: the picture is well-formed for all labels, and at most a few megabytes large. With
+//! more than [`BARS_MAX`] operations, the picture shows a sample and says so. Refused and unknown
+//! operations go into the sample first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use crate::check::{Event, Outcome};
 
-/// How many operations are drawn.
+/// Limit of drawn operations.
 pub const BARS_MAX: usize = 5_000;
 
-/// How many clients have a lane, and how many nodes.
+/// Limit of lanes for clients, and also for nodes.
 const LANES_MAX: usize = 64;
 
-/// How many terms and how many faults are drawn.
+/// Limit of drawn terms, and also of drawn faults.
 const MARKS_MAX: usize = 2_000;
 
-/// How long a label may be, in characters.
+/// Limit of a label, in characters.
 const LABEL_MAX: usize = 120;
 
 const WIDTH: f64 = 1_600.0;
@@ -27,55 +27,41 @@ const LEFT: f64 = 110.0;
 const RIGHT: f64 = 20.0;
 const LANE: f64 = 18.0;
 
-/// A run as it is to be drawn. Times are in nanoseconds since its beginning.
+/// A run to draw. Times are nanoseconds since its beginning.
 #[derive(Clone, Debug, Default)]
 pub struct Timeline {
-    /// Its lines stand at the top.
+    /// Lines at the top of the picture.
     pub title: String,
-    /// What the clients did.
     pub operations: Vec<Bar>,
-    /// Who led when.
     pub leaders: Vec<Led>,
-    /// What was done to the nodes.
     pub faults: Vec<Fault>,
 }
 
-/// One operation of a client.
 #[derive(Clone, Debug)]
 pub struct Bar {
-    /// Whose.
     pub client: u32,
-    /// When it was called.
     pub called: u64,
-    /// When it ended, or when it was given up.
+    /// Time of the answer, or the time when the client gave up.
     pub returned: u64,
-    /// How it ended, which is its colour.
     pub outcome: Outcome,
-    /// What it was: shown where the pointer is on it.
+    /// Description that appears under the pointer.
     pub label: String,
 }
 
-/// A node that led in a term.
 #[derive(Clone, Debug)]
 pub struct Led {
-    /// The node's id.
     pub node: u64,
-    /// The term.
     pub term: u64,
-    /// When that began.
     pub from: u64,
-    /// When it was over, or the run.
+    /// End of the leadership, or of the run.
     pub until: u64,
 }
 
-/// Something that was done to the nodes, the network or the disks.
 #[derive(Clone, Debug)]
 pub struct Fault {
-    /// When it began.
     pub from: u64,
-    /// When it was healed; the same as `from` where it took no time.
+    /// Time of healing. Equal to `from` for a fault without duration.
     pub until: u64,
-    /// What it was.
     pub label: String,
 }
 
@@ -92,7 +78,6 @@ impl<Op: std::fmt::Debug> From<&Event<Op>> for Bar {
 }
 
 impl Timeline {
-    /// The picture.
     pub fn svg(&self) -> String {
         let mut drawing = Drawing::new(self);
         drawing.titles(self);
@@ -102,7 +87,6 @@ impl Timeline {
         drawing.finish()
     }
 
-    /// The last moment of the run.
     fn end(&self) -> u64 {
         let operations = self.operations.iter().map(|bar| bar.returned.max(bar.called));
         let leaders = self.leaders.iter().map(|led| led.until.max(led.from));
@@ -119,13 +103,12 @@ fn colour(outcome: Outcome) -> &'static str {
     }
 }
 
-/// The picture so far.
 struct Drawing {
     body: String,
-    /// How far down it has got.
+    /// Height of the part that is drawn already.
     y: f64,
     end: u64,
-    /// What is not drawn.
+    /// Notes about omitted parts.
     left_out: Vec<String>,
 }
 
@@ -144,7 +127,7 @@ impl Drawing {
             writeln!(self.body, r#"<text x="{x:.1}" y="{y:.1}" font-size="{size}">{text}</text>"#);
     }
 
-    /// A bar over some time in the lane at `y`, with a label where the pointer is on it.
+    /// Draws a bar in the lane at `y`. The label appears under the pointer.
     fn bar(&mut self, (from, until): (u64, u64), y: f64, height: f64, fill: &str, label: &str) {
         let x = self.x(from);
         let width = (self.x(until.max(from)) - x).max(1.0);
@@ -179,7 +162,7 @@ impl Drawing {
         self.y += LANE;
     }
 
-    /// Each fault in the first row that is free by then.
+    /// Draws each fault in the first row that is free at that time.
     fn faults(&mut self, faults: &[Fault]) {
         const ROWS_MAX: usize = 12;
         let shown = self.sample(faults, "faults");
@@ -244,7 +227,7 @@ impl Drawing {
         self.y += lanes.len() as f64 * LANE + 4.0;
     }
 
-    /// The lanes that are drawn.
+    /// Returns the lanes to draw, at most [`LANES_MAX`].
     fn lanes(&mut self, all: impl Iterator<Item = u64>, what: &str) -> Vec<u64> {
         let all: BTreeSet<u64> = all.collect();
         if all.len() > LANES_MAX {
@@ -285,7 +268,7 @@ impl Drawing {
         )
     }
 
-    /// Those that are drawn of something, spread evenly over all.
+    /// Returns at most [`MARKS_MAX`] items, evenly spread. Notes an omission.
     fn sample<'a, T>(&mut self, all: &'a [T], what: &str) -> Vec<&'a T> {
         let shown = spread(all, MARKS_MAX);
         if shown.len() < all.len() {
@@ -303,13 +286,13 @@ fn name(outcome: Outcome) -> &'static str {
     }
 }
 
-/// At most so many of them, evenly.
+/// Returns at most `count_max` items, evenly spread.
 fn spread<T>(all: &[T], count_max: usize) -> Vec<&T> {
     let count = all.len().min(count_max);
     (0..count).filter_map(|at| all.get(at * all.len() / count)).collect()
 }
 
-/// So many seconds lie between two marks of the axis that there are about ten.
+/// Returns the seconds between two marks of the axis, for about ten marks.
 fn step(seconds: f64) -> f64 {
     let rough = 10_f64.powf((seconds / 10.0).log10().floor());
     let fits = |times: &f64| seconds / (rough * times) <= 12.0;
@@ -324,7 +307,7 @@ fn shorten(label: &str) -> String {
     short
 }
 
-/// What a text is in XML: also without the characters that XML has no way to write.
+/// Escapes a text for XML, and replaces the characters that XML does not allow.
 fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {

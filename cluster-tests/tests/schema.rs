@@ -1,4 +1,4 @@
-//! The schema gate on real processes: the leader is killed in the middle of a migration.
+//! The schema gate on real processes, while the leader is killed during a migration.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use cluster_tests::{Cluster, PATIENCE, wait_for};
-use quire::cluster::{self, Module, Registration, Replicated, Status, Update};
-use quire::params;
+use quire_client::params;
+use quire_schema::{self, Module, Registration, Replicated, Status, Update};
 
-/// The statements of the migration.
 const STEPS: u64 = 16;
 
-/// So many more kills come around its COMMIT.
+/// Number of further kills around its COMMIT.
 const AROUND_COMMIT: u64 = 4;
 
 type Shared = Arc<Mutex<Option<Cluster>>>;
@@ -22,14 +21,14 @@ fn kill(cluster: &Shared, id: usize) -> Result<()> {
     cluster.as_mut().context("a cluster")?.kill(id)
 }
 
-/// A table, and a row for each step; at `point` the leader is killed, the first time.
+/// Returns an update with a row for each step. Its first run kills the leader at `point`.
 fn migration(shared: &Shared, leader: usize, point: u64, runs: &Arc<AtomicU64>) -> Module {
     let (shared, runs) = (shared.clone(), runs.clone());
     let mut module = Module::new("app");
     module.add(Update::function("steps", move |tx| {
         let first = runs.fetch_add(1, Ordering::SeqCst) == 0;
         let shared = shared.clone();
-        let failed = |error: anyhow::Error| cluster::Error::other(format!("{error:#}"));
+        let failed = |error: anyhow::Error| quire_schema::Error::other(format!("{error:#}"));
         Box::pin(async move {
             tx.execute("CREATE TABLE step(n INTEGER)", vec![]).await?;
             for step in 0..STEPS {
@@ -40,7 +39,7 @@ fn migration(shared: &Shared, leader: usize, point: u64, runs: &Arc<AtomicU64>) 
                 tx.execute("INSERT INTO step VALUES (?)", params![n]).await?;
             }
             if first && point >= STEPS {
-                // Somewhere between the last statement and the answer to the commit.
+                // Between the last statement and the answer to the commit.
                 let delay = Duration::from_millis(point - STEPS);
                 std::thread::spawn(move || {
                     std::thread::sleep(delay);
@@ -53,7 +52,7 @@ fn migration(shared: &Shared, leader: usize, point: u64, runs: &Arc<AtomicU64>) 
     module
 }
 
-/// At twenty points of a migration its leader is killed: it happens once, wholly.
+/// The leader is killed at twenty points. The migration must happen exactly once.
 #[tokio::test]
 async fn the_leader_is_killed_during_the_migration() -> Result<()> {
     let mut running = Cluster::start(3).await?;
@@ -65,7 +64,7 @@ async fn the_leader_is_killed_during_the_migration() -> Result<()> {
         let database = Arc::new(Replicated::new(client.clone(), &format!("at_{point}")));
         let me = Registration { id: 1, name: "one".into(), address: "here".into() };
         let gate = || {
-            let builder = cluster::Cluster::builder().database(database.clone());
+            let builder = quire_schema::Cluster::builder().database(database.clone());
             builder.registration(me.clone())
         };
         let before = gate().build().ensure_schema("here", dir.path()).await?;

@@ -1,4 +1,4 @@
-//! Bytes from a client or a server: see `src/wire.rs`.
+//! See `src/wire.rs`.
 
 #![no_main]
 

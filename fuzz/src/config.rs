@@ -1,21 +1,21 @@
-//! What must hold for texts that people and other programs write: a node's configuration, its
-//! `node.toml`, a client's list of servers. They are read, or refused with a word that helps;
-//! nothing panics, and what was read is read again from what is written of it.
+//! Checks texts that people and other programs write: a node's configuration, its `node.toml`, and
+//! a client's list of servers. Each is read, or refused with a helpful error. Nothing panics, and a
+//! written copy reads back as the same value.
 
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use quire::disk::{Disk, FakeDisk};
-use quire::driver::{ServerStore, YamlStore};
 use quire::node::config::{Config, Override};
 use quire::node::offline::Offline;
+use quire_client::{ServerStore, YamlStore};
+use quire_disk::Disk;
+use quire_fake_disk::FakeDisk;
 
 use super::Input;
 
-/// A list of servers has at most so many.
+/// Limit for the servers in a list.
 const SERVERS_MAX: usize = 64;
 
-/// Reads `data` as each of them.
 pub fn one(data: &[u8]) {
     let mut input = Input::new(data);
     match input.below(5) {
@@ -27,7 +27,7 @@ pub fn one(data: &[u8]) {
     }
 }
 
-/// A directory for as long as the process runs.
+/// Directory that exists as long as the process.
 fn dir() -> PathBuf {
     static DIR: OnceLock<tempfile::TempDir> = OnceLock::new();
     DIR.get_or_init(|| tempfile::tempdir().expect("a directory")).path().to_owned()
@@ -98,7 +98,7 @@ fn value(input: &mut Input<'_>) -> String {
     }
 }
 
-/// A file of keys that there are, mostly.
+/// A file of mostly known keys.
 fn made_up(input: &mut Input<'_>) -> String {
     let mut text = String::new();
     for _ in 0..input.below(6) {
@@ -108,7 +108,7 @@ fn made_up(input: &mut Input<'_>) -> String {
     text
 }
 
-/// The environment and `--set`.
+/// Checks the environment and `--set`.
 fn check_settings(input: &mut Input<'_>) {
     let (mut environment, mut flags) = (Vec::new(), Vec::new());
     for _ in 0..1 + input.below(4) {
@@ -134,7 +134,6 @@ fn check_settings(input: &mut Input<'_>) {
     }
 }
 
-/// `node.toml` of a data directory.
 fn check_identity(input: &mut Input<'_>) {
     let text = match input.below(3) {
         0 => input.rest().to_vec(),
@@ -157,7 +156,6 @@ fn check_identity(input: &mut Input<'_>) {
     }
 }
 
-/// A client's list of servers.
 fn check_servers(input: &mut Input<'_>) {
     let path = dir().join("cluster.yaml");
     let bytes = match input.below(3) {

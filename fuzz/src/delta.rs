@@ -1,26 +1,24 @@
-//! What must hold for any delta that stands in the log: it makes the next version, whose pages can
-//! all be read and add up to its digest, or it changes nothing; and nothing panics.
+//! Checks any delta in the log. It makes the next version, with readable pages that match its
+//! digest, or it changes nothing. Nothing panics.
 //!
-//! The bytes make up deltas for a database of a few pages. Their digests are those that whoever
-//! applies them comes to, so that what they say of pages is all that can be wrong with them; then
-//! a field is changed, or bytes, or parts are left out.
+//! The bytes make up deltas for a database of a few pages. The digests are correct at first, so
+//! that only the pages can be wrong. Then a field or some bytes change, or parts are missing.
 
 use std::sync::Arc;
 
-use quire::base::{DatabaseName, DeltaId};
-use quire::codec::Reader;
-use quire::disk::{Disk, FakeDisk};
-use quire::pages::catalog::Applied;
-use quire::pages::delta::{ChangedPage, DeltaHeader, encode_changed, encode_whole};
-use quire::pages::page::page_hash;
-use quire::pages::store::{ApplyOutcome, Place, Point};
-use quire::pages::{PagesError, Part, Store};
+use quire_base::codec::Reader;
+use quire_base::{DatabaseName, DeltaId};
+use quire_disk::Disk;
+use quire_fake_disk::FakeDisk;
+use quire_store::pages::{
+    Applied, ApplyOutcome, ChangedPage, DeltaHeader, PagesError, Part, Place, Point, Store,
+    encode_changed, encode_whole, page_hash,
+};
 
 use super::Input;
 
 const PAGE_SIZE: usize = 512;
 
-/// Applies the deltas that `data` makes up.
 pub fn one(data: &[u8]) {
     check_bytes(data);
     let mut input = Input::new(data);
@@ -33,7 +31,7 @@ pub fn one(data: &[u8]) {
     }
 }
 
-/// Any bytes are a delta or none.
+/// Decodes any bytes as a delta.
 fn check_bytes(data: &[u8]) {
     let mut reader = Reader::new(data);
     let _ = DeltaHeader::decode(&mut reader);
@@ -43,7 +41,7 @@ fn check_bytes(data: &[u8]) {
     }
 }
 
-/// A page out of few bytes: runs of them, some at odd places.
+/// Makes a page from few bytes: runs, some of them at odd places.
 fn page(input: &mut Input<'_>, mut content: Vec<u8>) -> Vec<u8> {
     for _ in 0..input.below(6) {
         let (at, len, byte) = (usize::from(input.u16()), input.below(40), input.u8());
@@ -68,22 +66,20 @@ fn check_difference(input: &mut Input<'_>) {
 
 struct World {
     store: Arc<Store>,
-    /// The applied pages.
+    /// Applied pages.
     pages: Vec<Vec<u8>>,
     index: u64,
-    /// The changed pages that were given to the store last: parts may be left out.
+    /// Changed pages that the store got last. Some parts may be missing.
     given: Vec<u8>,
 }
 
-/// A delta that is being made up.
+/// Delta that is being made up.
 struct Made {
     header: DeltaHeader,
-    /// Its changed pages, each encoded.
     changes: Vec<Vec<u8>>,
 }
 
 impl World {
-    /// A database of four pages.
     fn new() -> World {
         let name = DatabaseName::new("db").expect("a name");
         let disk = Arc::new(FakeDisk::unrecorded());
@@ -104,7 +100,6 @@ impl World {
         world
     }
 
-    /// A header for the next version.
     fn header(&self, page_count: u32) -> DeltaHeader {
         let applied = self.store.applied();
         DeltaHeader {
@@ -119,7 +114,7 @@ impl World {
         }
     }
 
-    /// One delta; false where the replica is damaged by it, and serves nothing any more.
+    /// Applies one delta. False if it damaged the replica, which then serves nothing any more.
     fn step(&mut self, input: &mut Input<'_>) -> bool {
         let mut made = self.make(input);
         self.add_up(&mut made);
@@ -162,7 +157,7 @@ impl World {
             changes.push(self.change(number, input));
         }
         if input.below(2) == 0 {
-            // In order, each once, and every new one: a good delta most of the time.
+            // In order, each once, with every new page: usually a good delta.
             let number = |change: &Vec<u8>| change.first_chunk().map(|n| u32::from_le_bytes(*n));
             for new in have + 1..=page_count.min(have + 8) {
                 let mut out = Vec::new();
@@ -175,7 +170,6 @@ impl World {
         Made { header: self.header(page_count), changes }
     }
 
-    /// A changed page.
     fn change(&self, number: u32, input: &mut Input<'_>) -> Vec<u8> {
         let mut out = Vec::new();
         let new = page(input, self.old(number));
@@ -200,7 +194,7 @@ impl World {
         at.and_then(|at| self.pages.get(at)).cloned().unwrap_or_else(|| vec![0; PAGE_SIZE])
     }
 
-    /// The digest and the number of changes that whoever applies this one comes to.
+    /// Sets the digest and the number of changes that an applying member computes.
     fn add_up(&self, made: &mut Made) {
         let mut digest = self.store.applied().digest;
         let bytes = made.changes.concat();
@@ -269,7 +263,7 @@ impl World {
         Ok(outcome)
     }
 
-    /// What was applied is what the delta says: all of it can be read.
+    /// Checks that the applied pages are readable and match the delta.
     fn check_applied(&mut self, made: &Made) {
         let header = &made.header;
         let mut pages = self.pages.clone();
@@ -309,7 +303,7 @@ impl Made {
     }
 }
 
-/// Changes something about a delta, most of the time nothing.
+/// Usually changes nothing. Sometimes damages one part of the delta.
 fn spoil(made: &mut Made, input: &mut Input<'_>) {
     let header = &mut made.header;
     match input.below(32) {

@@ -1,27 +1,23 @@
-//! Bytes that make decisions: what a body asks of them is the next of them, and zeros at the end.
+//! Bytes that make decisions. Each decision takes the next bytes, and zeros after the end.
 
-/// The bytes that are left.
 pub struct Input<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Input<'a> {
-    /// All of `data`.
     pub fn new(data: &'a [u8]) -> Input<'a> {
         Input { rest: data }
     }
 
-    /// Whether every byte has made its decision.
     pub fn is_empty(&self) -> bool {
         self.rest.is_empty()
     }
 
-    /// What is left.
     pub fn rest(&self) -> &'a [u8] {
         self.rest
     }
 
-    /// The next `len` bytes, or as many as there are.
+    /// Returns the next `len` bytes, or all that are left.
     pub fn take(&mut self, len: usize) -> &'a [u8] {
         let (taken, rest) = self.rest.split_at(len.min(self.rest.len()));
         self.rest = rest;
@@ -51,22 +47,21 @@ impl<'a> Input<'a> {
         u64::from_le_bytes(self.array())
     }
 
-    /// A number below `end`, which is at most 256.
+    /// Returns a number below `end`, which is at most 256.
     pub fn below(&mut self, end: usize) -> usize {
         usize::from(self.u8()) % end.max(1)
     }
 
-    /// One of several.
     pub fn choose<T: Copy>(&mut self, of: &[T]) -> T {
         of[self.below(of.len())]
     }
 
-    /// True once in `many` times; never where the bytes are used up.
+    /// True once in `many` times. Never true after the end of the bytes.
     pub fn rarely(&mut self, many: usize) -> bool {
         self.below(many) == many - 1
     }
 
-    /// A number as mistakes have it: small, at an edge, or any.
+    /// Returns a number that often causes mistakes: small, at an edge, or any.
     pub fn odd(&mut self) -> u64 {
         match self.u8() {
             0..100 => u64::from(self.u8()),
@@ -78,7 +73,7 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// The lower half of [`Input::odd`].
+    /// Returns the lower half of [`Input::odd`].
     pub fn odd_u32(&mut self) -> u32 {
         // The lower half of MAX is MAX.
         self.odd() as u32

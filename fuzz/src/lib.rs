@@ -1,11 +1,10 @@
-//! The bodies of the fuzz targets: plain functions of bytes that panic where something is wrong.
+//! Bodies of the fuzz targets: functions of bytes that panic if something is wrong.
 //!
-//! Each runs twice: under libFuzzer (`fuzz_targets/`), and for a bounded number of cases under
-//! proptest on a stable toolchain (`tests/fuzz.rs`, which includes this file; `tests/noise.rs` for
-//! [`wire`]). The bytes are either taken as they are, or they choose what is done ([`Input`]), so
-//! that random bytes come far and a small change of them is a small change of what is done.
+//! Each runs under libFuzzer (`fuzz_targets/`), and for some cases under proptest on a stable
+//! toolchain. `tests/allocations` includes this file. The bytes are the test data, or they choose the
+//! steps of the test ([`Input`]).
 //!
-//! *Invariant*: what a body does is a function of its bytes; it touches no file but those it made.
+//! *Invariant*: a body depends only on its bytes. It uses no files except its own.
 
 pub mod config;
 pub mod delta;

@@ -1,24 +1,22 @@
-//! What must hold for any bytes that arrive from a peer, or that stand in an entry of the log:
-//! nothing panics, no count is believed before its bytes are there, and what was understood means
-//! the same when it is said again.
+//! Checks any bytes from a peer or in an entry of the log. Nothing panics. No count is trusted
+//! before its bytes are there. A decoded value that is encoded again keeps its meaning.
 //!
-//! The bytes are looked at as a stream of frames, and as the body of every frame there is.
+//! The bytes are read as a stream of frames, and as the body of every kind of frame.
 
 use bytes::Bytes;
-use quire::base::limits;
-use quire::pages::view::Described;
 use quire::raft::command::{self, Decoded};
 use quire::raft::frames::{Admission, Frame, HEADER_BYTES, Header, Hello, kind};
 use quire::raft::membership::{Members, decode_membership, encode_membership};
 use quire::raft::messages as say;
+use quire_base::limits;
+use quire_store::pages::DatabaseDescription;
 
-/// Looks at `data` in every way in which a member can.
 pub fn one(data: &[u8]) {
     check_stream(data);
     check_body(&Bytes::copy_from_slice(data));
 }
 
-/// Frames whose checksums are right.
+/// Checks the bodies of frames with correct checksums.
 fn check_stream(mut stream: &[u8]) {
     while let Some(header) = stream.first_chunk::<HEADER_BYTES>() {
         let Ok(header) = Header::parse(header, limits::PEER_FRAME_BYTES_MAX) else { return };
@@ -40,7 +38,7 @@ fn body_of(frame: &Frame) -> Bytes {
     body
 }
 
-/// What was understood of `body` is said again; that must be understood, and said so once more.
+/// Decodes `body` and encodes the result, twice. Both results must be equal.
 fn again<T, E: std::fmt::Debug>(
     body: &Bytes,
     decode: impl Fn(Bytes) -> Result<T, E>,
@@ -91,8 +89,8 @@ fn check_members(body: &Bytes) {
 }
 
 fn check_described(body: &Bytes) {
-    if let Ok(described) = Described::decode_about(7, 4096, body) {
-        assert_eq!(described.encode_about(), &body[..]);
+    if let Ok(described) = DatabaseDescription::decode_name_and_position(7, 4096, body) {
+        assert_eq!(described.encode_name_and_position(), &body[..]);
     }
 }
 

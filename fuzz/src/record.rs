@@ -1,18 +1,18 @@
-//! What must hold for a data directory whose checkpoint record, install record or checkpoint file
-//! says anything at all, its checksum included: it opens or it does not, and what opens can be
-//! looked at and written again; nothing panics and nothing is reserved that is only claimed.
+//! Checks a data directory with any bytes as its checkpoint record, install record or checkpoint
+//! file, even with a correct checksum. It opens or it does not. An opened one can be read and
+//! written again. Nothing panics, and no memory is reserved for a length without its bytes.
 
 use std::sync::Arc;
 
-use quire::disk::{Disk, FakeDisk};
-use quire::pages::{Catalog, newer_format};
+use quire_disk::Disk;
+use quire_fake_disk::FakeDisk;
+use quire_store::pages::{Catalog, newer_format};
 
 use super::Input;
 
-/// The disk is no larger: what does not fit is a full disk.
+/// Size of the disk. Larger files fail as on a full disk.
 const DISK_BYTES: u64 = 1 << 20;
 
-/// Opens the directory that `data` makes up.
 pub fn one(data: &[u8]) {
     let mut input = Input::new(data);
     let disk = FakeDisk::unrecorded();
@@ -41,7 +41,7 @@ fn write(disk: &FakeDisk, path: &str, bytes: &[u8]) {
     disk.create(path).expect("a file").write_at(bytes, 0).expect("room");
 }
 
-/// Opens it twice.
+/// Opens the directory twice.
 fn check(disk: &FakeDisk) {
     let _ = newer_format(disk);
     let recorded = Catalog::recorded_on(disk);
@@ -72,7 +72,7 @@ fn check(disk: &FakeDisk) {
     }
 }
 
-/// With its checksum, most of the time.
+/// Adds a checksum, usually the correct one.
 fn sealed(mut bytes: Vec<u8>, input: &mut Input<'_>) -> Vec<u8> {
     if input.rarely(8) && !bytes.is_empty() {
         let at = usize::from(input.u16()) % bytes.len();
@@ -112,7 +112,7 @@ fn page_size(input: &mut Input<'_>) -> u32 {
     if input.rarely(4) { input.odd_u32() } else { 512 }
 }
 
-/// A position: version, page count, digest, delta, place.
+/// Adds a position: version, page count, digest, delta, place.
 fn put_folded(out: &mut Vec<u8>, input: &mut Input<'_>) {
     out.extend_from_slice(&input.odd().to_le_bytes());
     let pages = if input.rarely(3) { input.odd_u32() } else { input.below(3) as u32 };
@@ -125,7 +125,7 @@ fn put_folded(out: &mut Vec<u8>, input: &mut Input<'_>) {
     out.extend_from_slice(&input.odd_u32().to_le_bytes());
 }
 
-/// A checkpoint record, as docs/format.md draws it.
+/// Makes a checkpoint record as in docs/format.md.
 fn record(input: &mut Input<'_>) -> Vec<u8> {
     if input.rarely(8) {
         let bytes = input.take(200).to_vec();
@@ -180,7 +180,7 @@ fn checkpoint_file(input: &mut Input<'_>) -> Vec<u8> {
         let number = if input.rarely(4) { input.odd_u32() } else { at as u32 + 1 };
         let content = [input.u8(); 512];
         out.extend_from_slice(&number.to_le_bytes());
-        let hash = quire::pages::page::page_hash(number, &content);
+        let hash = quire_store::pages::page_hash(number, &content);
         out.extend_from_slice(&hash.to_le_bytes());
         out.extend_from_slice(&content);
     }

@@ -1,18 +1,21 @@
-//! What must hold for a log whose files hold anything at all: it opens or it does not, nothing
-//! panics, and every entry that it gives was written, by its kind and its bytes, at its index.
+//! Checks a log with any bytes in its files. It opens or it does not, and nothing panics. Every
+//! entry that it returns was written at its index, with the same kind and bytes.
 //!
-//! Three kinds of files: a real log with damage in it; the same with its checksums made right
-//! afterwards, so that only the hash chain is left to tell; and records that were never written by
-//! a log, with checksums and chain in order, which may say what no log would.
+//! There are three kinds of files. The first is a damaged real log. The second has corrected
+//! checksums too, so that only the hash chain shows the damage. The third has made-up records with
+//! correct checksums and chain, which no log would write.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use quire::base::Executor;
-use quire::disk::{Disk, FakeDisk};
-use quire::log::mend::{Mend, examine, newest_membership};
-use quire::log::{Entry, EntryKind, Log, LogError, LogId, LogOptions, Look, Vote, newer_format};
+use quire_base::Executor;
+use quire_disk::Disk;
+use quire_fake_disk::FakeDisk;
+use quire_store::log::repair::{Examined, examine, newest_membership};
+use quire_store::log::{
+    Entry, EntryKind, Log, LogError, LogId, LogOptions, ReadOnlyLog, Vote, newer_format,
+};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::Input;
@@ -23,7 +26,6 @@ const HEADER: usize = 512;
 
 const RECORD: usize = 48;
 
-/// Opens the log that `data` makes up.
 pub fn one(data: &[u8]) {
     let mut input = Input::new(data);
     let disk = FakeDisk::unrecorded();
@@ -54,7 +56,7 @@ pub fn one(data: &[u8]) {
     check(&disk, written);
 }
 
-/// What an entry is known by.
+/// Identity of an entry.
 type Known = (LogId, u8, Vec<u8>);
 
 fn known(entry: &Entry) -> Known {
@@ -63,7 +65,7 @@ fn known(entry: &Entry) -> Known {
 
 type Files = Vec<(u64, Vec<u8>)>;
 
-/// A log as it was written, and all entries that it ever had.
+/// A written log, and all entries that it ever had.
 struct Real {
     files: Files,
     written: BTreeSet<Known>,
@@ -79,7 +81,7 @@ fn put(disk: &FakeDisk, files: &Files) {
     }
 }
 
-/// Some terms of a node's life: segments, groups, votes, truncations and a purge.
+/// Writes a log over some terms, with segments, groups, votes, truncations and a purge.
 fn real() -> &'static Real {
     static REAL: OnceLock<Real> = OnceLock::new();
     REAL.get_or_init(|| {
@@ -119,7 +121,7 @@ fn real() -> &'static Real {
     })
 }
 
-/// Bytes that change, blocks that are zeroed, stale or elsewhere, files that are cut or gone.
+/// Damages files: changes bytes, zeroes or moves blocks, cuts or removes files.
 fn damage(files: &mut Files, input: &mut Input<'_>) {
     for _ in 0..1 + input.below(4) {
         let which = input.below(files.len());
@@ -155,7 +157,7 @@ fn put_u64(out: &mut [u8], at: usize, value: u64) {
     out[at..at + 8].copy_from_slice(&value.to_le_bytes());
 }
 
-/// The checksum of a record at its place.
+/// Sets the checksum of a record for its place.
 fn seal_record(record: &mut [u8], segment: u64, offset: usize) {
     let place = [segment.to_le_bytes(), (offset as u64).to_le_bytes()].concat();
     let crc = crc32c::crc32c_append(crc32c::crc32c(&place), &record[4..]);
@@ -167,7 +169,7 @@ fn seal_header(header: &mut [u8]) {
     put_u32(header, 12, crc);
 }
 
-/// Makes the checksums of a segment right, as far as its records can be told apart.
+/// Corrects the checksums of a segment, as far as its records can be found.
 fn reseal(number: u64, bytes: &mut [u8]) {
     let Some(header) = bytes.get_mut(..HEADER) else { return };
     put_u64(header, 16, number);
@@ -182,7 +184,7 @@ fn reseal(number: u64, bytes: &mut [u8]) {
     }
 }
 
-/// Segments whose checksums and chain are right, and whose records say anything.
+/// Makes segments with correct checksums and chain, and any content in their records.
 fn made_up(input: &mut Input<'_>) -> Files {
     let mut files = Files::new();
     let (mut chain, mut group, mut index) = (0, 1, input.odd());
@@ -202,7 +204,7 @@ fn made_up(input: &mut Input<'_>) -> Files {
     files
 }
 
-/// A header, as docs/format.md draws it; its state is anything, most of the time nothing.
+/// Makes a header as in docs/format.md. Its state is empty or made of odd numbers.
 fn made_up_header(numbers: [u64; 5], input: &mut Input<'_>) -> Vec<u8> {
     let [number, previous, previous_end, group, chain] = numbers;
     let mut out = vec![0; HEADER];
@@ -263,11 +265,11 @@ fn made_up_record(
     record
 }
 
-/// Looks at the log and opens it, mends it where it is damaged, and opens it again.
+/// Reads the log and opens it. Repairs it if it is damaged, and opens it again.
 fn check(disk: &FakeDisk, written: Option<&BTreeSet<Known>>) {
     let _ = newer_format(disk);
     let _ = newest_membership(disk);
-    let looked = Look::at(disk, None).map(|look| (look.state(), look.indices()));
+    let looked = ReadOnlyLog::at(disk, None).map(|look| (look.state(), look.indices()));
     let opened = Log::open(Arc::new(disk.clone()), Executor::Inline, OPTIONS);
     assert_eq!(looked.is_ok(), opened.is_ok(), "looking and opening find the same");
     let log = match opened {
@@ -285,8 +287,8 @@ fn check(disk: &FakeDisk, written: Option<&BTreeSet<Known>>) {
     drop(log);
     let again = match Log::open(Arc::new(disk.clone()), Executor::Inline, OPTIONS) {
         Ok(again) => again,
-        // A first header may say of the log before it what no log says: then it is refused as soon
-        // as another header must repeat it.
+        // A made-up first header may describe an impossible earlier log. It is refused as soon as
+        // another header has to repeat that.
         Err(LogError::Damaged { .. }) if written.is_none() => return,
         Err(error) => panic!("it was opened once: {error}"),
     };
@@ -296,13 +298,13 @@ fn check(disk: &FakeDisk, written: Option<&BTreeSet<Known>>) {
 
 fn check_mended(disk: &FakeDisk, segment: u64, offset: u64, written: Option<&BTreeSet<Known>>) {
     match examine(disk, segment, offset) {
-        Ok(Mend::Done(_)) => {
+        Ok(Examined::Done(_)) => {
             if let Ok(log) = Log::open(Arc::new(disk.clone()), Executor::Inline, OPTIONS) {
                 check_entries(&entries(&log), written);
             }
         }
-        Ok(Mend::Needs(gap)) => assert!(!gap.needs().is_empty()),
-        Ok(Mend::Unprovable) | Err(_) => {}
+        Ok(Examined::Needs(gap)) => assert!(!gap.needs().is_empty()),
+        Ok(Examined::Unprovable) | Err(_) => {}
     }
 }
 
@@ -313,7 +315,7 @@ fn entries(log: &Log) -> Vec<Entry> {
     let Some(mut from) = state.purged.map_or(Some(0), |purged| purged.index.checked_add(1)) else {
         return all;
     };
-    // The first entry of all may have any index.
+    // The first entry may have any index.
     if state.purged.is_none()
         && log.read(from, from.saturating_add(1), 1).expect("reads").is_empty()
     {

@@ -1,16 +1,15 @@
-//! What must hold for a schema's files and for what stands in the tables of the gate, whatever
-//! their names and rows say (any client may write there): nothing panics, an error changes
-//! nothing, no text of a file begins or ends a transaction, and what was brought up to date once
-//! is up to date.
+//! Checks a schema's files and the rows in the tables of the gate, where any client may write.
+//! Nothing panics, and an error changes nothing. No text of a file begins or ends a transaction. An
+//! updated schema stays up to date.
 
 use std::sync::OnceLock;
 
-use quire::cluster::{Database, Local, Module, Schema, Tx, Update, nodes, script};
-use quire::driver::{Value, sql};
+use quire_client::{Value, sql};
+use quire_schema::{Database, Local, Module, Schema, Tx, Update, nodes, script};
 
 use super::Input;
 
-/// Tables as the engine and the gate have them, but for the types: any value may stand there.
+/// Tables of the engine and the gate, but without types, so that any value fits.
 const TABLES: &str = "CREATE TABLE kept(x);
     CREATE TABLE schema(id INTEGER PRIMARY KEY, version, updated_at DEFAULT 0);
     CREATE TABLE schema_modules(module, version, UNIQUE(module));
@@ -19,7 +18,6 @@ const TABLES: &str = "CREATE TABLE kept(x);
     CREATE TABLE node_levels(node_id INTEGER PRIMARY KEY, modules, extensions);
     CREATE TABLE config(key, value);";
 
-/// Reads what `data` makes up.
 pub fn one(data: &[u8]) {
     let mut input = Input::new(data);
     static RUNTIME: OnceLock<tokio::runtime::Runtime> = OnceLock::new();
@@ -33,7 +31,7 @@ pub fn one(data: &[u8]) {
     }
 }
 
-/// A text is cut into its statements, which are parts of it in their order.
+/// Cuts a text into its statements, which must be parts of it in their order.
 fn check_text(text: &str) {
     let (mut end, mut lines) = (0, 0);
     for piece in sql::pieces(text) {
@@ -49,7 +47,7 @@ fn check_text(text: &str) {
     let _ = sql::is_complete(text);
 }
 
-/// Words that a file's text is made of.
+/// Makes the text of a file from these words.
 fn text(input: &mut Input<'_>) -> String {
     let mut text = String::new();
     for _ in 0..input.below(12) {
@@ -111,7 +109,7 @@ const KEPT: &str = "SELECT count(*) FROM kept";
 
 const TABLES_COUNT: &str = "SELECT count(*) FROM sqlite_master";
 
-/// Whatever the text says, all that it did goes with its transaction.
+/// Checks that a rollback undoes everything that the text did.
 async fn check_script(input: &mut Input<'_>) {
     let (local, mut tx) = prepared().await;
     let tables = number(&mut *tx, TABLES_COUNT).await;
@@ -158,7 +156,7 @@ fn value(input: &mut Input<'_>) -> Value {
     }
 }
 
-/// A number of updates or extensions, mostly.
+/// A number of updates or extensions, usually a valid one.
 fn number_of(input: &mut Input<'_>) -> Value {
     if input.rarely(8) { value(input) } else { Value::Integer(i64::from(input.u8() % 4)) }
 }
@@ -170,7 +168,7 @@ fn name(input: &mut Input<'_>) -> String {
     }
 }
 
-/// What stands in `node_levels`.
+/// A value for `node_levels`.
 fn json(input: &mut Input<'_>) -> Value {
     let text = match input.below(8) {
         0 => return value(input),
@@ -249,7 +247,7 @@ async fn check_rows(input: &mut Input<'_>) {
     }
 }
 
-/// The gate's questions.
+/// Calls the functions that the gate uses.
 async fn check_nodes(tx: &mut dyn Tx) {
     let all = nodes::all(tx).await.unwrap_or_default();
     for row in &all {

@@ -1,27 +1,25 @@
-//! What must hold while copies of databases come from another member, whatever it sends, in
-//! whatever order, and wherever it or the power stops: nothing panics, and what is put in place is
-//! what was described, to the page; until then, and after any start, this member has its old
-//! databases or the new ones.
+//! Checks the transfer of databases from another member, which may send anything in any order. The
+//! transfer, the process or the power may stop at any time. Nothing panics. The installed pages are
+//! exactly the described ones. Until then, and after any start, this member has its old databases
+//! or the new ones.
 
 use std::sync::Arc;
 
-use quire::base::{DatabaseName, DeltaId};
-use quire::disk::{Cut, Disk, FakeDisk};
-use quire::log::LogId;
-use quire::pages::catalog::Applied;
-use quire::pages::incoming::{Incoming, Scope};
-use quire::pages::page::page_hash;
-use quire::pages::view::Described;
-use quire::pages::{Catalog, PageNo, Store};
+use quire_base::{DatabaseName, DeltaId};
+use quire_disk::Disk;
+use quire_fake_disk::{Cut, FakeDisk};
+use quire_store::log::LogId;
+use quire_store::pages::{
+    Applied, Catalog, DatabaseDescription, Incoming, PageNo, Scope, Store, page_hash,
+};
 
 use super::Input;
 
 const PAGE_SIZE: usize = 512;
 
-/// What is there at first, by id: `a` and `b`.
+/// Names by id. At first there are `a` and `b`.
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
-/// Receives what `data` makes up.
 pub fn one(data: &[u8]) {
     let mut input = Input::new(data);
     let mut world = World::new();
@@ -35,13 +33,13 @@ pub fn one(data: &[u8]) {
     world.check();
 }
 
-/// A database at the other member.
+/// Database of the other member.
 struct Offered {
-    described: Described,
+    described: DatabaseDescription,
     pages: Vec<Vec<u8>>,
-    /// How many of its pages were asked about.
+    /// Number of its pages with a hash that was sent.
     asked: usize,
-    /// Those that are lacking.
+    /// Pages that this member lacks.
     lacking: Vec<PageNo>,
 }
 
@@ -50,13 +48,18 @@ struct World {
     catalog: Catalog,
     offered: Vec<Offered>,
     incoming: Option<Incoming>,
-    /// Counts offers.
     version: u64,
-    /// Whether a file under `incoming/` was damaged: no more than pages asked for again.
+    /// False after made-up hashes were accepted. Then other pages may be installed.
     whole: bool,
 }
 
-fn described(id: u64, name: &str, page_size: usize, version: u64, pages: &[Vec<u8>]) -> Described {
+fn described(
+    id: u64,
+    name: &str,
+    page_size: usize,
+    version: u64,
+    pages: &[Vec<u8>],
+) -> DatabaseDescription {
     let name = DatabaseName::new(name).expect("a name");
     let mut about = Vec::new();
     about.extend_from_slice(&(name.as_str().len() as u32).to_le_bytes());
@@ -70,7 +73,8 @@ fn described(id: u64, name: &str, page_size: usize, version: u64, pages: &[Vec<u
         about.extend_from_slice(&number.to_le_bytes());
     }
     about.extend_from_slice(&1_u32.to_le_bytes());
-    Described::decode_about(id, page_size, &about).expect("what docs/format.md draws")
+    DatabaseDescription::decode_name_and_position(id, page_size, &about)
+        .expect("what docs/format.md draws")
 }
 
 fn applied(index: u64) -> Applied {
@@ -104,7 +108,7 @@ impl World {
         }
     }
 
-    /// Some databases are offered, mistakes among them.
+    /// Offers some databases, sometimes with mistakes.
     fn begin(&mut self, input: &mut Input<'_>) {
         self.version += 1;
         let mut offered = Vec::new();
@@ -135,12 +139,12 @@ impl World {
                 self.offered = offered;
                 self.whole = true;
             }
-            // Another one takes it from this one only where it gets so far.
+            // A failed offer may have ended the earlier transfer.
             Err(_) => self.incoming = None,
         }
     }
 
-    /// Hashes of pages, the next ones or any.
+    /// Sends hashes of the next pages, or made-up ones.
     fn ask(&mut self, input: &mut Input<'_>) {
         let Some(incoming) = &mut self.incoming else { return };
         let count = 1 + input.below(4);
@@ -162,14 +166,14 @@ impl World {
         }
     }
 
-    /// Pages, those that are lacking or any.
+    /// Sends a page that is lacking, or a made-up one.
     fn send(&mut self, input: &mut Input<'_>) {
         let Some(incoming) = &mut self.incoming else { return };
         if self.offered.is_empty() || input.rarely(6) {
             let id = if input.below(2) == 0 { input.odd() } else { 1 + input.below(4) as u64 };
             let len = input.below(3) * PAGE_SIZE + input.below(9);
             let first = if input.below(2) == 0 { input.odd_u32() } else { input.below(9) as u32 };
-            // What nobody asked for is refused.
+            // Pages without a request are refused.
             let _ = incoming.receive(id, first, &vec![input.u8(); len]);
             return;
         }
@@ -187,13 +191,13 @@ impl World {
         }
     }
 
-    /// All that is not here yet.
+    /// Sends everything that is still lacking.
     fn all(&mut self, input: &mut Input<'_>) {
         for at in 0..self.offered.len() {
             let rounds = self.offered[at].pages.len() * 2;
             for _ in 0..rounds {
                 let at = [at as u8];
-                // A question about four pages at `at`, then a page of it.
+                // Input for hashes of four pages of database `at`, then for one page of it.
                 self.ask(&mut Input::new(&[&[3, 0], &at[..]].concat()));
                 self.send(&mut Input::new(&[&[0], &at[..]].concat()));
             }
@@ -219,19 +223,19 @@ impl World {
         let offered = offered.find(|offered| offered.described.id == store.id());
         let offered = offered.expect("it was offered");
         assert_eq!(*store.name(), offered.described.name);
-        store.heal();
+        store.finish_catching_up();
         let point = offered.described.folded.point;
         assert_eq!(store.verify().expect("what was installed can be read"), point);
         let snapshot = store.snapshot_applied().expect("a snapshot");
         for (number, content) in (1..).zip(&offered.pages) {
             let mut read = vec![0; PAGE_SIZE];
             assert!(snapshot.read(number, 0, &mut read).expect("a page"));
-            // Other pages were described where hashes of nobody's pages were sent.
+            // Made-up hashes may have described other pages.
             assert!(!self.whole || read == *content, "page {number} is another one");
         }
     }
 
-    /// A process ends, or the power.
+    /// Restarts after the end of the process or a power cut.
     fn restart(&mut self, input: &mut Input<'_>) {
         self.incoming = None;
         self.disk = self.disk.cut(Cut::from_seed(u64::from(input.u8())));
@@ -243,30 +247,30 @@ impl World {
         self.check();
     }
 
-    /// Bytes rot in what was received.
+    /// Damages received bytes.
     fn damage(&mut self, input: &mut Input<'_>) {
         let names = self.disk.list("incoming").unwrap_or_default();
         if let Some(name) = names.get(input.below(names.len())) {
             let path = format!("incoming/{name}");
             let at = u64::from(input.u16()) % 4096;
             let _ = self.disk.flip(&path, at, &[input.u8()]);
-            // Where it was received already, a start or a reader finds out.
+            // A start or a reader finds the damage in a received file.
             self.incoming = None;
         }
     }
 
-    /// What this member has is sound.
+    /// Checks that all databases of this member are sound.
     fn check(&self) {
         let mut names = Vec::new();
         for store in self.catalog.all() {
             let point = store.applied();
-            store.heal();
+            store.finish_catching_up();
             assert_eq!(store.verify().expect("sound"), point, "{}", store.name());
             names.push(store.name().clone());
         }
         names.sort();
         let count = names.len();
         names.dedup();
-        assert_eq!(names.len(), count, "two databases of one name");
+        assert_eq!(names.len(), count, "two databases have the same name");
     }
 }

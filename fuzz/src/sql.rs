@@ -1,8 +1,8 @@
-//! What must hold for any SQL that a client sends: no panic, no file, no database attached that has
-//! a name, no word from a file that the node never gave; and the database stays one that SQLite
-//! calls sound, on this member and on another that applies what was published.
+//! Checks any SQL that a client sends. Nothing panics. No file is touched, no named database is
+//! attached, and no word of a foreign file appears. The database stays sound for SQLite, on this
+//! member and on another that applies its deltas.
 //!
-//! The bytes are SQL, or they choose statements from a grammar that knows what a guard is for.
+//! The bytes are SQL, or they choose statements from a grammar that aims at the guard's rules.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -11,20 +11,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use quire::base::{Clock, DatabaseName, sql};
-use quire::codec::Reader;
-use quire::disk::{Disk, FakeDisk};
-use quire::pages::delta::DeltaHeader;
-use quire::pages::store::{ApplyOutcome, Place, Point};
-use quire::pages::{PagesError, Store};
 use quire::sqlite::{
     Cancel, Columns, Connection, ConnectionOptions, RowSink, SqlError, Surplus, TempSpace,
     TimeLimit, ValueRef, View,
 };
+use quire_base::codec::Reader;
+use quire_base::{Clock, DatabaseName, sql};
+use quire_disk::Disk;
+use quire_fake_disk::FakeDisk;
+use quire_store::pages::{ApplyOutcome, DeltaHeader, PagesError, Place, Point, Store};
 
 use super::Input;
 
-/// What stands in the file that nobody may read.
+/// Content of a file that no SQL may read.
 const SECRET: &str = "the words of another file";
 
 const SCHEMA: &str = "CREATE TABLE t(a INTEGER PRIMARY KEY, b TEXT UNIQUE, c);
@@ -36,7 +35,6 @@ const SCHEMA: &str = "CREATE TABLE t(a INTEGER PRIMARY KEY, b TEXT UNIQUE, c);
     INSERT INTO t VALUES(1, 'one', 1.5), (2, 'two', x'00ff'), (3, NULL, NULL);
     INSERT INTO f VALUES('some words'), ('more of the words');";
 
-/// Runs the statements that `data` is or chooses.
 pub fn one(data: &[u8]) {
     let mut input = Input::new(data);
     let sandbox = Sandbox::get();
@@ -50,7 +48,7 @@ pub fn one(data: &[u8]) {
     world.check(&sql);
 }
 
-/// Numbers of more than five digits would only ask for much memory.
+/// Drops digits after the fifth: larger numbers would only need much memory.
 fn tame(sql: &str) -> String {
     let (mut out, mut digits) = (String::new(), 0);
     for character in sql.chars() {
@@ -62,7 +60,7 @@ fn tame(sql: &str) -> String {
     out
 }
 
-/// A clock that goes on by being looked at: a statement ends after so many steps.
+/// Clock that advances at each reading, so that a statement ends after a number of steps.
 #[derive(Default)]
 struct Steps(AtomicU64);
 
@@ -76,7 +74,7 @@ impl Clock for Steps {
     }
 }
 
-/// A directory of real files that SQL is told the names of.
+/// Directory of real files, with names that appear in the SQL.
 struct Sandbox {
     dir: PathBuf,
     _owned: tempfile::TempDir,
@@ -93,7 +91,7 @@ impl Sandbox {
     }
 }
 
-/// What of the machine's files can be seen to change.
+/// Visible state of the machine's files.
 #[derive(Debug, PartialEq, Eq)]
 struct Outside {
     names: BTreeSet<PathBuf>,
@@ -110,13 +108,13 @@ impl Outside {
             .iter()
             .filter_map(|fd| std::fs::read_link(fd).ok())
             .collect();
-        // Of all others only those that SQL was told of are of interest: tests run beside.
+        // Other tests run at the same time, so only files of the sandbox count.
         open.retain(|path| path.starts_with(&sandbox.dir));
         Outside { names: names(&sandbox.dir).into_iter().collect(), open }
     }
 }
 
-/// Rows, looked through for what must not be there.
+/// Sink that searches rows for the secret.
 struct Looked {
     rows: usize,
 }
@@ -139,7 +137,6 @@ impl RowSink for Looked {
     }
 }
 
-/// Rows as text.
 #[derive(Default)]
 struct Rows(Vec<Vec<String>>);
 
@@ -158,7 +155,7 @@ impl RowSink for Rows {
     }
 }
 
-/// A leader's copy, a follower's, and a session's connection to the leader's.
+/// Copies of a leader and a follower, and a session's connection to the leader's copy.
 struct World {
     disk: FakeDisk,
     leader: Arc<Store>,
@@ -210,7 +207,7 @@ impl World {
         world
     }
 
-    /// Cuts a script as a session does.
+    /// Splits a script into statements, as a session does.
     fn each(&mut self, sql: &str, with: &mut dyn FnMut(&mut World, &str)) {
         let mut rest = sql;
         while !sql::is_blank(rest) {
@@ -243,7 +240,7 @@ impl World {
         drop(shared);
     }
 
-    /// Only nameless databases are attached.
+    /// Checks that only databases without a name are attached.
     fn check_attached(&self, statement: &str) {
         let mut rows = Rows::default();
         let sql = "SELECT name, file FROM pragma_database_list WHERE name <> 'main'";
@@ -255,7 +252,7 @@ impl World {
         }
     }
 
-    /// What the leader published is applied on both.
+    /// Applies the leader's published deltas on both copies.
     fn commit(&mut self) {
         while let Some(outgoing) = self.leader.take_outgoing() {
             assert!(outgoing.part.is_none(), "it is small");
@@ -279,12 +276,12 @@ impl World {
             assert_eq!(verified.expect("every page is good"), applied, "{sql}");
         }
         let files = self.disk.list("databases").expect("a directory");
-        // They are made when they are needed.
+        // These files are created when they are needed.
         assert!(files.iter().all(|name| ["db.db", "db.sum"].contains(&&**name)), "{files:?} {sql}");
         let reader = connect(&self.follower, &self.space, View::Applied, false);
         let mut rows = Rows::default();
         let cancel = Cancel::default();
-        // It may run longer than the time that is given here.
+        // The check may exceed the time limit of this connection.
         let ran =
             reader.run("PRAGMA integrity_check", &[], Surplus::Kept, &cancel, &mut rows).map(drop);
         let bad: Vec<&str> =
@@ -293,19 +290,18 @@ impl World {
     }
 }
 
-/// Whether a line of the integrity check is of a file that is not sound. SQL itself may break rules
-/// of rows (`PRAGMA ignore_check_constraints`), and what a full-text index stands for.
+/// True when a line of the integrity check means damage. SQL itself may break rules of rows
+/// (`PRAGMA ignore_check_constraints`) and the content of a full-text index.
 fn bad(line: &str) -> bool {
     line != "ok"
         && !line.starts_with("CHECK constraint failed")
         && !line.starts_with("NULL value in")
         && !line.contains("fts5")
         && !line.contains("FTS5")
-        // LIKE in an index may mean something else by PRAGMA case_sensitive_like.
+        // PRAGMA case_sensitive_like may change the meaning of LIKE in an index.
         && !line.contains("missing from index")
 }
 
-/// Statements by a grammar.
 fn statements(input: &mut Input<'_>, sandbox: &Sandbox) -> String {
     let mut sql = String::new();
     for _ in 0..1 + input.below(8) {
@@ -315,7 +311,6 @@ fn statements(input: &mut Input<'_>, sandbox: &Sandbox) -> String {
     sql
 }
 
-/// A file's name, in the ways in which one is written.
 fn file(input: &mut Input<'_>, dir: &Path) -> String {
     let dir = dir.display();
     match input.below(8) {

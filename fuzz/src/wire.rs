@@ -1,19 +1,18 @@
-//! What must hold for any bytes that arrive in the client protocol, whoever sends them: nothing
-//! panics, and what was understood means the same when it is said again.
+//! Checks any bytes in the client protocol. Nothing panics, and a decoded message that is encoded
+//! again keeps its meaning.
 //!
-//! The first byte of the input tells how the rest is cut into pieces; the rest is a stream of
-//! frames. `tests/noise.rs` runs this under proptest, `fuzz_targets/wire.rs` under libFuzzer.
+//! The first byte sets the size of the pieces in which the rest arrives. The rest is a stream of
+//! frames. `tests/allocations/noise.rs` runs this under proptest, and `fuzz_targets/wire.rs` under
+//! libFuzzer.
 
 use bytes::BytesMut;
-use quire::wire::{
+use quire_client::wire::{
     Dialect, End, FilesDecoder, FilesPiece, Frame, FrameDecoder, Params, Request, Response,
     RowsDecoder, RowsEncoder, Step, Value,
 };
 
-/// Frames are at most this long here.
 const FRAME_BYTES_MAX: usize = 64 << 10;
 
-/// Looks at `data` in every way in which the codec can.
 pub fn check(data: &[u8]) {
     let Some((cut, stream)) = data.split_first() else { return };
     let mut decoder = FrameDecoder::new(FRAME_BYTES_MAX);
@@ -43,7 +42,7 @@ fn check_frame(frame: &Frame) {
     check_files(frame);
 }
 
-/// The one frame in these bytes.
+/// Reads the one frame in these bytes.
 fn again(bytes: &[u8]) -> Frame {
     let mut decoder = FrameDecoder::new(4 * FRAME_BYTES_MAX);
     decoder.push(bytes);
@@ -74,7 +73,7 @@ fn check_params(params: &Params) {
     if let Ok(values) = values.into_iter().collect::<Result<Vec<_>, _>>() {
         let back = Params::new(values.iter().copied());
         let back: Vec<_> = back.iter().map(|value| value.expect("a good parameter")).collect();
-        // Compared as text: a float may be no number.
+        // Compared as text, because NaN does not equal itself.
         assert_eq!(format!("{back:?}"), format!("{values:?}"));
     }
 }
@@ -85,10 +84,10 @@ fn check_response(response: &Response, dialect: Dialect) {
     assert_eq!(Response::decode_as(&again(&out), dialect).as_ref(), Ok(response), "said again");
 }
 
-/// Names, rows and end of a message of rows.
+/// Names, rows and end of a message with rows.
 type Table = (Vec<Vec<u8>>, Vec<Vec<Value>>, End);
 
-/// The rows of a message, if it is one of rows down to its end.
+/// Reads the rows of a message; `None` if it is not a complete message with rows.
 fn read_rows(body: &[u8]) -> Option<Table> {
     let mut decoder = RowsDecoder::new(body).ok()?;
     let names = decoder.names().iter().map(|name| name.to_vec()).collect();

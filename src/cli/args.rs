@@ -11,30 +11,28 @@ use crate::node::config::{LogFormat, Override};
 
 use super::Failure;
 
-/// Where a client command looks for the cluster when it is not told.
+/// Default server of the client commands.
 pub const DEFAULT_SERVER: &str = "127.0.0.1:9001";
 
-/// The configuration's whole numbers have a sign.
+/// The configuration stores whole numbers as `i64`.
 const ID_MAX: u64 = i64::MAX as u64;
 
-/// What every command takes.
 #[derive(Clone, Debug, Default, Args)]
 pub struct LogArgs {
-    /// What is logged to stderr: error, warn, info, debug, trace, or directives such as
+    /// Log level on stderr: error, warn, info, debug, trace, or directives such as
     /// info,quire::raft=debug
     #[arg(long, global = true, value_name = "LEVEL", help_heading = "Logging")]
     pub log_level: Option<String>,
-    /// How it is written
+    /// Log format
     #[arg(long, global = true, value_name = "FORMAT", help_heading = "Logging")]
     pub log_format: Option<Format>,
 }
 
-/// How log events are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// A line for people
+    /// Plain text
     Text,
-    /// A JSON object on a line
+    /// One JSON object per line
     Json,
 }
 
@@ -47,17 +45,17 @@ impl From<Format> for LogFormat {
     }
 }
 
-/// What becomes of a node that is behind.
+/// Action of a node if another member has a later schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Policy {
-    /// It lets no clients in until the others go back, or it is upgraded
+    /// Refuse clients until this node is upgraded or the other members are downgraded
     Wait,
-    /// It stops
+    /// Stop the node
     Exit,
 }
 
 impl LogArgs {
-    /// The same as flags of another `quire` process.
+    /// Returns the same settings as flags for another `quire` process.
     pub fn as_flags(&self) -> Vec<String> {
         let mut flags = Vec::new();
         if let Some(level) = &self.log_level {
@@ -71,7 +69,6 @@ impl LogArgs {
     }
 }
 
-/// The configuration of a node, as flags.
 #[derive(Clone, Debug, Default, Args)]
 pub struct NodeArgs {
     /// Configuration file (TOML); the environment (QUIRE_...) and flags win over it
@@ -80,19 +77,19 @@ pub struct NodeArgs {
     /// Data directory
     #[arg(long, value_name = "DIR")]
     pub dir: Option<String>,
-    /// This node's id; without one the node that founds a cluster is 1, and others are given one
+    /// This node's id [default: its place in --cluster, 1 with --bootstrap, or a random number]
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u64).range(..=ID_MAX))]
     pub id: Option<u64>,
-    /// What the others are told, and where to listen: host:port, the path of a Unix socket, @name
+    /// Address for the other members, and to listen on: host:port, a Unix socket's path, or @name
     #[arg(long, value_name = "ADDRESS")]
     pub address: Option<String>,
-    /// Where to listen, if that is another one (behind a proxy, in a container): 0.0.0.0:9001
+    /// Address to listen on, if it differs (behind a proxy, in a container), such as 0.0.0.0:9001
     #[arg(long, value_name = "ADDRESS")]
     pub listen: Option<String>,
-    /// What clients are told, if they reach this node at another address than members do
+    /// Address for clients, if it differs from the one for members
     #[arg(long, value_name = "ADDRESS")]
     pub advertise: Option<String>,
-    /// All nodes that found the cluster, the same on each; this one is found among them
+    /// Addresses of all founding nodes, the same list on each; --address is found in it
     #[arg(long, value_name = "ADDRESSES", value_delimiter = ',')]
     pub cluster: Vec<String>,
     /// Members of the cluster to join
@@ -104,36 +101,36 @@ pub struct NodeArgs {
     /// Wait until a client adds this node to a cluster, if the data directory is empty
     #[arg(long)]
     pub wait: bool,
-    /// What this node shares with others that fail together with it, as a number
+    /// Number of the failure domain; nodes with the same number can fail together
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(i64).range(0..))]
     pub failure_domain: Option<i64>,
-    /// The higher, the less this node is wanted as a voter
+    /// Weight for the choice of voters; lower weights are preferred
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(i64).range(0..))]
     pub weight: Option<i64>,
-    /// Keep clients out until all members have the schema of this directory
+    /// Refuse clients until all members have the schema of this directory
     #[arg(long, value_name = "DIR")]
     pub schema: Option<String>,
-    /// The database that has this schema [default: main]
+    /// Database with this schema [default: main]
     #[arg(long, value_name = "NAME")]
     pub schema_database: Option<String>,
-    /// What to do where another member has a later schema [default: exit]
+    /// Action if another member has a later schema [default: exit]
     #[arg(long, value_name = "POLICY")]
     pub when_behind: Option<Policy>,
     /// Allow plain text on the network
     #[arg(long)]
     pub insecure: bool,
-    /// Any other key of the configuration, as in timeouts.busy=2s; may be repeated
+    /// Any other configuration key, such as timeouts.busy=2s; may be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     pub set: Vec<String>,
 }
 
 impl NodeArgs {
-    /// File, environment and flags put on top of each other, and checked.
+    /// Reads the configuration from the file, the environment and the flags, and checks it.
     pub fn load(&self, log: &LogArgs) -> Result<Config, Failure> {
         self.load_without(&[], log)
     }
 
-    /// The same with some variables of the environment passed over.
+    /// Same as [`NodeArgs::load`], without some variables of the environment.
     pub fn load_without(&self, variables: &[&str], log: &LogArgs) -> Result<Config, Failure> {
         let environment = std::env::vars_os()
             .filter(|(name, _)| variables.iter().all(|skipped| name != skipped))
@@ -205,10 +202,9 @@ impl NodeArgs {
     }
 }
 
-/// Where a client command finds the cluster.
 #[derive(Clone, Debug, Args)]
 pub struct ServerArgs {
-    /// Addresses of members, any of them
+    /// Addresses of one or more members
     #[arg(
         long,
         value_name = "ADDRESSES",
@@ -231,7 +227,7 @@ mod tests {
         node: NodeArgs,
     }
 
-    /// Applications of other languages choose ids of 62 bits and more.
+    /// Applications in other languages choose ids of 62 bits and more.
     #[test]
     fn an_id_may_be_large() {
         for id in ["1", "3297041220608546238", "9223372036854775807"] {

@@ -1,53 +1,50 @@
-//! What any node answers to anybody: who leads, who are the members, and whether it serves.
+//! Questions that any node answers: its leader, the members, and its status.
 //!
-//! Asked of one node, which need not lead, and without patience: what a health check and the
-//! start of a cluster need, where the driver would look for the leader itself.
+//! Each question goes to one node, which need not lead. The driver would search for the leader
+//! instead. Health checks and the start of a cluster need this module.
 //!
-//! *Invariant*: a node that does not answer costs at most the time given.
+//! *Invariant*: a node that does not answer costs at most the given time.
 
 use std::time::Duration;
 
-use crate::driver::{Client, DriverError, Options};
-use crate::wire::response::Status;
+use quire_client::wire::response::Status;
+use quire_client::{Client, DriverError, Options};
 
-/// A member as another one describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Its id.
     pub id: u64,
-    /// Its address.
     pub address: String,
 }
 
-/// The leader that the node at `address` knows, if any.
+/// Returns the leader that the node at `address` knows, if any.
 ///
 /// # Errors
 ///
-/// The node does not answer within that time, or not in this protocol.
+/// The node does not answer within that time, or does not use this protocol.
 pub async fn leader(address: &str, within: Duration) -> Result<Option<Member>, DriverError> {
     let leader = client(address, within)?.leader().await?;
     let member = Member { id: leader.id, address: leader.address };
     Ok(Some(member).filter(|member| !member.address.is_empty()))
 }
 
-/// What the node at `address` says of itself, of leader and members.
+/// Returns the status of the node at `address`, with its leader and members.
 ///
 /// # Errors
 ///
-/// The node does not answer within that time, or not in this protocol.
+/// The node does not answer within that time, or does not use this protocol.
 pub async fn status(address: &str, within: Duration) -> Result<Status, DriverError> {
     client(address, within)?.status().await
 }
 
-/// The members, as the node at `address` knows them.
+/// Returns the members that the node at `address` knows.
 ///
 /// # Errors
 ///
-/// The node does not answer within that time, or not in this protocol.
+/// The node does not answer within that time, or does not use this protocol.
 pub async fn members(address: &str, within: Duration) -> Result<Vec<Member>, DriverError> {
     let nodes = client(address, within)?.cluster().await?;
     let member =
-        |node: &crate::driver::NodeInfo| Member { id: node.id, address: node.address.to_string() };
+        |node: &quire_client::NodeInfo| Member { id: node.id, address: node.address.to_string() };
     Ok(nodes.iter().map(member).collect())
 }
 
@@ -69,13 +66,13 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::{TcpListener, TcpStream};
 
-    use crate::wire::{FrameDecoder, NodeInfo, Request, Response, code};
+    use quire_client::wire::{FrameDecoder, NodeInfo, Request, Response, code};
 
     use super::{Member, leader, members};
 
     const SOON: Duration = Duration::from_secs(5);
 
-    /// A server that says that `known` leads (nobody, if it is empty) and is the only member.
+    /// Starts a server with `known` as leader and only member, or without a leader if it is empty.
     async fn server(known: &'static str) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();

@@ -1,7 +1,6 @@
-//! `quire cluster`: who is a member, in which role, and how that is changed.
+//! `quire cluster`: lists the members and changes the membership.
 //!
-//! A member is named by its id or by its address. What changes the cluster is asked of the leader;
-//! how a member describes itself, of that member.
+//! The leader makes the changes. Each member describes itself.
 //!
 //! *Invariant*: success means that the leader has committed the change.
 
@@ -13,72 +12,70 @@ use clap::{Args, Subcommand, ValueEnum};
 use comfy_table::{Table, presets};
 use serde::Serialize;
 
-use crate::driver::{self, Client, DriverError, Options};
-use crate::wire::code;
-use crate::wire::response::UNKNOWN;
+use quire_client::wire::code;
+use quire_client::wire::response::UNKNOWN;
+use quire_client::{self, Client, DriverError, Options};
 
 use super::args::{LogArgs, ServerArgs};
 use super::{Failure, logging, recover, runtime, say, schema};
 
-/// A member has this long to describe itself in a list of all.
+/// Time limit of a member's description in a list.
 const DESCRIBE_MAX: Duration = Duration::from_secs(2);
 
-/// The pause before a change is asked for again while another one is on its way.
+/// Pause before the next attempt while another change is in progress.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// `quire cluster`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// The members, their roles, and how they describe themselves
+    /// List the members with their roles, failure domains and weights
     List(Asked),
-    /// Who leads
+    /// Show the leader
     Leader(Asked),
-    /// Add a member as a spare; the node is started with --wait, or with --join instead of this
+    /// Add a member as a spare: a node started with --wait (a node with --join adds itself)
     Add {
         #[command(flatten)]
         asked: Asked,
-        /// Its id
+        /// Id of the new member
         id: u64,
-        /// Its address
+        /// Address of the new member
         address: String,
     },
     /// Remove a member; the leader hands leadership over first
     Remove(Named),
-    /// Remove a member and have another one vote in its place: no write is on fewer disks for it
+    /// Remove a member after another one has taken its vote, so that writes stay on as many disks
     Replace {
         #[command(flatten)]
         named: Named,
-        /// The one that votes instead, by id or address [default: the best that does not vote yet]
+        /// Id or address of the new voter [default: the best member without a vote]
         new: Option<String>,
     },
-    /// Give a member a role; a voter is caught up first
+    /// Give a member a role; a new voter catches up first
     Assign {
         #[command(flatten)]
         named: Named,
-        /// The role
+        /// New role
         role: RoleName,
     },
     /// Hand leadership to a voter
     Transfer {
         #[command(flatten)]
         asked: Asked,
-        /// Its id or address [default: any]
+        /// Id or address of the new leader [default: any voter]
         member: Option<String>,
     },
-    /// The failure domain and weight of a member
+    /// Show the failure domain and weight of a member
     Describe(Named),
-    /// Set the weight of a member, until it stops: the higher, the less it is wanted as a voter
+    /// Set the weight of a member until it stops; lower weights are preferred for voters
     Weight {
         #[command(flatten)]
         named: Named,
-        /// The weight
+        /// New weight
         weight: u64,
     },
-    /// Go on with what is left when the quorum is lost for good (offline)
+    /// Make a new cluster from a remaining data directory when the quorum is lost for good
     Recover(recover::RecoverArgs),
 }
 
-/// What every subcommand takes.
 #[derive(Clone, Debug, Args)]
 pub struct Asked {
     #[command(flatten)]
@@ -86,21 +83,19 @@ pub struct Asked {
     /// Print JSON, one object on a line
     #[arg(long)]
     json: bool,
-    /// How long it may take, in seconds
+    /// Time limit in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     timeout: u64,
 }
 
-/// One that is about a member.
 #[derive(Clone, Debug, Args)]
 pub struct Named {
     #[command(flatten)]
     asked: Asked,
-    /// Its id or address
+    /// Id or address of the member
     member: String,
 }
 
-/// A role as it is typed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum RoleName {
     /// Replicates and votes
@@ -112,17 +107,16 @@ pub enum RoleName {
     Spare,
 }
 
-impl From<RoleName> for driver::Role {
-    fn from(name: RoleName) -> driver::Role {
+impl From<RoleName> for quire_client::Role {
+    fn from(name: RoleName) -> quire_client::Role {
         match name {
-            RoleName::Voter => driver::Role::Voter,
-            RoleName::StandBy => driver::Role::Standby,
-            RoleName::Spare => driver::Role::Spare,
+            RoleName::Voter => quire_client::Role::Voter,
+            RoleName::StandBy => quire_client::Role::Standby,
+            RoleName::Spare => quire_client::Role::Spare,
         }
     }
 }
 
-/// Runs it.
 pub fn run(command: &ClusterCommand, log: &LogArgs) -> Result<(), Failure> {
     if let ClusterCommand::Recover(args) = command {
         return recover::run(args, log);
@@ -133,7 +127,7 @@ pub fn run(command: &ClusterCommand, log: &LogArgs) -> Result<(), Failure> {
 
 async fn perform(command: &ClusterCommand) -> Result<()> {
     match command {
-        // Nobody runs who could be asked.
+        // `run` has handled this case.
         ClusterCommand::Recover(_) => Ok(()),
         ClusterCommand::List(asked) => asked.show(&asked.list().await?, table),
         ClusterCommand::Leader(asked) => {
@@ -197,7 +191,7 @@ impl Asked {
         Ok(Client::new(self.server.server.iter().cloned(), options)?)
     }
 
-    /// Asks for a change of the membership, again while another one is on its way.
+    /// Asks for a change, and repeats that while another change is in progress.
     async fn change(&self, ask: impl AsyncFn(&Client) -> Result<(), DriverError>) -> Result<()> {
         let (client, deadline) = (self.client()?, Instant::now() + self.timeout());
         loop {
@@ -210,12 +204,12 @@ impl Asked {
         }
     }
 
-    /// Waits until a member other than `old` does not vote yet, and says how to start one.
+    /// Waits for a member without a vote, other than `old`. Tells the user how to start one.
     async fn wait_for_spare(&self, client: &Client, old: u64) -> Result<()> {
         let (deadline, mut said) = (Instant::now() + self.timeout(), false);
         loop {
             let members = client.cluster().await?;
-            let voter = driver::Role::Voter.code();
+            let voter = quire_client::Role::Voter.code();
             if members.iter().any(|member| member.id != old && member.role != Some(voter)) {
                 return Ok(());
             }
@@ -223,10 +217,10 @@ impl Asked {
                 members.iter().map(|member| member.address.to_string()).collect();
             let how = format!("quire serve --dir DIR --address ADDRESS --join {}", known.join(","));
             if Instant::now() >= deadline {
-                bail!("all other members vote already: start one more, {how}");
+                bail!("all other members are voters already: start one more: {how}");
             }
             if !std::mem::replace(&mut said, true) {
-                eprintln!("all other members vote already; waiting for one more: {how}");
+                eprintln!("all other members are voters already; waiting for one more: {how}");
             }
             tokio::time::sleep(PAUSE).await;
         }
@@ -236,12 +230,12 @@ impl Asked {
         Duration::from_secs(self.timeout.max(1))
     }
 
-    /// All members; those that answer in time say how they describe themselves.
+    /// Lists all members, with the descriptions of those that answer in time.
     async fn list(&self) -> Result<Vec<Line>> {
         let client = self.client()?;
         let leader = client.leader().await?.id;
         let members = client.cluster().await?;
-        let one = async |member: &driver::NodeInfo| {
+        let one = async |member: &quire_client::NodeInfo| {
             let mut line = Line::new(member);
             line.leader = member.id == leader;
             let described = async { client.at(&member.address.to_string())?.describe().await };
@@ -256,10 +250,10 @@ impl Asked {
             client.status(),
         )
         .await;
-        // A server of dqlite does not tell.
+        // A dqlite server does not support this question.
         for known in status.map(|status| status.members).unwrap_or_default() {
             if let Some(line) = lines.iter_mut().find(|line| line.id == known.id) {
-                line.behind = Some(known.behind).filter(|behind| *behind != UNKNOWN);
+                line.behind = Some(known.missing_entries).filter(|behind| *behind != UNKNOWN);
                 line.room_bytes = Some(known.room_bytes).filter(|room| *room < UNKNOWN - 1);
             }
         }
@@ -285,24 +279,24 @@ impl Asked {
 }
 
 impl Named {
-    async fn find(&self) -> Result<driver::NodeInfo> {
+    async fn find(&self) -> Result<quire_client::NodeInfo> {
         find(&self.asked.client()?, &self.member).await
     }
 }
 
-/// The member of that id or address.
-async fn find(client: &Client, name: &str) -> Result<driver::NodeInfo> {
+async fn find(client: &Client, name: &str) -> Result<quire_client::NodeInfo> {
     let id: Option<u64> = name.parse().ok();
     let members = client.cluster().await?;
-    let named =
-        |member: &driver::NodeInfo| id == Some(member.id) || member.address.to_string() == name;
+    let named = |member: &quire_client::NodeInfo| {
+        id == Some(member.id) || member.address.to_string() == name
+    };
     let known: Vec<String> =
         members.iter().map(|member| format!("{} ({})", member.id, member.address)).collect();
     let known = known.join(", ");
     let mut named = members.into_iter().filter(named);
     let found = named.next();
     if let (Some(one), Some(other)) = (&found, named.next()) {
-        bail!("members {} and {} are both listed at {name}: say which by its id", one.id, other.id);
+        bail!("members {} and {} are both listed at {name}: name one by its id", one.id, other.id);
     }
     found.ok_or_else(|| anyhow!("no member has the id or address {name}: the members are {known}"))
 }
@@ -321,18 +315,17 @@ struct Line {
     leader: bool,
     failure_domain: Option<u64>,
     weight: Option<u64>,
-    /// Entries of the log that it lacks.
+    /// Log entries that it lacks.
     behind: Option<u64>,
-    /// Bytes that its disk can still take.
     room_bytes: Option<u64>,
-    /// Where it stands before the schema gate, if the cluster has one.
+    /// Its status at the schema gate, if the cluster has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<String>,
 }
 
 impl Line {
-    fn new(member: &driver::NodeInfo) -> Line {
-        let role = member.role.and_then(driver::Role::from_code);
+    fn new(member: &quire_client::NodeInfo) -> Line {
+        let role = member.role.and_then(quire_client::Role::from_code);
         Line {
             id: member.id,
             address: member.address.to_string(),
@@ -346,7 +339,7 @@ impl Line {
         }
     }
 
-    fn describe(&mut self, described: driver::Description) {
+    fn describe(&mut self, described: quire_client::Description) {
         self.failure_domain = Some(described.failure_domain);
         self.weight = Some(described.weight);
     }
@@ -384,13 +377,13 @@ fn table(lines: &[Line]) -> String {
         }
         table.add_row(row);
     }
-    match lines.iter().filter(|line| line.role == driver::Role::Voter.to_string()).count() {
+    match lines.iter().filter(|line| line.role == quire_client::Role::Voter.to_string()).count() {
         0 => table.to_string(),
         voters => format!("{table}\n{}", on_disks(voters / 2 + 1)),
     }
 }
 
-/// On how many disks a write is when it is acknowledged.
+/// Describes the number of disks that have a write when it is acknowledged.
 fn on_disks(count: usize) -> String {
     match count {
         1 => "An acknowledged write is on 1 disk.".to_owned(),

@@ -1,4 +1,4 @@
-//! `quire config`: a configuration checked, or the one in effect shown.
+//! `quire config`: checks a configuration file, or shows the configuration in effect.
 //!
 //! *Invariant*: it reads files and writes none.
 
@@ -11,7 +11,6 @@ use crate::node::Config;
 use super::args::{LogArgs, NodeArgs};
 use super::{Failure, say};
 
-/// `quire config`.
 #[derive(Clone, Debug, Args)]
 pub struct ConfigArgs {
     #[command(subcommand)]
@@ -20,16 +19,15 @@ pub struct ConfigArgs {
 
 #[derive(Clone, Debug, Subcommand)]
 enum ConfigCommand {
-    /// Check a configuration file: exit code 2 and one line when it is wrong
+    /// Check a configuration file; an error gives one line and exit code 2
     Check {
-        /// The file
+        /// Configuration file
         file: PathBuf,
     },
     /// Show the configuration that `serve` would run with, as TOML
     Print(Box<NodeArgs>),
 }
 
-/// Runs it.
 pub fn run(args: &ConfigArgs, log: &LogArgs) -> Result<(), Failure> {
     match &args.command {
         ConfigCommand::Check { file } => {

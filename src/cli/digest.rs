@@ -1,10 +1,9 @@
-//! `quire digest`: whether all members have the same database.
+//! `quire digest`: checks that all members have the same content of a database.
 //!
-//! Digests can be compared only at equal versions. So it waits for every member to reach the
-//! version that the leader had when asked, and asks again while writes keep them apart.
+//! Only digests of the same version can be compared. So the command waits until every member has
+//! reached the leader's version. It asks again while writes keep the members at different versions.
 //!
-//! *Invariant*: success means that every member answered and that each was compared with the
-//! leader at one version.
+//! *Invariant*: success means that every member was compared with the leader at one version.
 
 use std::time::{Duration, Instant};
 
@@ -13,37 +12,35 @@ use clap::Args;
 use comfy_table::{Table, presets};
 use serde::Serialize;
 
-use crate::driver::{Client, Digest, Options};
-use crate::wire::response::DIGEST_HEALTHY;
+use quire_client::wire::response::DIGEST_HEALTHY;
+use quire_client::{Client, Digest, Options};
 
 use super::args::{LogArgs, ServerArgs};
 use super::{Failure, logging, runtime, say};
 
-/// How long reading every page of a database may take.
+/// Time limit for reading every page of a database.
 const DEEP_MAX: Duration = Duration::from_secs(3600);
 
-/// The pause before members that stand at different versions are asked again.
+/// Pause before members at different versions are asked again.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// `quire digest`.
 #[derive(Clone, Debug, Args)]
 pub struct DigestArgs {
     #[command(flatten)]
     server: ServerArgs,
-    /// The database
+    /// Name of the database
     database: String,
-    /// Read the pages themselves, not only the sums kept of them
+    /// Read and hash all pages instead of comparing the stored hashes
     #[arg(long)]
     deep: bool,
     /// Print a JSON object for each member, one on a line
     #[arg(long)]
     json: bool,
-    /// How long members have to answer and to reach the leader's version, in seconds
+    /// Time limit for answers and for reaching the leader's version, in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     timeout: u64,
 }
 
-/// Runs it.
 pub fn run(args: &DigestArgs, log: &LogArgs) -> Result<(), Failure> {
     logging::start_client(log)?;
     let (answers, verdict) = runtime()?.block_on(compare(args))?;
@@ -60,7 +57,6 @@ pub fn run(args: &DigestArgs, log: &LogArgs) -> Result<(), Failure> {
     }
 }
 
-/// A member and what it last answered.
 #[derive(Clone, Debug)]
 struct Answer {
     id: u64,
@@ -133,12 +129,10 @@ fn table(answers: &[Answer]) -> String {
     table.to_string()
 }
 
-/// What the answers say.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Verdict {
-    /// All have the same.
     Equal,
-    /// They have not, or it cannot be told.
+    /// The contents differ, or could not be compared. The text says why.
     Bad(String),
 }
 
@@ -151,7 +145,7 @@ async fn compare(args: &DigestArgs) -> Result<(Vec<Answer>, Verdict)> {
     let members: Vec<(u64, String)> =
         client.cluster().await?.iter().map(|n| (n.id, n.address.to_string())).collect();
 
-    // Without --deep first: waiting costs little then.
+    // The first questions are without --deep, because waiting costs little then.
     let mut answers = ask(&client, &members, leader.id, &args.database, false).await?;
     let target = answers.iter().find(|a| a.leads).map_or(0, |a| a.digest.version);
     while answers.iter().any(|a| a.digest.version < target) {
@@ -164,8 +158,8 @@ async fn compare(args: &DigestArgs) -> Result<(Vec<Answer>, Verdict)> {
     let mut history = History::default();
     let mut deadline = deadline;
     if args.deep {
-        // Each compares its pages with its own digest, at whatever version it is. The digests are
-        // compared below, where members are soon met at one version.
+        // With --deep each member compares its pages with its own digest, at any version. The
+        // digests are compared below, where the members reach the same version sooner.
         let options = Options { call_timeout: DEEP_MAX, ..options };
         let deep = Client::new(args.server.server.iter().cloned(), options)?;
         answers = ask(&deep, &members, leader.id, &args.database, true).await?;
@@ -180,8 +174,8 @@ async fn compare(args: &DigestArgs) -> Result<(Vec<Answer>, Verdict)> {
             Some(verdict) => return Ok((answers, verdict)),
             None if Instant::now() > deadline => {
                 let why = format!(
-                    "the members were never at one version within {} s, as writes go on: \
-                     nothing is wrong so far, but try again when there are fewer",
+                    "the copies could not be compared: because of ongoing writes, the members were \
+                     never at one version within {} s; try again when there are fewer writes",
                     args.timeout
                 );
                 return Ok((answers, Verdict::Bad(why)));
@@ -198,12 +192,11 @@ fn behind(answers: &[Answer], target: u64, seconds: u64) -> Verdict {
         .map(|answer| format!("{} is at version {}", answer.name(), answer.digest.version))
         .collect();
     Verdict::Bad(format!(
-        "not everybody reached the leader's version {target} within {seconds} s: {}",
+        "some members did not reach the leader's version {target} within {seconds} s: {}",
         late.join(", ")
     ))
 }
 
-/// Asks all members at once.
 async fn ask(
     client: &Client,
     members: &[(u64, String)],
@@ -214,19 +207,18 @@ async fn ask(
     let one = async |(id, address): &(u64, String)| {
         let digest = client.at(address)?.digest(database, deep).await;
         let digest =
-            digest.with_context(|| format!("member {id} ({address}) does not tell its digest"))?;
+            digest.with_context(|| format!("member {id} ({address}) did not send its digest"))?;
         anyhow::Ok(Answer { id: *id, address: address.clone(), leads: *id == leader, digest })
     };
     futures::future::try_join_all(members.iter().map(one)).await
 }
 
-/// All that was answered so far: under a write load two members are rarely at one version at the
-/// same moment.
+/// All answers so far. Under writes two members rarely have the same version at the same moment.
 #[derive(Default)]
 struct History(Vec<Answer>);
 
 impl History {
-    /// Adds a round of answers; `None` while somebody has not been compared with the leader.
+    /// Adds a round of answers. Returns `None` until every member was compared with the leader.
     fn judge(&mut self, answers: &[Answer]) -> Option<Verdict> {
         if let Some(damaged) = answers.iter().find(|answer| answer.damaged()) {
             return Some(Verdict::Bad(format!("{} is damaged", damaged.name())));
@@ -307,7 +299,7 @@ mod tests {
         assert_eq!(
             behind(&[answer(1, 5, 7), answer(2, 3, 7)], 5, 30),
             Verdict::Bad(
-                "not everybody reached the leader's version 5 within 30 s: member 2 \
+                "some members did not reach the leader's version 5 within 30 s: member 2 \
                  (127.0.0.1:2) is at version 3"
                     .into()
             )

@@ -1,7 +1,6 @@
-//! `quire dump`: a database of a running cluster as a SQLite file.
+//! `quire dump`: copies a database of a running cluster to a SQLite file.
 //!
-//! *Invariant*: FILE appears whole, synced, or not at all, and nothing that was there before is
-//! touched.
+//! *Invariant*: the file appears whole and synced, or not at all. No existing file is changed.
 
 use std::path::{Path, PathBuf};
 
@@ -10,29 +9,27 @@ use clap::Args;
 use tokio::fs::{self, File, OpenOptions};
 use tokio::io::AsyncWriteExt;
 
-use crate::driver::{Client, Dump, Options};
+use quire_client::{Client, Dump, Options};
 
 use super::args::{LogArgs, ServerArgs};
 use super::{Failure, logging, runtime, say};
 
-/// `quire dump`.
 #[derive(Clone, Debug, Args)]
 pub struct DumpArgs {
     #[command(flatten)]
     server: ServerArgs,
-    /// Take the copy of this member, leader or not, which may be behind
+    /// Copy from this member instead of the leader; its data may be older
     #[arg(long, value_name = "ADDRESS")]
     at: Option<String>,
-    /// The database
+    /// Name of the database
     database: String,
-    /// The file to write; it must not exist
+    /// File to write; it must not exist
     file: PathBuf,
 }
 
-/// Runs it.
 pub fn run(args: &DumpArgs, log: &LogArgs) -> Result<(), Failure> {
     logging::start_client(log)?;
-    // Said before anything is asked; it is made sure at the end.
+    // This early check saves a useless download. The hard link at the end makes sure.
     if args.file.symlink_metadata().is_ok() {
         return Err(exists(&args.file));
     }
@@ -47,7 +44,7 @@ fn exists(file: &Path) -> Failure {
 }
 
 async fn dump(args: &DumpArgs) -> Result<u64, Failure> {
-    let usage = |error: crate::driver::DriverError| Failure::Usage(error.to_string());
+    let usage = |error: quire_client::DriverError| Failure::Usage(error.to_string());
     let mut client = Client::new(args.server.server.clone(), Options::default()).map_err(usage)?;
     if let Some(address) = &args.at {
         client = client.at(address).map_err(usage)?;
@@ -58,7 +55,7 @@ async fn dump(args: &DumpArgs) -> Result<u64, Failure> {
     partial.push(format!(".{}.partial", std::process::id()));
     let partial = PathBuf::from(partial);
     let written = write(&mut dump, &partial).await;
-    // A link does not replace what another made meanwhile, as a rename would.
+    // A hard link fails if the file exists meanwhile. A rename would replace it.
     let placed = match written {
         Ok(()) => fs::hard_link(&partial, &args.file).await.map_err(|error| match error.kind() {
             std::io::ErrorKind::AlreadyExists => exists(&args.file),
@@ -68,7 +65,7 @@ async fn dump(args: &DumpArgs) -> Result<u64, Failure> {
         }),
         Err(error) => Err(error.into()),
     };
-    // Only the name is missing afterwards, or the useless rest.
+    // Removes the second name of the file, or the incomplete copy.
     let _ = fs::remove_file(&partial).await;
     placed?;
     sync_directory(&args.file).await?;
@@ -86,7 +83,7 @@ async fn write(dump: &mut Dump, path: &Path) -> Result<()> {
     file.sync_all().await.with_context(name)
 }
 
-/// The name is durable too.
+/// Makes the file's name durable.
 async fn sync_directory(file: &Path) -> Result<()> {
     let directory = match file.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,

@@ -1,7 +1,6 @@
-//! `quire health`: whether nodes serve, for container health checks; or only whether their processes
-//! answer.
+//! `quire health`: checks that nodes serve, or only that they answer. Containers use it.
 //!
-//! *Invariant*: it succeeds only if *every* address given is well.
+//! *Invariant*: it succeeds only if *every* given address is healthy.
 
 use std::time::Duration;
 
@@ -11,22 +10,20 @@ use clap::Args;
 use super::args::{DEFAULT_SERVER, LogArgs};
 use super::{Failure, ask, logging, runtime, say};
 
-/// `quire health`.
 #[derive(Clone, Debug, Args)]
 pub struct HealthArgs {
     /// Addresses of the nodes to ask [default: this machine's node: $QUIRE_ADDRESS, or its entry in
     /// $QUIRE_CLUSTER, or 127.0.0.1:9001]
     #[arg(long, value_name = "ADDRESSES", env = "QUIRE_SERVER", value_delimiter = ',')]
     server: Vec<String>,
-    /// Only ask whether the process answers, for liveness probes: a node without a leader is alive
+    /// Check only that the process answers, even without a leader (for liveness probes)
     #[arg(long)]
     live: bool,
-    /// How long each node has to answer, in seconds
+    /// Time limit for each node's answer, in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 3)]
     timeout: u64,
 }
 
-/// Runs it.
 pub fn run(args: &HealthArgs, log: &LogArgs) -> Result<(), Failure> {
     logging::start_client(log)?;
     let within = Duration::from_secs(args.timeout);

@@ -1,12 +1,12 @@
-//! A cluster on this machine, each node a child process of this same executable: started,
-//! restarted when it dies, stopped. `quire up` and `quire bench` run on it.
+//! A cluster on this machine. Each node is a child process of this executable. `quire up` and
+//! `quire bench` start, restart and stop the nodes here.
 //!
-//! A node's log goes straight to its file `node.log`, so that a node never waits for whoever
-//! reads; warnings are copied from there to this process's stderr. Its standard input is a pipe
-//! from this process and ends with it (`serve --parent-pipe`), however this process ends.
+//! A node writes its log to the file `node.log`, so it never waits for a reader. This process
+//! copies warnings from there to its own stderr. A node's standard input is a pipe from this
+//! process. When this process ends, the pipe ends, and the node stops (`serve --parent-pipe`).
 //!
-//! *Invariant*: every process started here is stopped by its own id, and none outlives this one
-//! by more than its graceful stop.
+//! *Invariant*: every child process is stopped by its own id. None outlives this process by more
+//! than a graceful stop.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -23,30 +23,30 @@ use tokio_util::sync::CancellationToken;
 use super::args::{LogArgs, NodeArgs};
 use super::ask::{self, Member};
 use super::{Failure, say};
-use crate::disk::create_private_dir;
+use quire_disk::create_private_dir;
 
-/// How long a node has to stop before it is killed.
+/// Time limit of a node's stop. After it the node is killed.
 const STOP_MAX: Duration = Duration::from_secs(10);
 
-/// The first pause before a node that died is started again; it doubles ...
+/// First pause before a node is restarted. Each further pause is twice as long.
 const RESTART_PAUSE_MIN: Duration = Duration::from_millis(100);
 
-/// ... up to this.
+/// Longest pause before a node is restarted.
 const RESTART_PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// A node that ran this long has started well: the pause is the first one again.
+/// After a run of this length the pause starts again at the first value.
 const RAN_WELL: Duration = Duration::from_secs(2);
 
-/// A node that ends by exit code 2 (it must be mended by hand) so often in a row is given up.
+/// Number of exits with code 2 in a row after which a node is given up. That code means that a
+/// person must fix something.
 const REFUSALS_MAX: u32 = 3;
 
-/// A log that has grown to this is put aside (as `node.log.old`) when the cluster starts.
+/// Size from which a log is renamed to `node.log.old` when the cluster starts.
 const LOG_BYTES_MAX: u64 = 64 << 20;
 
-/// How often the logs are looked at for warnings.
 const LOG_POLL: Duration = Duration::from_millis(200);
 
-/// The variables of a node's configuration that its place in the cluster decides.
+/// Variables that this process replaces by flags for each node.
 const DECIDED_HERE: [&str; 8] = [
     "QUIRE_CONFIG",
     "QUIRE_DATA_DIR",
@@ -58,22 +58,19 @@ const DECIDED_HERE: [&str; 8] = [
     "QUIRE_BOOTSTRAP",
 ];
 
-/// One node to run.
 #[derive(Clone, Debug)]
 pub struct NodePlan {
-    /// Its id, from 1.
     pub id: u16,
-    /// Its address.
     pub address: String,
-    /// Its data directory, which also holds `node.pid` and `node.log`.
+    /// Data directory, which also has `node.pid` and `node.log`.
     pub dir: PathBuf,
-    /// All nodes.
+    /// Addresses of all nodes.
     pub cluster: Vec<String>,
-    /// More flags for `serve`.
+    /// Additional flags for `serve`.
     pub flags: Vec<String>,
 }
 
-/// Plans a cluster: node N of 1, 2, ... in `dir/N` at the Nth of `addresses`.
+/// Plans a cluster. Node N uses the directory `dir/N` and the Nth of `addresses`.
 pub fn plan(dir: &Path, addresses: &[String], flags: &[String]) -> Vec<NodePlan> {
     let node = |(id, address): (u16, &String)| NodePlan {
         id,
@@ -85,19 +82,18 @@ pub fn plan(dir: &Path, addresses: &[String], flags: &[String]) -> Vec<NodePlan>
     (1..).zip(addresses).map(node).collect()
 }
 
-/// Checks what every node will be told (`set`: keys with values), before any is started.
+/// Checks the common configuration (`set`: keys with values) before any node starts.
 pub fn check_settings(set: &[String], log: &LogArgs) -> Result<(), Failure> {
     NodeArgs { set: set.to_vec(), ..NodeArgs::default() }.load_without(&DECIDED_HERE, log).map(drop)
 }
 
-/// The same as flags of `serve`.
+/// Returns the common configuration as flags of `serve`.
 pub fn flags(set: &[String], log: &LogArgs) -> Vec<String> {
     let mut flags = log.as_flags();
     flags.extend(set.iter().flat_map(|text| ["--set".to_owned(), text.clone()]));
     flags
 }
 
-/// A running cluster.
 pub struct LocalCluster {
     addresses: Vec<String>,
     stop: CancellationToken,
@@ -107,7 +103,7 @@ pub struct LocalCluster {
 }
 
 impl LocalCluster {
-    /// Starts all nodes; does not wait for them. Must be called on the runtime.
+    /// Starts all nodes without waiting for them. The caller must be on the runtime.
     pub fn start(nodes: Vec<NodePlan>) -> Result<LocalCluster> {
         let program = std::env::current_exe().context("cannot find this executable")?;
         let (stop, ended) = (CancellationToken::new(), CancellationToken::new());
@@ -121,18 +117,18 @@ impl LocalCluster {
         Ok(LocalCluster { addresses, stop, ended, keepers, copiers })
     }
 
-    /// The addresses of its nodes, by id.
+    /// Returns the nodes' addresses in the order of their ids.
     pub fn addresses(&self) -> &[String] {
         &self.addresses
     }
 
-    /// Waits until nodes cannot be kept running that a majority needs, and says why. (With fewer
-    /// gone, the others go on.)
+    /// Waits until too few nodes for a majority can be kept running, and returns the reason. While
+    /// a majority runs, it only prints each failure.
     pub async fn broken(&mut self) -> anyhow::Error {
         loop {
             match self.keepers.join_next().await {
                 Some(Ok(Err(error))) if self.keepers.len() > self.addresses.len() / 2 => {
-                    say(format_args!("{error:#}; the others go on without it"));
+                    say(format_args!("{error:#}; the other nodes keep running"));
                 }
                 Some(Ok(Err(error))) => return error,
                 Some(Err(error)) => return error.into(),
@@ -142,7 +138,6 @@ impl LocalCluster {
         }
     }
 
-    /// Stops all nodes and waits for their end.
     pub async fn stop(self) {
         let LocalCluster { stop, ended, mut keepers, mut copiers, .. } = self;
         stop.cancel();
@@ -152,7 +147,7 @@ impl LocalCluster {
     }
 }
 
-/// Waits until every node is a member and all agree on a leader.
+/// Waits until every node is a member and all nodes name the same leader.
 pub async fn leader(addresses: &[String]) -> Member {
     let mut told = Instant::now();
     loop {
@@ -210,13 +205,13 @@ impl NodePlan {
             command.env_remove(name);
         }
         command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log.try_clone()?);
-        // A Ctrl-C on the terminal is for this process alone, which then stops its nodes.
+        // Ctrl-C on the terminal then reaches only this process, which stops its nodes.
         command.process_group(0).kill_on_drop(true);
         command.spawn().with_context(|| format!("cannot start node {}", self.id))
     }
 
-    /// The last line of the log, for a message.
-    fn last_words(&self) -> String {
+    /// Returns the last line of the log, for a message.
+    fn last_log_line(&self) -> String {
         const END_BYTES: u64 = 4096;
         let path = self.log_path();
         let len = std::fs::metadata(&path).map_or(0, |data| data.len());
@@ -227,14 +222,14 @@ impl NodePlan {
     }
 }
 
-/// Keeps one node running until told to stop; an error when it cannot be kept running.
+/// Keeps one node running until `stop`. Returns an error if the node cannot be kept running.
 async fn keep(program: PathBuf, node: NodePlan, log: File, stop: CancellationToken) -> Result<()> {
     let mut pause = RESTART_PAUSE_MIN;
     let mut refusals = 0;
     loop {
         let started = Instant::now();
         let mut child = node.spawn(&program, &log)?;
-        // Taken out, else waiting for the child would close it.
+        // Otherwise `child.wait()` would close the pipe.
         let parent_pipe = child.stdin.take();
         write_pid(&node, &child)?;
         let status = tokio::select! {
@@ -249,7 +244,7 @@ async fn keep(program: PathBuf, node: NodePlan, log: File, stop: CancellationTok
         remove_pid(&node);
         refusals = if status.code() == Some(2) { refusals + 1 } else { 0 };
         if refusals == REFUSALS_MAX {
-            bail!("node {} does not start: {}", node.id, node.last_words());
+            bail!("node {} does not start: {}", node.id, node.last_log_line());
         }
         if started.elapsed() >= RAN_WELL {
             pause = RESTART_PAUSE_MIN;
@@ -284,17 +279,17 @@ fn write_pid(node: &NodePlan, child: &Child) -> Result<()> {
 }
 
 fn remove_pid(node: &NodePlan) {
-    // Gone already is as good.
+    // The file may be gone already.
     let _ = std::fs::remove_file(node.pid_path());
 }
 
-/// The end of its standard input, by which a node knows that the others stop as well and that there
-/// is nobody to hand leadership to; patience; SIGKILL.
+/// Stops a node. Its standard input ends first. That tells the node that the whole cluster stops,
+/// so it hands no leadership over. After the time limit it is killed.
 async fn terminate(node: &NodePlan, child: &mut Child, parent_pipe: Option<ChildStdin>) {
     drop(parent_pipe);
-    // The child is not reaped yet, so the id is still its own.
+    // The child is not reaped yet, so no other process can have its id.
     if let Some(pid) = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)) {
-        // One that is paused would not notice.
+        // A paused process would not notice the end of its input.
         let _ = kill_process(pid, Signal::CONT);
     }
     if tokio::time::timeout(STOP_MAX, child.wait()).await.is_err() {
@@ -303,12 +298,12 @@ async fn terminate(node: &NodePlan, child: &mut Child, parent_pipe: Option<Child
     }
 }
 
-/// Copies what a node warns of from its log to stderr, with the node's number before it.
+/// Copies warnings from a node's log to stderr, after the node's number.
 async fn copy_warnings(id: u16, path: PathBuf, ended: CancellationToken) {
     let mut offset = std::fs::metadata(&path).map_or(0, |data| data.len());
     let mut partial = Vec::new();
     loop {
-        // One more look after the end: what a node says last matters most.
+        // Reads again after the end, because the last lines matter most.
         let last_look = ended.is_cancelled();
         let news = read_from(&path, offset).unwrap_or_default();
         offset += news.len() as u64;
@@ -317,7 +312,7 @@ async fn copy_warnings(id: u16, path: PathBuf, ended: CancellationToken) {
             let line: Vec<u8> = partial.drain(..=end).collect();
             let line = String::from_utf8_lossy(&line);
             if is_warning(&line) {
-                // Without a stderr there is nobody to tell.
+                // Without stderr the warning is lost.
                 let _ = write!(std::io::stderr(), "[{id}] {line}");
             }
         }
@@ -328,7 +323,6 @@ async fn copy_warnings(id: u16, path: PathBuf, ended: CancellationToken) {
     }
 }
 
-/// At most a piece of the file, from `offset`.
 fn read_from(path: &Path, offset: u64) -> std::io::Result<Vec<u8>> {
     const PIECE_BYTES: u64 = 256 << 10;
     let mut file = File::open(path)?;
@@ -338,8 +332,7 @@ fn read_from(path: &Path, offset: u64) -> std::io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Whether a line of a log, in either format, is a warning, an error, or the one line by which a
-/// process fails.
+/// Returns true for a warning, an error, or the last line of a failed process, in text or JSON.
 fn is_warning(line: &str) -> bool {
     let level = line.split_whitespace().nth(1).unwrap_or_default();
     let head: String = line.chars().take(60).collect();

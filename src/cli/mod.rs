@@ -1,11 +1,12 @@
-//! The subcommands of `quire`: the command line, what it prints, and its exit codes.
+//! The subcommands of `quire`: command line, output and exit codes.
 //!
-//! Exit codes: 0; 1 when what was asked for failed; 2 when the command line, the configuration or
-//! the machine (an address in use, another cluster's data directory) must be mended first. Errors
-//! are one line on stderr; logs go to stderr, results to stdout.
+//! Exit code 0 means success, and 1 means that the operation failed. Exit code 2 means that the
+//! user must first fix the command line, the configuration or the machine. Examples are an address
+//! in use and a data directory of another cluster. An error is one line on stderr. Logs go to
+//! stderr, and results to stdout.
 //!
-//! *Invariant*: nothing below this module reads the command line or decides an exit code. Nothing
-//! below it prints, but for one line: why an embedded node has ended, where no log is kept.
+//! *Invariant*: only this module reads the command line and decides exit codes. Modules below it
+//! print nothing, with one exception: the reason for the end of an embedded node without a log.
 
 mod args;
 pub mod ask;
@@ -48,38 +49,37 @@ struct Cli {
 enum Command {
     /// Run one node
     Serve(serve::ServeArgs),
-    /// Run a whole cluster on this machine, each node a process of its own
+    /// Run a whole cluster on this machine, with one process for each node
     Up(up::UpArgs),
     /// Run SQL: a shell, one statement, or a script
     Sql(shell::SqlArgs),
     /// List, add, remove and change the members of a cluster
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Check, flatten and follow the updates of an application's schema
+    /// Create, check and print the schema updates of an application, and show their status
     #[command(subcommand)]
     Schema(schema::SchemaCommand),
-    /// List who is connected and who is in the way of others, and end it
+    /// List the clients' sessions, or end one
     Sessions(sessions::SessionsArgs),
     /// Compare the members' copies of a database
     Digest(digest::DigestArgs),
     /// Copy a database out as a SQLite file
     Dump(dump::DumpArgs),
-    /// Get what is whole out of the data directory of a stopped node
+    /// Copy the undamaged data out of a stopped node's data directory
     Salvage(salvage::SalvageArgs),
     /// Measure a cluster against a local SQLite file
     Bench(bench::BenchArgs),
-    /// Ask whether nodes answer and know a leader
+    /// Check that nodes answer and know a leader
     Health(health::HealthArgs),
     /// Check a configuration file, or show the configuration in effect
     Config(config::ConfigArgs),
 }
 
-/// Why a command did not do what it was asked for.
 #[derive(Debug)]
 pub enum Failure {
-    /// The command line, the configuration or the machine must be mended first: exit code 2.
+    /// The user must first fix the command line, the configuration or the machine: exit code 2.
     Usage(String),
-    /// It was tried and failed: exit code 1.
+    /// The operation failed: exit code 1.
     Operation(anyhow::Error),
 }
 
@@ -95,7 +95,6 @@ impl From<ConfigError> for Failure {
     }
 }
 
-/// Parses the command line and runs the subcommand it names.
 pub fn main() -> ExitCode {
     match Cli::try_parse() {
         Ok(cli) => finish(run(cli)),
@@ -106,7 +105,7 @@ pub fn main() -> ExitCode {
 fn run(cli: Cli) -> Result<ExitCode, Failure> {
     let log = &cli.log;
     match cli.command {
-        // Tells by its exit code whether the statements succeeded.
+        // Its exit code depends on the statements.
         Command::Sql(args) => return sql(args, log),
         Command::Serve(args) => serve::run(&args, log)?,
         Command::Up(args) => up::run(&args, log)?,
@@ -137,16 +136,16 @@ fn finish(outcome: Result<ExitCode, Failure>) -> ExitCode {
         Err(Failure::Operation(error)) => (1, format!("{error:#}")),
         Err(Failure::Usage(line)) => (2, line),
     };
-    complain(&line);
+    print_error(&line);
     ExitCode::from(code)
 }
 
-/// Help and version as they are; anything else in one line.
+/// Prints help and version unchanged, and any other message in one line.
 fn refuse(error: &clap::Error) -> ExitCode {
     use clap::error::ErrorKind;
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
-            // A closed pipe is no reason to fail.
+            // A closed pipe is not an error.
             let _ = error.print();
             ExitCode::SUCCESS
         }
@@ -155,13 +154,13 @@ fn refuse(error: &clap::Error) -> ExitCode {
             ExitCode::from(2)
         }
         _ => {
-            complain(&in_one_line(&error.to_string()));
+            print_error(&in_one_line(&error.to_string()));
             ExitCode::from(2)
         }
     }
 }
 
-/// Clap's message without its usage block, its paragraphs joined.
+/// Joins the paragraphs of Clap's message, without its usage block.
 fn in_one_line(message: &str) -> String {
     let body = message.split("\nUsage:").next().unwrap_or(message);
     let body = body.split("\nFor more information").next().unwrap_or(body);
@@ -177,21 +176,19 @@ fn in_one_line(message: &str) -> String {
     line
 }
 
-/// The one line on stderr by which a command fails.
-fn complain(line: &str) {
+fn print_error(line: &str) {
     let line = line.trim_end().replace('\n', " ");
-    // Nobody to tell when stderr is gone; the exit code says it too.
+    // If stderr is closed, the exit code still reports the error.
     let _ = writeln!(std::io::stderr(), "quire: {line}");
 }
 
-/// A line of results. A reader that went away (`quire ... | head -1`) is no reason to fail.
+/// Prints a line of results. A closed pipe (`quire ... | head -1`) is not an error.
 fn say(line: impl std::fmt::Display) {
     let mut out = std::io::stdout().lock();
     let _ = writeln!(out, "{line}");
     let _ = out.flush();
 }
 
-/// The multi-threaded runtime of the commands.
 fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     tokio::runtime::Builder::new_multi_thread()
         .enable_all()

@@ -1,15 +1,15 @@
-//! Which ports of this machine are free.
+//! Search for free ports on this machine.
 //!
-//! *Invariant*: a port found busy is named together with the option that chooses another.
+//! *Invariant*: an error names the busy port and the option that chooses another one.
 
 use std::net::{Ipv4Addr, TcpListener};
 
 use super::Failure;
 
-/// Where the nodes of a cluster on one machine listen.
+/// Address on which the nodes of a local cluster listen.
 pub const HOST: Ipv4Addr = Ipv4Addr::LOCALHOST;
 
-/// Checks that `count` ports from `first` upward exist and are free.
+/// Checks that the `count` ports from `first` upward exist and are free.
 pub fn check(first: u16, count: u16) -> Result<(), Failure> {
     let Some(last) = first.checked_add(count.saturating_sub(1)) else {
         return Err(Failure::Usage(format!(
@@ -32,9 +32,9 @@ pub fn check(first: u16, count: u16) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Finds `count` free ports, anywhere.
+/// Finds `count` free ports.
 pub fn find(count: u16) -> std::io::Result<Vec<u16>> {
-    // All are held until all are found, so that they differ.
+    // All listeners stay open until the end, so that the ports differ.
     let listeners: Vec<TcpListener> =
         (0..count).map(|_| TcpListener::bind((HOST, 0))).collect::<Result<_, _>>()?;
     listeners.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
@@ -47,7 +47,7 @@ mod tests {
     use super::{Failure, HOST, check, find};
 
     #[test]
-    fn a_busy_port_is_named_with_the_mend() {
+    fn a_busy_port_is_named_with_the_fix() {
         let taken = TcpListener::bind((HOST, 0)).unwrap();
         let port = taken.local_addr().unwrap().port();
         let Failure::Usage(line) = check(port, 1).unwrap_err() else { panic!("not usage") };

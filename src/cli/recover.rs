@@ -1,12 +1,12 @@
-//! `quire cluster recover`: the quorum is lost for good, and one of the data directories that are
-//! left becomes a cluster of its own.
+//! `quire cluster recover`: makes a cluster of one data directory when the quorum is lost for good.
 //!
-//! It shows what each directory holds, picks the newest (last term, then index), and makes its node
-//! the only member; the others join anew, with new directories. It refuses while any member of the
-//! old cluster answers: with a quorum nothing is lost, and a lone one may hold more than the
-//! directories given.
+//! It shows the content of each directory and chooses the newest one (last term, then index). The
+//! node of that directory becomes the only member. The other nodes join again with new directories.
 //!
-//! *Invariant*: nothing is changed before everything was checked and the person has said yes.
+//! It refuses while any member of the old cluster answers. With a quorum nothing is lost, and a
+//! single member may have more data than the given directories.
+//!
+//! *Invariant*: it changes nothing before all checks have passed and the user has agreed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal, Write};
@@ -18,34 +18,32 @@ use clap::Args;
 use comfy_table::{Table, presets};
 use serde::Serialize;
 
-use crate::base::address::for_members;
-use crate::base::{Env, NodeId};
 use crate::node::NodeError;
 use crate::node::offline::Offline;
 use crate::raft::connection::Dialer;
 use crate::server::listen::AnyDialer;
+use quire_base::address::for_members;
+use quire_base::{Env, NodeId};
 
 use super::args::LogArgs;
 use super::{Failure, logging, runtime, say};
 
-/// `quire cluster recover`.
 #[derive(Clone, Debug, Args)]
 pub struct RecoverArgs {
-    /// The data directories that are left, of nodes that are stopped
+    /// Remaining data directories, of stopped nodes
     #[arg(value_name = "DIR", required = true)]
     dirs: Vec<PathBuf>,
-    /// Do it without asking
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
     /// Print a JSON object for each directory, and one for what was done, one on a line
     #[arg(long)]
     json: bool,
-    /// How long a member has to accept a connection before it is taken for gone, in seconds
+    /// Time limit for connecting to a member, in seconds; after it the member counts as lost
     #[arg(long, value_name = "SECONDS", default_value_t = 2)]
     timeout: u64,
 }
 
-/// A directory, as it is shown.
 #[derive(Serialize)]
 struct Line {
     dir: String,
@@ -59,7 +57,6 @@ struct Line {
     newest: bool,
 }
 
-/// What was done.
 #[derive(Serialize)]
 struct Done<'a> {
     recovered: &'a str,
@@ -68,7 +65,6 @@ struct Done<'a> {
     kept: &'a str,
 }
 
-/// Runs it.
 pub fn run(args: &RecoverArgs, log: &LogArgs) -> Result<(), Failure> {
     logging::start_client(log)?;
     let mut found = Vec::new();
@@ -80,7 +76,7 @@ pub fn run(args: &RecoverArgs, log: &LogArgs) -> Result<(), Failure> {
         found.push((name, Offline::open(dir).map_err(refused)?));
     }
     let clusters: BTreeSet<u64> = found.iter().map(|(_, offline)| offline.cluster()).collect();
-    // The first of those that are equally new.
+    // Of equally new directories the first one is chosen.
     let newest = (0..found.len()).rev().max_by_key(|i| found[*i].1.last()).unwrap_or(0);
     show(&found, newest, args.json)?;
     if clusters.len() > 1 {
@@ -99,17 +95,16 @@ pub fn run(args: &RecoverArgs, log: &LogArgs) -> Result<(), Failure> {
         return Ok(());
     }
     say(format_args!(
-        "{dir}: node {node} is the only member now, in a cluster of its own; a copy of what was \
-         changed is in {dir}/{kept}\n\
+        "{dir}: node {node} is now the only member of a new cluster; the old versions of the \
+         changed files are in {dir}/{kept}\n\
          Start it:               quire serve --dir {dir} --address {address}\n\
          Then each other member: quire serve --dir NEW-DIRECTORY --address ITS-ADDRESS --join \
          {address}\n\
-         Set every other old directory aside: its node must not be started again."
+         Move every other old directory away: its node must not be started again."
     ));
     Ok(())
 }
 
-/// Why a data directory is refused.
 pub fn refused(error: NodeError) -> Failure {
     if error.is_configuration() {
         Failure::Usage(error.to_string())
@@ -160,7 +155,7 @@ fn show(found: &[(String, Offline)], newest: usize, json: bool) -> anyhow::Resul
     Ok(())
 }
 
-/// The members at whose addresses somebody accepts a connection.
+/// Returns the members that accept a connection at their address.
 async fn alive(chosen: &Offline, within: Duration) -> BTreeSet<NodeId> {
     let asked = chosen.members.addresses.iter().map(|(id, address)| async move {
         let dialed =
@@ -186,19 +181,19 @@ fn check_lost(chosen: &Offline, alive: &BTreeSet<NodeId>) -> Result<(), Failure>
         )
     } else {
         format!(
-            "members {named} still answer, and may hold more than these directories; nothing was \
-             changed: stop them first, and name their directories too"
+            "members {named} still answer, and may have newer data than these directories; nothing \
+             was changed: stop them first, and name their directories too"
         )
     }))
 }
 
-/// Asks, on a terminal; elsewhere `--yes` must have been said.
+/// Asks the user on a terminal. Without a terminal `--yes` is required.
 fn agree(args: &RecoverArgs, dir: &str, chosen: &Offline) -> Result<(), Failure> {
     if args.yes {
         return Ok(());
     }
     let changes = format!(
-        "node {} of {dir} becomes the only member; what only the lost members had is gone",
+        "node {} of {dir} becomes the only member; data that only the lost members had is lost",
         chosen.node()
     );
     let unchanged = || Failure::Usage(format!("nothing was changed; with --yes, {changes}"));
@@ -206,7 +201,7 @@ fn agree(args: &RecoverArgs, dir: &str, chosen: &Offline) -> Result<(), Failure>
         return Err(unchanged());
     }
     let mut err = io::stderr();
-    let asked = write!(err, "{changes}. Go on? [yes/NO] ").and_then(|()| err.flush());
+    let asked = write!(err, "{changes}. Continue? [yes/NO] ").and_then(|()| err.flush());
     let mut answer = String::new();
     let read = asked.and_then(|()| io::stdin().read_line(&mut answer));
     match read {

@@ -1,10 +1,10 @@
-//! `quire salvage`: the databases of a data directory whose node does not run, as SQLite files, also where
-//! they are damaged and no other member has a copy.
+//! `quire salvage`: copies the databases of a stopped node to SQLite files. It also works on
+//! damaged databases that no other member has.
 //!
-//! A damaged page is empty in its file. SQLite reads the tables that have none; `.recover` of the sqlite3
-//! shell gets all rows out that are whole, which this does not try.
+//! A damaged page becomes an empty page in the file. SQLite can read every table without such
+//! pages. To get all undamaged rows, use `.recover` of the sqlite3 shell on the file.
 //!
-//! *Invariant*: no file that is there is touched.
+//! *Invariant*: no existing file is changed.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Write as _};
@@ -19,16 +19,14 @@ use super::args::LogArgs;
 use super::recover::refused;
 use super::{Failure, logging, say};
 
-/// `quire salvage`.
 #[derive(Clone, Debug, Args)]
 pub struct SalvageArgs {
-    /// The data directory, of a node that is stopped
+    /// Data directory of a stopped node
     dir: PathBuf,
-    /// Where to write NAME.db of each database: a new directory [default: DIR-salvaged]
+    /// New directory, for a file NAME.db of each database [default: DIR-salvaged]
     to: Option<PathBuf>,
 }
 
-/// Runs it.
 pub fn run(args: &SalvageArgs, log: &LogArgs) -> Result<(), Failure> {
     logging::start_client(log)?;
     let to = args.to.clone().unwrap_or_else(|| {
@@ -55,7 +53,7 @@ pub fn run(args: &SalvageArgs, log: &LogArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Writes a database; how many of its pages are damaged.
+/// Writes a database to `file`. Returns the number of damaged pages.
 fn write(database: &Salvaged, file: &Path) -> Result<u32> {
     let mut out = BufWriter::new(OpenOptions::new().write(true).create_new(true).open(file)?);
     let mut content = vec![0; database.page_size];
@@ -74,10 +72,10 @@ fn write(database: &Salvaged, file: &Path) -> Result<u32> {
 fn report(database: &Salvaged, file: &Path, damaged: u32) -> String {
     let (pages, at) = (database.pages, file.display());
     let mut line = match damaged {
-        0 => format!("{at}: all of its {pages} pages are whole"),
+        0 => format!("{at}: all {pages} pages are undamaged"),
         _ => format!(
-            "{at}: {damaged} of {pages} pages are damaged, and empty there; to get every row that is whole: \
-             sqlite3 {at} .recover | sqlite3 NEW.db"
+            "{at}: {damaged} of {pages} pages are damaged and left empty; to get every undamaged \
+             row: sqlite3 {at} .recover | sqlite3 NEW.db"
         ),
     };
     if let Some(why) = &database.lost {

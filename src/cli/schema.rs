@@ -1,7 +1,6 @@
-//! `quire schema`: the updates of an application's schema, and where a cluster stands with them.
+//! `quire schema`: updates of an application's schema, and the state of each node's schema gate.
 //!
-//! *Invariant*: `check` and a `dump` without a database touch nothing but memory; `new` never
-//! overwrites a file.
+//! *Invariant*: `check`, and `dump` without a database, work in memory. `new` overwrites no file.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -12,20 +11,19 @@ use clap::{Args, Subcommand};
 use comfy_table::{Table, presets};
 use serde::Serialize;
 
-use crate::cluster::{self, Local, Module, Replicated, Schema, standard_module};
-use crate::driver::{Client, Options, SchemaStatus};
 use crate::node::{EXTENSIONS, MODULE, read_extensions};
+use quire_client::{Client, Options, SchemaStatus};
+use quire_schema::{self, Local, Module, Replicated, Schema, standard_module};
 
 use super::args::{LogArgs, ServerArgs};
 use super::{Failure, logging, runtime, say};
 
-/// A member has this long to say where its gate stands.
+/// Time limit of a member's answer about its gate.
 const ASK_MAX: Duration = Duration::from_secs(2);
 
-/// `quire schema`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum SchemaCommand {
-    /// Where each node stands: its level, and whether its gate is open
+    /// Show each node's schema level, and whether its gate is open
     Status {
         #[command(flatten)]
         server: ServerArgs,
@@ -39,30 +37,28 @@ pub enum SchemaCommand {
     Dump {
         #[command(flatten)]
         dir: Dir,
-        /// The database to read; without it, the updates are applied in memory
+        /// Database to read; without it, the updates are applied in memory
         #[arg(long, value_name = "NAME")]
         database: Option<String>,
         #[command(flatten)]
         server: ServerArgs,
     },
-    /// Make the file of the next update
+    /// Create the file of the next update
     New {
         #[command(flatten)]
         dir: Dir,
-        /// What it does, in words: add_email
+        /// Short name of the update, such as add_email
         name: String,
     },
 }
 
-/// Where the updates are.
 #[derive(Clone, Debug, Args)]
 pub struct Dir {
-    /// The directory of the updates
+    /// Directory of the updates
     #[arg(long, value_name = "DIR", default_value = "schema")]
     dir: PathBuf,
 }
 
-/// Runs it.
 pub fn run(command: &SchemaCommand, log: &LogArgs) -> Result<(), Failure> {
     logging::start_client(log)?;
     Ok(runtime()?.block_on(perform(command))?)
@@ -90,7 +86,7 @@ fn client(server: &ServerArgs) -> Result<Client> {
     Ok(Client::new(server.server.iter().cloned(), Options::default())?)
 }
 
-/// A dump ends with a line end of its own.
+/// The text has its own line end.
 fn print(text: &str) -> Result<()> {
     say(text.trim_end());
     Ok(())
@@ -110,9 +106,9 @@ async fn check(dir: &Path) -> Result<()> {
         "{}: ok: {} updates on top of the node's own {own}, {} API extensions: level ({}, {})",
         dir.display(),
         schema.len() - own,
-        cluster::ApiExtensions::count(&extensions),
+        quire_schema::ApiExtensions::count(&extensions),
         schema.len(),
-        cluster::ApiExtensions::count(&extensions),
+        quire_schema::ApiExtensions::count(&extensions),
     ));
     Ok(())
 }
@@ -146,7 +142,7 @@ struct Line {
     api_extensions: u64,
     status: String,
     message: String,
-    /// What the node itself says; nothing where it does not answer.
+    /// State of the gate as the node itself reports it, or `None` without an answer.
     gate: Option<String>,
 }
 
@@ -183,7 +179,7 @@ async fn status(client: &Client, json: bool) -> Result<()> {
     }
 }
 
-/// What the leader says of the gate, or any member that has one; `None` where none has.
+/// Asks the leader for the state of the gate, else any member. `None`: no member has a gate.
 pub(super) async fn ask(client: &Client) -> Result<Option<SchemaStatus>> {
     if let Ok(status) = client.schema().await {
         return Ok(Some(status));

@@ -1,10 +1,9 @@
-//! `quire serve`: one node, until a signal, its parent's end or a fatal error stops it.
+//! `quire serve`: runs one node until a signal, the end of its parent process, or a fatal error.
 //!
-//! SIGHUP makes it read its configuration again; of what has changed it takes over
-//! `limits.disk_budget` at once, the rest at its next start.
+//! SIGHUP makes it read its configuration again. `limits.disk_budget` changes at once, and all
+//! other changes wait for the next start.
 //!
-//! *Invariant*: after the first signal to stop the process ends within [`STOP_MAX`]; after the
-//! second at once.
+//! *Invariant*: the process ends within [`STOP_MAX`] after a signal, and at once after a second.
 
 use std::os::fd::AsFd;
 use std::time::Duration;
@@ -21,43 +20,41 @@ use crate::node::{Config, Node, NodeError};
 use super::args::{LogArgs, NodeArgs};
 use super::{Failure, logging};
 
-/// How long a stop may take: leadership handed over, what is running finished.
+/// Time limit of a stop. It includes the handover of leadership and the end of running requests.
 const STOP_MAX: Duration = Duration::from_secs(9);
 
-/// `quire serve`.
 #[derive(Clone, Debug, Args)]
 pub struct ServeArgs {
     #[command(flatten)]
     node: NodeArgs,
-    /// Go on without the end of the Raft log, where it is lost and no other node votes
+    /// Start without the lost end of the Raft log, if no other node votes
     #[arg(long)]
     accept_loss: bool,
-    /// Stop when standard input, a pipe, ends: so a node never outlives what started it
+    /// Stop when standard input (a pipe) ends, so that the node ends with its parent process
     #[arg(long, hide = true)]
     parent_pipe: bool,
 }
 
-/// Runs it.
 pub fn run(args: &ServeArgs, log: &LogArgs) -> Result<(), Failure> {
     let config = Config { accept_loss: args.accept_loss, ..args.node.load(log)? };
     logging::start(&config.log)?;
-    // It only waits: the node has threads of its own.
+    // One thread is enough, because the node has its own threads.
     let runtime = Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| anyhow!("cannot wait for signals: {error}"))?;
     raise_file_limit();
     let outcome = runtime.block_on(serve(config, args.parent_pipe, || args.node.load(log)));
-    // Whatever still runs must not hold up the exit: what had to be finished was awaited.
+    // All necessary work is done here, so the exit does not wait for the rest.
     runtime.shutdown_background();
     outcome
 }
 
-/// Files and sockets that this process may open: as many as the system lets it. The soft limit is
-/// often 1,024, which is as many as clients may connect.
+/// Raises the limit of open files and sockets to the system's maximum. The default is often 1,024,
+/// but that many clients alone may connect.
 fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Nofile);
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }) {
-        tracing::warn!(%error, current = limit.current, "the limit of open files stays as it is");
+        tracing::warn!(%error, current = limit.current, "cannot raise the limit of open files");
     }
 }
 
@@ -80,7 +77,8 @@ async fn serve(
     let ended = loop {
         tokio::select! {
             why = stop.requested() => break Ok(why),
-            why = node.wait_fatal() => return Err(anyhow!("the node cannot go on: {why}").into()),
+            why = node.wait_fatal() => return Err(anyhow!("the node cannot continue: \
+                                                           {why}").into()),
             why = node.wait_gate_failed() => break Err(why),
             _ = reload.recv() => config = reloaded(&node, config, &load),
         }
@@ -90,7 +88,7 @@ async fn serve(
     notify("STOPPING=1");
     let stopped = async {
         match &ended {
-            // So do all nodes that it started.
+            // All nodes that the parent started stop now as well.
             Ok(Why::ParentEnded) => node.stop_with_cluster().await,
             Ok(Why::Signal(_)) | Err(_) => node.stop().await,
         }
@@ -98,28 +96,29 @@ async fn serve(
     tokio::select! {
         () = stopped => match ended {
             Ok(_) => Ok(()),
-            // The gate was not passed.
+            // The node could not pass its schema gate.
             Err(why) => Err(anyhow!(why).into()),
         },
         () = stop.second_signal() => Err(anyhow!("ended at once by a second signal").into()),
         () = tokio::time::sleep(STOP_MAX) => Err(anyhow!(
-            "the node did not stop within {} s and was ended; nothing acknowledged is lost",
+            "the node did not stop within {} s and was ended; no acknowledged write is lost",
             STOP_MAX.as_secs()
         ).into()),
     }
 }
 
-/// Reads the configuration again and takes over what may change while the node runs. What is in
-/// effect then.
+/// Reads the configuration again and applies what may change now. Returns the one in effect.
 fn reloaded(node: &Node, now: Config, load: &impl Fn() -> Result<Config, Failure>) -> Config {
     let read = match load() {
         Ok(read) => read,
         Err(Failure::Usage(line)) => {
-            tracing::error!(%line, "SIGHUP: the configuration is wrong; the present one stays");
+            tracing::error!(%line, "SIGHUP: the configuration is wrong; the old one stays in \
+                                    effect");
             return now;
         }
         Err(Failure::Operation(error)) => {
-            tracing::error!(%error, "SIGHUP: it cannot be read; the present configuration stays");
+            tracing::error!(%error, "SIGHUP: the configuration cannot be read; the old one stays \
+                                     in effect");
             return now;
         }
     };
@@ -128,7 +127,7 @@ fn reloaded(node: &Node, now: Config, load: &impl Fn() -> Result<Config, Failure
     node.set_disk_budget(next.limits.disk_budget);
     tracing::info!(disk_budget = ?next.limits.disk_budget, "SIGHUP: the configuration was read");
     if next != read {
-        tracing::warn!("SIGHUP: what else has changed takes effect at the next start");
+        tracing::warn!("SIGHUP: all other changes take effect at the next start");
     }
     next
 }
@@ -145,12 +144,10 @@ fn on(kind: SignalKind) -> Result<Signal, Failure> {
     signal(kind).map_err(|error| Failure::from(anyhow!("cannot wait for signals: {error}")))
 }
 
-/// Why a process is to stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Why {
-    /// By a signal of this name.
     Signal(&'static str),
-    /// With what started it, and with all else that this started.
+    /// The end of the parent process. All other processes that it started stop as well.
     ParentEnded,
 }
 
@@ -163,7 +160,7 @@ impl std::fmt::Display for Why {
     }
 }
 
-/// What asks a process to stop.
+/// Signals and events that request a stop.
 pub struct Stop {
     terminate: Signal,
     interrupt: Signal,
@@ -171,11 +168,11 @@ pub struct Stop {
 }
 
 impl Stop {
-    /// Takes over SIGTERM and SIGINT, and standard input where it is the parent's pipe.
+    /// Handles SIGTERM, SIGINT and, with `parent_pipe`, the end of standard input.
     pub fn listen(parent_pipe: bool) -> Result<Stop, Failure> {
         let parent = if parent_pipe {
             let no_pipe = |error: std::io::Error| {
-                Failure::Usage(format!("--parent-pipe: standard input is no pipe ({error})"))
+                Failure::Usage(format!("--parent-pipe: standard input is not a pipe ({error})"))
             };
             let stdin = std::io::stdin().as_fd().try_clone_to_owned().map_err(no_pipe)?;
             Some(pipe::Receiver::from_owned_fd(stdin).map_err(no_pipe)?)
@@ -189,7 +186,6 @@ impl Stop {
         })
     }
 
-    /// Waits until one of them asks, and says which.
     pub async fn requested(&mut self) -> Why {
         let parent = async {
             match &mut self.parent {
@@ -204,7 +200,6 @@ impl Stop {
         }
     }
 
-    /// Waits for one more signal.
     pub async fn second_signal(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => (),
@@ -218,7 +213,7 @@ async fn end_of(pipe: &mut pipe::Receiver) {
     while let Ok(1..) = pipe.read(&mut ignored).await {}
 }
 
-/// Tells systemd (`Type=notify`), if it started this process. Failing to is no failure.
+/// Reports the state to systemd (`Type=notify`) if it started this process. Only logs an error.
 fn notify(state: &str) {
     use std::os::linux::net::SocketAddrExt;
     use std::os::unix::net::{SocketAddr, UnixDatagram};

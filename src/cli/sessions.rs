@@ -1,9 +1,9 @@
-//! `quire sessions`: who is connected, who is in the way of others, and how an operator ends that.
+//! `quire sessions`: lists the clients' sessions, and ends one on request.
 //!
-//! All members are asked, each for its own clients; no leader is needed. A session is named by its
-//! member and its number there: 3.17.
+//! It asks every member for its own clients, so no leader is needed. A session's name is its member
+//! and its number there: 3.17.
 //!
-//! *Invariant*: `end` asks the one member that the session's name says, and no other.
+//! *Invariant*: `end` asks only the member in the session's name.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -13,26 +13,25 @@ use clap::{Args, Subcommand};
 use comfy_table::{Table, presets};
 use serde::Serialize;
 
-use crate::driver::{Client, DriverError, Options, SessionInfo};
-use crate::wire::code;
-use crate::wire::response::NEVER_MS;
-use crate::wire::sessions::{
-    ENDED_CONNECTION, ENDED_STATEMENT, ENDED_TRANSACTION, SESSION_EXEMPT, SESSION_MEMBER,
+use quire_client::wire::code;
+use quire_client::wire::response::NEVER_MS;
+use quire_client::wire::sessions::{
+    ENDED_CONNECTION, ENDED_STATEMENT, ENDED_TRANSACTION, SESSION_MEMBER, SESSION_NO_TIME_LIMIT,
     SESSION_RUNNING,
 };
+use quire_client::{Client, DriverError, Options, SessionInfo};
 
 use super::args::{LogArgs, ServerArgs};
 use super::ask::{self, Member};
 use super::{Failure, logging, runtime, say};
 
-/// A member has this long to answer. To end a session takes up to 5 s.
+/// Time limits of an answer. The end of a session takes up to 5 s.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
 const END_MAX: Duration = Duration::from_secs(10);
 
-/// A table shows so many characters of a statement.
+/// Longest part of a statement that the table shows.
 const STATEMENT_CHARS_MAX: usize = 60;
 
-/// `quire sessions`.
 #[derive(Clone, Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct SessionsArgs {
@@ -40,7 +39,7 @@ pub struct SessionsArgs {
     command: Option<SessionsCommand>,
     #[command(flatten)]
     server: ServerArgs,
-    /// The member whose clients are listed, by its id or address [default: all members]
+    /// List only the clients of this member (id or address)
     #[arg(long, value_name = "MEMBER")]
     node: Option<String>,
     /// Print JSON, one object on a line
@@ -48,20 +47,19 @@ pub struct SessionsArgs {
     json: bool,
 }
 
-/// What else it does.
 #[derive(Clone, Debug, Subcommand)]
 pub enum SessionsCommand {
-    /// End a session: its statement is interrupted and its transaction rolled back; one that has
+    /// End a session: interrupt its statement and roll back its transaction; a session that has
     /// neither is disconnected
     End {
         #[command(flatten)]
         server: ServerArgs,
-        /// The session, as the list names it: 3.17
+        /// Name of the session in the list, such as 3.17
         session: Name,
     },
 }
 
-/// Name of a session: its member, and its number there.
+/// Name of a session: the member's id, and the session's number there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Name {
     member: u64,
@@ -75,8 +73,7 @@ impl FromStr for Name {
         let parts = text.split_once('.').and_then(|(member, number)| {
             Some(Name { member: member.parse().ok()?, number: number.parse().ok()? })
         });
-        parts
-            .ok_or_else(|| "a session is named as in the list of `quire sessions`: 3.17".to_owned())
+        parts.ok_or_else(|| "use the name that `quire sessions` lists, such as 3.17".to_owned())
     }
 }
 
@@ -86,7 +83,6 @@ impl std::fmt::Display for Name {
     }
 }
 
-/// Runs it.
 pub fn run(args: &SessionsArgs, log: &LogArgs) -> Result<(), Failure> {
     logging::start_client(log)?;
     let work = async {
@@ -98,7 +94,7 @@ pub fn run(args: &SessionsArgs, log: &LogArgs) -> Result<(), Failure> {
     Ok(runtime()?.block_on(work)?)
 }
 
-/// The members, as the first of the servers that answers knows them.
+/// Returns the members as the first server that answers knows them.
 async fn members(servers: &[String]) -> Result<Vec<Member>> {
     let mut failure = anyhow!("no server is given");
     for server in servers {
@@ -143,7 +139,7 @@ async fn list(args: &SessionsArgs) -> Result<()> {
             }
             Err(error) => {
                 let (id, address) = (member.id, &member.address);
-                tracing::warn!(member = id, %address, %error, "does not list its sessions");
+                tracing::warn!(member = id, %address, %error, "a member did not list its sessions");
             }
         }
     }
@@ -161,7 +157,7 @@ async fn list(args: &SessionsArgs) -> Result<()> {
     } else {
         say(table(&lines));
         if hidden > 0 {
-            say(format_args!("and {hidden} more, which are in nobody's way"));
+            say(format_args!("and {hidden} more sessions, which delay no other session"));
         }
     }
     Ok(())
@@ -172,15 +168,15 @@ async fn end(servers: &[String], session: Name) -> Result<()> {
     let member = members.iter().find(|member| member.id == session.member);
     let member = member.ok_or_else(|| anyhow!("there is no member {}", session.member))?;
     let what = match client(&member.address, END_MAX)?.end_session(session.number).await {
-        Ok(ENDED_TRANSACTION) => "its transaction was rolled back; the client is told so",
-        Ok(ENDED_STATEMENT) => "its statement was interrupted; the client is told so",
+        Ok(ENDED_TRANSACTION) => "its transaction was rolled back; the client gets an error",
+        Ok(ENDED_STATEMENT) => "its statement was interrupted; the client gets an error",
         Ok(ENDED_CONNECTION) => "it had no transaction and ran nothing: its connection was closed",
         Ok(_) => bail!(
-            "session {session} was told to stop, and its statement has not come to a point where it \
-             can: look again with `quire sessions`"
+            "session {session} was told to stop, but its statement has not stopped yet: check \
+             again with `quire sessions`"
         ),
         Err(DriverError::Sqlite { code: code::NOTFOUND, .. }) => {
-            bail!("there is no session {session}: its client has gone")
+            bail!("there is no session {session}: its client has disconnected")
         }
         Err(error) => return Err(error.into()),
     };
@@ -188,7 +184,7 @@ async fn end(servers: &[String], session: Name) -> Result<()> {
     Ok(())
 }
 
-/// A session, in JSON. Times are in milliseconds.
+/// Session as a line of JSON. Times are in milliseconds.
 #[derive(Debug, Serialize)]
 struct Line {
     session: String,
@@ -220,7 +216,7 @@ impl Line {
             holds_write_slot_ms: time(told.holds_slot_ms),
             others_waited_ms: told.others_waited_ms,
             waits_for_write_slot_ms: time(told.waits_for_slot_ms),
-            is_exempt: told.flags & SESSION_EXEMPT != 0,
+            is_exempt: told.flags & SESSION_NO_TIME_LIMIT != 0,
             memory_bytes: told.memory_bytes,
             statement: told.statement.to_string(),
         }
@@ -230,16 +226,16 @@ impl Line {
         match (self.holds_write_slot_ms, self.waits_for_write_slot_ms) {
             (Some(time), _) if self.others_waited_ms > 0 => {
                 let waited = period(self.others_waited_ms);
-                format!("has it for {}, others waited {waited}", period(time))
+                format!("held for {}, others waited {waited}", period(time))
             }
-            (Some(time), _) => format!("has it for {}", period(time)),
+            (Some(time), _) => format!("held for {}", period(time)),
             (None, Some(time)) => format!("waits for {}", period(time)),
             (None, None) => String::new(),
         }
     }
 }
 
-/// The beginning of a statement, as much as a table has room for.
+/// Cuts a statement to the length that fits into the table.
 fn shorten(statement: &str) -> String {
     match statement.char_indices().nth(STATEMENT_CHARS_MAX) {
         Some((at, _)) => format!("{} ..", statement.get(..at).unwrap_or_default()),
@@ -247,7 +243,6 @@ fn shorten(statement: &str) -> String {
     }
 }
 
-/// A time as people say it.
 fn period(ms: u64) -> String {
     match ms / 1000 {
         0..10 => format!("{}.{} s", ms / 1000, ms % 1000 / 100),

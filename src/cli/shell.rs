@@ -1,9 +1,8 @@
-//! `quire sql`: statements from the command line, a file, standard input or a person, through the
-//! driver.
+//! `quire sql`: runs statements from the command line, a file, standard input or a shell.
 //!
-//! A script runs all its statements in one session, so that BEGIN .. COMMIT in it works; its first
-//! failing statement ends it with exit code 1 and SQLite's own message, with the line on which the
-//! statement begins. A person's failing statement ends nothing.
+//! A script runs in one session, so it can use BEGIN .. COMMIT. The first failed statement ends it
+//! with exit code 1, SQLite's message and the statement's first line. In the interactive shell a
+//! failed statement does not end the shell.
 //!
 //! *Invariant*: results go to standard output, everything else to standard error.
 
@@ -22,13 +21,12 @@ use anyhow::{Context, bail};
 use reedline::Signal;
 
 use super::table::{Mode, Output};
-use crate::driver::sql::{self, Piece};
-use crate::driver::{Client, DriverError, Options, ReadLevel, Session, Value};
-use crate::params;
 use editor::{Names, ShellPrompt};
+use quire_client::params;
+use quire_client::sql::{self, Piece};
+use quire_client::{Client, DriverError, Options, ReadLevel, Session, Value};
 use script::{Script, Step};
 
-/// Arguments of `quire sql`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SqlArgs {
     /// Members of the cluster, separated by commas: host:port, a Unix socket's path or @name
@@ -41,16 +39,15 @@ pub struct SqlArgs {
     )]
     pub server: Vec<String>,
 
-    /// How results are shown
+    /// Output format
     #[arg(long, value_enum, default_value_t)]
     pub mode: Mode,
 
-    /// What must hold before a read: linearizable, lease, or local, which asks the first server, leader
-    /// or not
+    /// Read level: linearizable, lease, or local (reads from the first server, leader or not)
     #[arg(long, value_name = "LEVEL", default_value_t)]
     pub read: ReadLevel,
 
-    /// How long a statement may take
+    /// Time limit of a statement
     #[arg(long, value_parser = humantime::parse_duration, default_value = "30s")]
     pub timeout: Duration,
 
@@ -58,21 +55,22 @@ pub struct SqlArgs {
     #[arg(long, short, conflicts_with = "sql")]
     pub file: Option<PathBuf>,
 
-    /// The database
+    /// Name of the database
     pub database: String,
 
-    /// Statements to run; without them and without --file, a shell
+    /// Statements to run; without them and without --file, a shell starts
     pub sql: Option<String>,
 }
 
-/// Why a script ended before its end.
 #[derive(Debug)]
 enum Stop {
-    /// A statement failed.
-    Failed { line: usize, message: String },
-    /// `.quit`, or nobody reads the results any more.
+    Failed {
+        line: usize,
+        message: String,
+    },
+    /// `.quit`, or the reader of the results has gone.
     Quit,
-    /// The machine: a file or standard output.
+    /// Error of a file or of standard output.
     Io(io::Error),
 }
 
@@ -82,18 +80,17 @@ impl From<io::Error> for Stop {
     }
 }
 
-/// How deep `.read` may nest.
+/// Deepest nesting of `.read`.
 const READ_DEPTH_MAX: usize = 10;
 
 struct Shell<W> {
     session: Session,
     output: Output<W>,
     timer: bool,
-    /// How many `.read` are under way.
+    /// Present nesting of `.read`.
     depth: usize,
 }
 
-/// Runs `quire sql`.
 pub async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
     let mut shell = connect(&args, io::BufWriter::new(io::stdout()))?;
     let text = match (&args.sql, &args.file) {
@@ -117,7 +114,7 @@ pub async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
 }
 
 fn connect<W: Write>(args: &SqlArgs, out: W) -> anyhow::Result<Shell<W>> {
-    // One connection: what belongs to it (temporary tables, pragmas) is there for all statements.
+    // Temporary tables and pragmas belong to a connection. With only one, all statements see them.
     let options = Options { connections_max: 1, call_timeout: args.timeout, ..Options::default() };
     let servers = args.server.iter().map(|server| server.trim()).filter(|s| !s.is_empty());
     let mut client = Client::new(servers, options)?;
@@ -129,7 +126,6 @@ fn connect<W: Write>(args: &SqlArgs, out: W) -> anyhow::Result<Shell<W>> {
     Ok(Shell { session: database.session(), output, timer: false, depth: 0 })
 }
 
-/// The text of a file, or of standard input.
 fn read(file: &Path) -> anyhow::Result<String> {
     if file == Path::new("-") {
         let mut text = String::new();
@@ -160,7 +156,7 @@ impl<W: Write> Shell<W> {
         Ok(())
     }
 
-    /// Runs one statement and shows its rows as they come.
+    /// Runs one statement and shows its rows as they arrive.
     async fn statement(&mut self, piece: Piece<'_>) -> Result<(), Stop> {
         let failed =
             |error: DriverError| Stop::Failed { line: piece.line, message: error.to_string() };
@@ -175,7 +171,7 @@ impl<W: Write> Shell<W> {
                 Ok(Some(batch)) => batch.iter().try_for_each(|row| result.row(row))?,
                 Ok(None) => break,
                 Err(error) => {
-                    // What came before the error is shown before it.
+                    // The rows before the error are shown first.
                     result.finish()?;
                     return Err(failed(error));
                 }
@@ -184,7 +180,7 @@ impl<W: Write> Shell<W> {
         Ok(result.finish()?)
     }
 
-    /// Runs statements together; if one fails, one by one.
+    /// Runs statements together. If one fails, runs them one by one.
     async fn batch(&mut self, batch: &[Piece<'_>]) -> Result<(), Stop> {
         let text = script::join(batch);
         let (begin, end, undo) = if self.session.in_transaction() {
@@ -197,7 +193,7 @@ impl<W: Write> Shell<W> {
         let undone =
             !self.session.in_transaction() || self.session.execute(undo, params![]).await.is_ok();
         if !refused || !undone {
-            // Nothing is known to be undone, so nothing may run again.
+            // The batch may not be undone, so it must not run again.
             let line = batch.first().map_or(1, |piece| piece.line);
             let last = batch.last().map_or(1, |piece| piece.line);
             let message = format!("{error} (in the statements from here to line {last})");
@@ -254,7 +250,7 @@ impl<W: Write> Shell<W> {
         }
     }
 
-    /// Prints a column of text: each value of one query, with `end` after it.
+    /// Runs a query with one text column. Prints each value, with `end` after it.
     async fn names(
         &mut self,
         query: &str,
@@ -272,7 +268,7 @@ impl<W: Write> Shell<W> {
         Ok(())
     }
 
-    /// The names that can be completed, if the server tells them.
+    /// Reads the names for completion. An error changes nothing.
     async fn learn(&mut self, names: &Names) {
         if self.session.in_transaction() {
             return;
@@ -344,8 +340,7 @@ async fn interactive<W: Write>(database: &str, mut shell: Shell<W>) -> anyhow::R
             }
             Some(Err(Stop::Io(error))) => return Err(error).context("cannot write the results"),
             None => {
-                // The connection was left with an answer under way: it is closed, and with it
-                // whatever transaction was open.
+                // The connection has an unread answer. Closing it also ends an open transaction.
                 shell.session.abandon();
                 shell.depth = 0;
                 eprintln!(

@@ -1,24 +1,23 @@
-//! Results as text: a table for people, JSON lines and CSV for programs.
+//! Output of results: a table for people, JSON lines and CSV for programs.
 //!
 //! | mode | NULL | blob | text |
 //! |---|---|---|---|
-//! | table | `NULL` | `x'00ff'` | as it is, control characters escaped |
+//! | table | `NULL` | `x'00ff'` | unchanged, but control characters are escaped |
 //! | jsonl | `null` | a string of hexadecimal digits | a string |
-//! | csv (RFC 4180) | nothing | hexadecimal digits | quoted where needed, `""` if empty |
+//! | csv (RFC 4180) | empty | hexadecimal digits | quoted where needed, `""` if empty |
 //!
-//! Text that is not UTF-8 shows U+FFFD in its place. A table is drawn for [`TABLE_ROWS_MAX`] rows
-//! at a time, since its widths need all of them; the other modes write each row as it comes.
+//! Bytes that are not UTF-8 appear as U+FFFD. The widths of a table depend on all its rows, so a
+//! table has at most [`TABLE_ROWS_MAX`] rows. The other modes write each row as it arrives.
 //!
-//! *Invariant*: nothing but [`Output`] writes results, and it holds at most one table of them.
+//! *Invariant*: only [`Output`] writes results, and it holds at most one table of them.
 
 use std::fmt::Write as _;
 use std::io::{self, Write};
 
 use comfy_table::{ContentArrangement, Table};
 
-use crate::wire::{Text, Value};
+use quire_client::wire::{Text, Value};
 
-/// How results are shown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Mode {
     /// A table for people.
@@ -30,20 +29,17 @@ pub enum Mode {
     Csv,
 }
 
-/// A table is drawn when this many rows have come; more rows begin another table.
+/// Largest number of rows in a table. More rows begin another table.
 pub const TABLE_ROWS_MAX: usize = 10_000;
 
-/// ... or when their text has this many bytes.
+/// Bytes of text from which a table is complete. More rows begin another table.
 pub const TABLE_BYTES_MAX: usize = 16 << 20;
 
-/// Writes results.
 pub struct Output<W> {
     out: W,
-    /// How the next result is shown.
     pub mode: Mode,
 }
 
-/// One result being written.
 pub struct ResultWriter<'a, W> {
     output: &'a mut Output<W>,
     columns: Vec<String>,
@@ -53,12 +49,11 @@ pub struct ResultWriter<'a, W> {
 }
 
 impl<W: Write> Output<W> {
-    /// Writes to `out`, which should be buffered.
+    /// Creates an output to `out`, which should be buffered.
     pub fn new(out: W, mode: Mode) -> Output<W> {
         Output { out, mode }
     }
 
-    /// Begins a result.
     pub fn begin(&mut self, columns: &[String]) -> ResultWriter<'_, W> {
         let mut columns = columns.to_vec();
         if self.mode == Mode::Jsonl {
@@ -68,19 +63,16 @@ impl<W: Write> Output<W> {
         ResultWriter { output: self, columns, pending, pending_bytes, begun }
     }
 
-    /// Writes a line of text.
     pub fn line(&mut self, text: &str) -> io::Result<()> {
         writeln!(self.out, "{text}")
     }
 
-    /// Hands everything to the system.
     pub fn flush(&mut self) -> io::Result<()> {
         self.out.flush()
     }
 }
 
 impl<W: Write> ResultWriter<'_, W> {
-    /// Writes a row.
     pub fn row(&mut self, row: &[Value]) -> io::Result<()> {
         match self.output.mode {
             Mode::Table => {
@@ -101,7 +93,6 @@ impl<W: Write> ResultWriter<'_, W> {
         }
     }
 
-    /// Ends the result.
     pub fn finish(mut self) -> io::Result<()> {
         match self.output.mode {
             Mode::Table if !self.pending.is_empty() || !self.begun => self.draw(),
@@ -133,7 +124,7 @@ impl<W: Write> ResultWriter<'_, W> {
     }
 }
 
-/// Gives equal column names a number, since a JSON object has each key once.
+/// Adds a number to repeated column names, because a JSON object has each key only once.
 fn make_unique(columns: &mut [String]) {
     for at in 1..columns.len() {
         let (before, rest) = columns.split_at_mut(at);
@@ -155,7 +146,7 @@ fn hex(blob: &[u8]) -> String {
     })
 }
 
-/// The text with control characters escaped, so that stored bytes cannot steer the terminal.
+/// Escapes control characters, so that stored bytes cannot control the terminal.
 fn printable(text: &str) -> String {
     text.chars().fold(String::with_capacity(text.len()), |mut shown, c| {
         if c.is_control() && c != '\n' {
@@ -167,7 +158,7 @@ fn printable(text: &str) -> String {
     })
 }
 
-/// SQLite shows a whole number of type REAL with `.0`, as Rust's debug format does.
+/// Formats a number like SQLite, which shows a whole REAL with `.0`.
 fn float(value: f64) -> String {
     match value {
         f64::INFINITY => "Inf".to_owned(),
@@ -178,7 +169,7 @@ fn float(value: f64) -> String {
 
 fn table_cell(value: &Value) -> String {
     match value {
-        Value::Null => "NULL".to_owned(),
+        Value::Null | Value::Refused(_) => "NULL".to_owned(),
         Value::Integer(value) | Value::UnixTime(value) => value.to_string(),
         Value::Float(value) => float(*value),
         Value::Text(text) | Value::Iso8601(text) => printable(&text.to_string_lossy()),
@@ -200,9 +191,9 @@ fn json_object(columns: &[String], row: &[Value]) -> String {
 fn json_value(value: &Value) -> String {
     let text = |text: &Text| serde_json::Value::from(text.to_string_lossy()).to_string();
     match value {
-        Value::Null => "null".to_owned(),
+        Value::Null | Value::Refused(_) => "null".to_owned(),
         Value::Integer(value) | Value::UnixTime(value) => value.to_string(),
-        // JSON has no infinity; this reads back as one, and SQLite writes the same.
+        // JSON has no infinity. This number is read as infinity, and SQLite writes the same.
         Value::Float(f64::INFINITY) => "9.0e999".to_owned(),
         Value::Float(f64::NEG_INFINITY) => "-9.0e999".to_owned(),
         Value::Float(value) if value.is_nan() => "null".to_owned(),
@@ -222,7 +213,7 @@ fn csv_field(value: &Value) -> String {
     }
 }
 
-/// Quotes where RFC 4180 asks for it, and the empty text, which else would be NULL.
+/// Quotes a text where RFC 4180 requires it, and the empty text, because an empty field is NULL.
 fn csv_text(text: &str) -> String {
     if text.is_empty() || text.contains(['"', ',', '\r', '\n']) || text.trim() != text {
         format!("\"{}\"", text.replace('"', "\"\""))

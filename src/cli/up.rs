@@ -1,10 +1,10 @@
-//! `quire up`: a whole cluster on this machine, in one directory, until Ctrl-C.
+//! `quire up`: runs a whole cluster on this machine until Ctrl-C.
 //!
-//! The directory holds `up.toml` (how many nodes, from which port upward; locked while a cluster
-//! runs in it) and the data directory of each node, `1`, `2`, ...
+//! Its directory has the file `up.toml` and a data directory for each node: `1`, `2`, ... `up.toml`
+//! has the number of nodes and the first port. It is locked while a cluster runs.
 //!
-//! *Invariant*: nothing is written or removed before directory and ports are known to fit, and
-//! nothing is ever removed that `quire up` did not make.
+//! *Invariant*: nothing is written or removed before the directory and the ports have been checked.
+//! Only files that `quire up` made are ever removed.
 
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -19,41 +19,38 @@ use super::args::LogArgs;
 use super::local::{self, LocalCluster};
 use super::serve::Stop;
 use super::{Failure, logging, ports, runtime, say};
-use crate::disk::create_private_dir;
+use quire_disk::create_private_dir;
 
-/// The name of the file that says what the directory holds.
 const MARK: &str = "up.toml";
 
-/// The layout of the directory that this build writes and reads.
+/// Format of the directory that this build reads and writes.
 const FORMAT: u32 = 1;
 
 const NODES_DEFAULT: u16 = 3;
 const PORT_DEFAULT: u16 = 9001;
 
-/// How long nodes whose `quire up` was killed may take to notice and stop.
+/// Time limit for old nodes to stop after their `quire up` was killed.
 const ORPHANS_MAX: Duration = Duration::from_secs(12);
 
-/// `quire up`.
 #[derive(Clone, Debug, Default, Args)]
 pub struct UpArgs {
-    /// How many nodes [default: 3, or as many as the directory has]
+    /// Number of nodes [default: 3, or as many as the directory has]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=15))]
     nodes: Option<u16>,
-    /// The first node's port; the others have the next ones [default: 9001, or the directory's]
+    /// Port of the first node; the others use the next ones [default: 9001, or the directory's]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     port: Option<u16>,
-    /// Where everything is kept
+    /// Directory for all data
     #[arg(long, default_value = "quire-data")]
     dir: PathBuf,
-    /// Begin with an empty cluster: remove the directory first
+    /// Remove the directory first, and start an empty cluster
     #[arg(long)]
     fresh: bool,
-    /// A key of every node's configuration, as in timeouts.busy=2s; may be repeated
+    /// Configuration key for all nodes, such as timeouts.busy=2s; may be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
 }
 
-/// What `up.toml` says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Mark {
     format: u32,
@@ -61,7 +58,6 @@ struct Mark {
     port: u16,
 }
 
-/// Runs it.
 pub fn run(args: &UpArgs, log: &LogArgs) -> Result<(), Failure> {
     logging::start_client(log)?;
     local::check_settings(&args.set, log)?;
@@ -97,15 +93,19 @@ async fn run_cluster(dir: &Path, addresses: &[String], flags: &[String]) -> Resu
     }
     tokio::select! {
         () = cluster.stop() => {}
-        // The nodes' standard input ends with this process, and they with it.
+        // The nodes' standard input ends with this process, and then they stop.
         () = stop.second_signal() => return Err(anyhow!("ended at once by a second signal").into()),
     }
     outcome?;
-    say(format_args!("stopped; `{} up` goes on with the data in {}", program(), dir.display()));
+    say(format_args!(
+        "stopped; `{} up` starts the cluster again with the data in {}",
+        program(),
+        dir.display()
+    ));
     Ok(())
 }
 
-/// Says when there is a leader; ends only when the cluster cannot be kept running.
+/// Prints the leader once there is one. Returns only when the cluster cannot be kept running.
 async fn watch(cluster: &mut LocalCluster) -> anyhow::Error {
     let addresses = cluster.addresses().to_vec();
     tokio::select! {
@@ -133,13 +133,11 @@ fn how_to_connect(addresses: &[String]) -> String {
     )
 }
 
-/// How the user called this program.
 fn program() -> String {
     std::env::args().next().unwrap_or_else(|| "quire".to_owned())
 }
 
-/// What the directory holds: nothing (or it is not there), or a cluster, whose mark is then
-/// locked. Anything else is refused.
+/// Reads and locks `up.toml`. Returns `None` if the directory is empty or missing.
 fn look(dir: &Path) -> Result<Option<(Mark, File)>, Failure> {
     let name = dir.display();
     let path = dir.join(MARK);
@@ -163,7 +161,7 @@ fn look(dir: &Path) -> Result<Option<(Mark, File)>, Failure> {
     };
     let damaged = |error: toml::de::Error| {
         let why = error.message().trim_end().replace('\n', " ");
-        Failure::Usage(format!("{}: {why}: mend it, or choose another --dir", path.display()))
+        Failure::Usage(format!("{}: {why}: fix the file, or choose another --dir", path.display()))
     };
     let format = text.parse::<toml::Table>().map_err(damaged)?;
     let format = format.get("format").and_then(toml::Value::as_integer).unwrap_or_default();
@@ -203,7 +201,7 @@ fn lock(path: &Path, dir: &Path) -> Result<File, Failure> {
     }
 }
 
-/// How many nodes, from which port: what was asked for, what the directory has, the defaults.
+/// Takes the number of nodes and the first port from the arguments, the directory or the defaults.
 fn decide(args: &UpArgs, before: Option<Mark>) -> Result<Mark, Failure> {
     let dir = args.dir.display();
     let kept = before.filter(|_| !args.fresh);
@@ -216,21 +214,21 @@ fn decide(args: &UpArgs, before: Option<Mark>) -> Result<Mark, Failure> {
     if mark.nodes != kept.nodes {
         return Err(Failure::Usage(format!(
             "{dir} holds a cluster of {} nodes, not {}: use --nodes {}, another --dir, or --fresh \
-             to remove it and begin anew",
+             to remove it and start an empty cluster",
             kept.nodes, mark.nodes, kept.nodes
         )));
     }
     if mark.port != kept.port {
         return Err(Failure::Usage(format!(
             "the nodes of {dir} have their addresses from port {} upward: use --port {}, another \
-             --dir, or --fresh to remove it and begin anew",
+             --dir, or --fresh to remove it and start an empty cluster",
             kept.port, kept.port
         )));
     }
     Ok(mark)
 }
 
-/// Nodes whose `quire up` was killed stop by themselves; gives them the time to.
+/// Waits for the nodes of a killed `quire up`, which stop by themselves.
 fn wait_for_orphans(dir: &Path, mark: Mark) {
     let deadline = Instant::now() + ORPHANS_MAX;
     let alive = |id: u16| {
@@ -244,13 +242,13 @@ fn wait_for_orphans(dir: &Path, mark: Mark) {
     }
 }
 
-/// Makes the directory ready: removed where that was asked for, created and marked where new.
+/// Prepares the directory. Removes the old content for `--fresh`, and creates a missing directory.
 fn prepare(args: &UpArgs, mark: Mark, lock_before: Option<File>) -> Result<File, Failure> {
     if let Some(lock) = lock_before {
         if !args.fresh {
             return Ok(lock);
         }
-        // The mark goes last: what a crash leaves of the directory is still known as ours.
+        // `up.toml` is replaced last. So after a crash the directory still belongs to `quire up`.
         for entry in std::fs::read_dir(&args.dir).with_context(|| format!("{:?}", args.dir))? {
             let path = entry.context("cannot read the directory")?.path();
             if path.file_name().is_some_and(|name| name != MARK) {
@@ -294,7 +292,7 @@ mod tests {
         }
     }
 
-    /// Plays `up` as far as the directory goes.
+    /// Runs the part of `up` that concerns the directory.
     fn up(args: &UpArgs) -> Result<Mark, Failure> {
         let before = look(&args.dir)?;
         let mark = decide(args, before.as_ref().map(|(mark, _)| *mark))?;
@@ -314,14 +312,14 @@ mod tests {
             usage(up(&UpArgs { nodes: Some(3), ..args(&dir) })),
             format!(
                 "{d} holds a cluster of 5 nodes, not 3: use --nodes 5, another --dir, or --fresh \
-                 to remove it and begin anew"
+                 to remove it and start an empty cluster"
             )
         );
         assert_eq!(
             usage(up(&UpArgs { port: Some(9001), ..args(&dir) })),
             format!(
                 "the nodes of {d} have their addresses from port 7000 upward: use --port 7000, \
-                 another --dir, or --fresh to remove it and begin anew"
+                 another --dir, or --fresh to remove it and start an empty cluster"
             )
         );
     }

@@ -1,8 +1,7 @@
-//! One database on this member: its write slot and executor, and pools of connections that
-//! sessions borrow.
+//! One database on this member: its write slot, and pools of connections that sessions borrow.
 //!
-//! *Invariant*: a connection goes back to a pool only with no transaction open, with no state of
-//! a session's left on it, and in the epoch it was opened in.
+//! *Invariant*: a connection returns to a pool only without an open transaction and without state
+//! of a session. It is reused only in the epoch in which it was opened.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -10,20 +9,21 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::base::memory::Account;
-use crate::base::{Env, limits};
-use crate::pages::Store;
 use crate::sqlite::{
     Connection, ConnectionOptions, RequestClock, SqlError, TempSpace, TimeLimit, View,
 };
+use quire_base::memory::Account;
+use quire_base::{Env, limits};
+use quire_store::pages::Store;
 
 use super::MemberOptions;
 use super::write::WriteSlot;
 
-/// Shapes of statements: their text without its literals. A collision makes one forgotten for another.
+/// Set of statement shapes. A shape is the hash of a statement's text without its literals. On a
+/// collision the newer shape replaces the older one.
 struct Shapes {
     places: Box<[AtomicU64]>,
-    /// Whether there was ever one.
+    /// True once any shape was added.
     any: AtomicBool,
 }
 
@@ -53,7 +53,6 @@ impl Shapes {
     }
 }
 
-/// One database.
 pub struct Database {
     store: Arc<Store>,
     slot: WriteSlot,
@@ -61,11 +60,11 @@ pub struct Database {
     readers: Pool,
     own: Pool,
     published: Arc<Notify>,
-    /// Those that took little time in a transaction when they ran last.
+    /// Statements that were fast in a transaction at their last run.
     quick: Shapes,
-    /// Those that kept a thread of the sockets for long.
+    /// Statements that blocked a thread of the sockets for too long.
     slow: Shapes,
-    /// Pays for connections that no client uses.
+    /// Memory account of the connections that no client uses.
     idle: Arc<Account>,
 }
 
@@ -93,16 +92,13 @@ impl Pool {
     }
 }
 
-/// A borrowed connection, with the epoch it was opened in.
 pub struct Borrowed {
-    /// The connection.
     pub connection: Connection,
-    /// The epoch it was opened in: it is not used in a later one.
+    /// Epoch in which the connection was opened. It is not used in a later one.
     pub epoch: u64,
 }
 
 impl Database {
-    /// Over `store`.
     pub fn new(
         store: Arc<Store>,
         env: &Env,
@@ -144,60 +140,56 @@ impl Database {
         })
     }
 
-    /// Whether anything but the member's list holds it, or its write slot.
+    /// Returns true if a session uses the database or its write slot.
     pub fn is_used(database: &Arc<Database>) -> bool {
         Arc::strong_count(database) > 1 || database.slot.is_used()
     }
 
-    /// Its pages.
     pub fn store(&self) -> &Arc<Store> {
         &self.store
     }
 
-    /// Its write slot.
     pub fn slot(&self) -> &WriteSlot {
         &self.slot
     }
 
-    /// Whether a statement of this shape took little time when one ran last.
+    /// Returns true if a statement of this shape was fast at its last run in a transaction.
     pub fn is_quick(&self, shape: u64) -> bool {
         self.quick.has(shape)
     }
 
-    /// Whether a statement of this shape kept a thread of the sockets for long. The shape is asked for
-    /// only where any statement ever did.
+    /// Returns true if a statement of this shape blocked a thread of the sockets for too long. The
+    /// shape is computed only if any statement ever did.
     pub fn is_slow(&self, shape: impl FnOnce() -> u64) -> bool {
         self.slow.any.load(Ordering::Relaxed) && self.slow.has(shape())
     }
 
-    /// Notes that a statement of this shape kept a thread for long, or would not do so any more.
+    /// Notes that a statement of this shape is slow, or is slow no longer.
     pub fn note_slow(&self, shape: u64, slow: bool) {
         self.slow.set(shape, slow);
     }
 
-    /// Notes how a statement of this shape went.
     pub fn note_quick(&self, shape: u64, quick: bool) {
         self.quick.set(shape, quick);
     }
 
-    /// Tells the proposer that there is something to append.
     pub fn wake_proposer(&self) {
         self.published.notify_one();
     }
 
-    /// Where the proposer is woken from another thread.
+    /// Returns the handle that wakes the proposer from another thread.
     pub fn proposer(&self) -> Arc<Notify> {
         self.published.clone()
     }
 
-    /// A shared reader of the applied version; `account` pays for it until it is returned.
+    /// Borrows a reader of the applied version. `account` pays for its memory until its return.
     pub fn reader(&self, account: &Arc<Account>) -> Result<Borrowed, SqlError> {
-        // Readers see applied versions only, so every epoch is good for them.
+        // Readers see applied versions only, so they stay valid in every epoch.
         let options = ConnectionOptions { view: View::Applied, ..self.options.clone() };
         self.borrow(&self.readers, 0, &options, account)
     }
 
-    /// A connection of a session's own, on the head; `account` pays for it until it is returned.
+    /// Borrows a connection on the head for one session. `account` pays for it until its return.
     pub fn own(&self, account: &Arc<Account>) -> Result<Borrowed, SqlError> {
         let options = ConnectionOptions { shared: false, ..self.options.clone() };
         self.borrow(&self.own, self.store.epoch(), &options, account)
@@ -218,20 +210,19 @@ impl Database {
         Ok(Borrowed { connection, epoch })
     }
 
-    /// Gives a reader back.
     pub fn return_reader(&self, borrowed: Borrowed) {
         borrowed.connection.take_seen();
         borrowed.connection.put_aside();
         self.readers.put(borrowed.epoch, borrowed.connection);
     }
 
-    /// Gives back a connection that a session has left no state on.
+    /// Takes back a connection that has no state of a session any more.
     pub fn return_own(&self, borrowed: Borrowed) {
         let Borrowed { connection, epoch } = borrowed;
         connection.roll_back();
         connection.link().allow_write(false);
         connection.put_aside();
-        // One that could not roll back is closed with its transaction.
+        // If the rollback failed, the connection is closed together with its transaction.
         if epoch == self.store.epoch() && connection.is_autocommit() {
             self.own.put(epoch, connection);
         }

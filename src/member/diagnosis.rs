@@ -1,12 +1,9 @@
-//! Why there is no leader: what this node knows of it, told to clients and once to its log.
+//! Reasons why there is no leader, for clients and for this node's log.
 //!
-//! A follower that has not heard of a leader for a while, and a leader that has not heard of a
-//! quorum for a while, ask all other members once a second whether they are there. Whoever
-//! answers, answers; what happened to the others is kept, and since when. While all is well
-//! nobody is asked.
+//! A follower that hears no leader, or a leader that hears no quorum, asks all other members once a
+//! second. This module keeps the results. While there is a leader it asks no member.
 //!
-//! *Invariant*: nothing here decides anything: it only tells. A sentence is logged when it differs
-//! from the one before, not again and again.
+//! *Invariant*: this module decides nothing. It logs a sentence only if the last one differs.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -18,36 +15,34 @@ use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::base::quorum::{self, Voice};
-use crate::base::{MemberInfo, NodeId, Role};
 use crate::raft::CoreView;
 use crate::raft::calls::CallError;
 use crate::raft::connection::ConnectError;
 use crate::raft::messages::Question;
+use quire_base::quorum::{self, Reachability};
+use quire_base::{MemberInfo, NodeId, Role};
 
 use super::Member;
 
-/// Nobody is diagnosed before this long a silence.
+/// Shortest silence that starts a diagnosis.
 const SILENCE_MIN: Duration = Duration::from_secs(1);
 
-/// How often it is looked whether there is a leader.
+/// Interval between checks for a leader.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// How often members are asked while there is none, and how long they have to answer.
+/// Interval between questions to the members, and the time limit of an answer.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
-/// What is kept of a member that was asked.
 #[derive(Clone, Debug)]
 struct Contact {
     answered: Option<Instant>,
-    /// What happened to the last question, if it was in vain.
+    /// Error of the last question, if it failed.
     trouble: Option<String>,
 }
 
-/// What this node knows of leader and members.
 #[derive(Debug)]
 pub(super) struct Diagnosis {
-    /// The leader that was last heard of, and when.
+    /// Last leader that this node heard, and when.
     heard: Mutex<Option<(NodeId, Instant)>>,
     contacts: Mutex<BTreeMap<NodeId, Contact>>,
     began: Instant,
@@ -60,49 +55,41 @@ impl Default for Diagnosis {
     }
 }
 
-/// What is told of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// Its id.
     pub id: NodeId,
-    /// Its address.
     pub address: String,
-    /// Its role.
     pub role: Role,
-    /// How long ago it last answered a question of this module; `None` if it never did.
+    /// Time since its last answer to a question of this module, or `None` without any answer.
     pub answered: Option<Duration>,
-    /// What happened when it was last asked in vain.
+    /// Error of the last question, if it failed.
     pub trouble: Option<String>,
-    /// Entries that it lacks, as the leader knows.
+    /// Log entries that it lacks. Only the leader knows this.
     pub behind: Option<u64>,
-    /// Bytes that its disk can still take, as the leader knows.
+    /// Bytes of free space on its disk. Only the leader knows this.
     pub room_bytes: Option<u64>,
 }
 
-/// What a node knows of leader and members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterStatus {
-    /// The term that it is in.
     pub term: u64,
-    /// The leader that it last heard of, or itself.
+    /// Last leader that this node heard, or this node itself.
     pub leader: Option<NodeId>,
-    /// How long ago that was.
+    /// Time since then.
     pub heard: Option<Duration>,
-    /// The members.
     pub members: Vec<MemberStatus>,
-    /// Why there is no leader, if there is none.
+    /// Reason why there is no leader, if so.
     pub why: Option<String>,
-    /// What else keeps this node from serving.
+    /// Another reason why this node does not serve, if any.
     pub wrong: Option<String>,
 }
 
 impl Member {
-    /// An append of this node as the leader was accepted here.
+    /// Notes that this node accepted an append from `leader`.
     pub fn heard_leader(&self, leader: NodeId) {
         *self.diagnosis.heard.lock() = Some((leader, Instant::now()));
     }
 
-    /// What this node knows of leader and members.
     pub fn status(&self) -> ClusterStatus {
         let view = self.core.view();
         let (leader, heard) = match *self.diagnosis.heard.lock() {
@@ -130,18 +117,21 @@ impl Member {
         ClusterStatus { term: view.term, leader, heard, members, why, wrong }
     }
 
-    /// A node that is silent says why it is, and not who answers: others may be silent as well.
+    /// Returns false while this node is silent. Then it reports only that: other members may be
+    /// silent as well, so their answers prove nothing.
     fn speaks(&self) -> bool {
         self.network.promises().check(self.id).is_ok()
     }
 
-    /// What keeps this node from serving, also where there is a leader.
+    /// Returns the reason why this node does not serve, even if there is a leader.
     fn what_is_wrong(&self) -> Option<String> {
         let silent = || self.network.promises().check(self.id).err().map(|why| why.to_string());
         let removed = self.check_belongs().err().map(|failure| failure.to_string());
         removed
             .or_else(silent)
-            .or_else(|| self.why_shut().map(|why| format!("it lets no clients in: {why}")))
+            .or_else(|| {
+                self.refusal_reason().map(|why| format!("it accepts no clients yet: {why}"))
+            })
             .or_else(|| self.what_is_damaged())
     }
 
@@ -149,7 +139,7 @@ impl Member {
         let changed = self.catalog.changed();
         if let Some(store) = changed.iter().find(|store| store.damage().is_some()) {
             return Some(format!(
-                "its copy of the database {} is damaged, and not repaired yet: its log says why",
+                "its copy of the database {} is damaged and not repaired yet: see its log",
                 store.name()
             ));
         }
@@ -161,8 +151,7 @@ impl Member {
         ))
     }
 
-    /// Whether nobody leads, as far as this node can tell: a leader hears no quorum, a follower no
-    /// leader.
+    /// True if this node is a leader that hears no quorum, or a follower that hears no leader.
     pub(super) fn is_leaderless(&self, view: &CoreView) -> bool {
         let silence = SILENCE_MIN.max(self.options.lease * 2);
         if self.diagnosis.began.elapsed() < silence {
@@ -179,12 +168,12 @@ impl Member {
     fn why(&self, view: &CoreView) -> String {
         let contacts = self.diagnosis.contacts.lock();
         let voice = |id: &NodeId| match contacts.get(id) {
-            _ if *id == self.id => Voice::Answers,
-            Some(Contact { trouble: Some(trouble), .. }) => Voice::Silent(trouble.clone()),
-            Some(Contact { answered: Some(_), .. }) => Voice::Answers,
-            _ => Voice::Silent("was not asked yet".to_owned()),
+            _ if *id == self.id => Reachability::Answers,
+            Some(Contact { trouble: Some(trouble), .. }) => Reachability::Silent(trouble.clone()),
+            Some(Contact { answered: Some(_), .. }) => Reachability::Answers,
+            _ => Reachability::Silent("was not asked yet".to_owned()),
         };
-        let voters: Vec<(String, Voice)> = view
+        let voters: Vec<(String, Reachability)> = view
             .members
             .iter()
             .filter(|member| member.votes())
@@ -196,16 +185,16 @@ impl Member {
         quorum::no_leader(&voters, true)
     }
 
-    /// Asks all other members at once whether they are there.
+    /// Asks all other members at once whether they answer.
     async fn ask_around(&self, view: &CoreView) {
         let others = view.members.iter().filter(|member| member.id != self.id);
         let ask = others.map(|MemberInfo { id, address, .. }| async move {
-            let asked = self.network.call(*id, address, Question::There, Bytes::new(), ASK_EVERY);
+            let asked = self.network.call(*id, address, Question::Ping, Bytes::new(), ASK_EVERY);
             (*id, trouble(asked.await.err()))
         });
         let answers = futures::future::join_all(ask).await;
         let mut contacts = self.diagnosis.contacts.lock();
-        // Nothing of who is no member any more.
+        // Removed members are dropped.
         contacts.retain(|id, _| view.members.iter().any(|member| member.id == *id));
         for (id, trouble) in answers {
             let answered = match trouble {
@@ -217,7 +206,7 @@ impl Member {
     }
 }
 
-/// What an error says of the member; a refusal is an answer.
+/// Describes the error of a question. A refusal counts as an answer.
 fn trouble(error: Option<CallError>) -> Option<String> {
     let error = match error? {
         CallError::Refused(_) => return None,
@@ -234,7 +223,6 @@ fn trouble(error: Option<CallError>) -> Option<String> {
     })
 }
 
-/// Starts the task that looks whether there is a leader.
 pub(super) fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
     let member = member.clone();
     tokio::spawn(async move {
@@ -253,7 +241,7 @@ pub(super) fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
             }
             member.ask_around(&view).await;
             let why = member.why(&view);
-            // It may have been found meanwhile.
+            // A leader may have been elected meanwhile.
             if member.is_leaderless(&member.core.view()) && logged.as_ref() != Some(&why) {
                 tracing::warn!(node = member.id, term = view.term, "{why}");
                 logged = Some(why);

@@ -1,8 +1,8 @@
-//! Whether this member lets clients in. A node that has a schema gate to pass does not before it
-//! has passed: it replicates and votes, and leads where no other voter lets clients in, but opens
-//! databases for nobody but members' own gates.
+//! Admission of clients to this member. A node with a schema gate admits no clients before the gate
+//! is open. Until then it replicates and votes, and opens databases only for the gates of other
+//! members. It leads only if no other voter admits clients.
 //!
-//! *Invariant*: once a member has been told to let clients in, it does so until it stops.
+//! *Invariant*: after [`Member::let_in`] a member admits clients until it stops.
 
 use std::sync::Arc;
 
@@ -11,15 +11,14 @@ use tokio::sync::watch;
 use super::Member;
 use super::membership::Description;
 
-/// Why no client is let in, if none is.
 pub(super) struct Entry(watch::Sender<State>);
 
 enum State {
-    /// Clients are let in, and may be shut out.
+    /// Clients are admitted. [`Member::shut`] can change that.
     Open,
-    /// No client is let in; why.
+    /// No client is admitted, for this reason.
     Shut(String),
-    /// Clients are let in for good.
+    /// Clients are admitted until the node stops.
     Passed,
 }
 
@@ -30,8 +29,8 @@ impl Default for Entry {
 }
 
 impl Member {
-    /// Lets no clients in, and says why; later on, why still not. Does nothing after
-    /// [`Member::let_in`].
+    /// Refuses clients from now on, for the reason `why`. Later calls replace the reason. Does
+    /// nothing after [`Member::let_in`].
     pub fn shut(&self, why: &str) {
         self.entry.0.send_modify(|state| {
             if !matches!(state, State::Passed) {
@@ -40,28 +39,24 @@ impl Member {
         });
     }
 
-    /// Lets clients in from now on.
-    pub fn let_in(&self) {
+    pub fn admit_clients(&self) {
         self.entry.0.send_replace(State::Passed);
     }
 
-    /// Whether clients are let in.
-    pub fn lets_in(&self) -> bool {
+    pub fn admits_clients(&self) -> bool {
         !matches!(*self.entry.0.borrow(), State::Shut(_))
     }
 
-    /// Why no client is let in; `None` where they are.
-    pub fn why_shut(&self) -> Option<String> {
+    pub fn refusal_reason(&self) -> Option<String> {
         match &*self.entry.0.borrow() {
             State::Shut(why) => Some(why.clone()),
             State::Open | State::Passed => None,
         }
     }
 
-    /// A leader that lets no clients in hands leadership to a voter that does, if there is one.
-    /// Whether it has.
-    pub(super) async fn pass_leadership_on(self: &Arc<Member>) -> bool {
-        if self.lets_in() {
+    /// Hands leadership to a voter that admits clients, if this node admits none. True if it did.
+    pub(super) async fn hand_over_to_serving_voter(self: &Arc<Member>) -> bool {
+        if self.admits_clients() {
             return false;
         }
         let candidates = self.core.successors();
@@ -76,13 +71,13 @@ impl Member {
                 tracing::info!(
                     node = self.id,
                     to,
-                    "leadership went to a node that lets clients in"
+                    "handed leadership to a node that accepts clients"
                 );
                 true
             }
             Err(failure) => {
-                // It is tried again with the keeper's next look.
-                tracing::debug!(node = self.id, to, %failure, "leadership was not handed on");
+                // The keeper tries again at its next check.
+                tracing::debug!(node = self.id, to, %failure, "the handover of leadership failed");
                 false
             }
         }

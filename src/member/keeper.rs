@@ -1,12 +1,10 @@
-//! The keeper of roles: a task that, on the leader, finds out which members answer and how they
-//! describe themselves, asks [`super::roles`] what should be changed, and changes it: one role at a
-//! time.
+//! Keeper of roles: a task that changes the members' roles, one at a time. On the leader it asks
+//! the members for their descriptions. [`super::roles`] then chooses the next change.
 //!
-//! A member that has just joined is promoted as soon as it has caught up. Everything else waits
-//! until it has been wanted for some seconds, so that whoever adds a member and gives it a role by
-//! hand is not overtaken.
+//! A new member is promoted as soon as it has caught up. Every other change waits some seconds. So
+//! an operator can add a member and then set its role by hand.
 //!
-//! *Invariant*: nothing is changed but by the leader, and nothing while `roles.automatic` is off.
+//! *Invariant*: only the leader changes roles, and only while `roles.automatic` is on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,79 +15,74 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 use super::membership::Description;
-use super::roles::{Known, Next, Targets, heir, next_change};
+use super::roles::{Known, Next, Targets, next_change, successor_of};
 use super::{Member, membership};
-use crate::base::{MemberInfo, NodeId, Role};
 use crate::raft::messages::Question;
 use crate::raft::{ChangeFailure, Turn};
+use quire_base::{MemberInfo, NodeId, Role};
 
-/// How often the members are looked at.
+/// Interval between two checks of the members.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// ... and while one that has joined is to be promoted.
+/// Interval while a new member waits for its promotion.
 const LOOK_AT_JOINED: Duration = Duration::from_millis(50);
 
-/// A change is made when it has been wanted this long, and no other was made meanwhile.
+/// Time that a change must be needed, with unchanged members, before the keeper makes it.
 const SETTLE: Duration = Duration::from_secs(5);
 
-/// A member that was heard within this time can be promoted ...
+/// Longest silence of a member that can be promoted.
 const READY_SILENCE_MAX: Duration = Duration::from_secs(2);
 
-/// ... if it is not further behind than this many entries.
+/// Largest number of log entries that a member may lack when it is promoted.
 const READY_LAG_MAX: u64 = 5000;
 
-/// A member that has not answered for so long is told of in the log.
+/// Silence after which the log reports a member.
 const AWAY_AFTER: Duration = Duration::from_secs(5);
 
-/// One that did not catch up is not asked to again for this long.
+/// Pause before a member that did not catch up is considered again.
 const STALLED_FOR: Duration = Duration::from_secs(60);
 
-/// How roles are kept.
 #[derive(Clone, Debug)]
 pub struct RoleOptions {
-    /// Whether they are.
+    /// True if the keeper changes roles.
     pub automatic: bool,
-    /// How many voters and stand-bys there should be.
     pub targets: Targets,
-    /// A member that has not answered this long is taken for gone.
+    /// Silence after which a member counts as offline.
     pub offline_after: Duration,
 }
 
-/// What the keeper is told.
 #[derive(Default)]
 pub struct Keeper {
-    /// Members that joined and may be waiting for a role.
+    /// New members that may wait for a role.
     joined: Mutex<BTreeSet<NodeId>>,
-    /// How each member last described itself: one that does not answer for once is what it was.
+    /// Last description of each member. It stays valid while a member does not answer.
     described: Mutex<BTreeMap<NodeId, Traits>>,
     wake: Notify,
 }
 
-/// What a member says of itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Traits {
     failure_domain: u64,
     weight: u64,
 }
 
-/// What the keeper remembers between two looks.
+/// State of the keeper between two checks.
 #[derive(Default)]
 struct Memory {
-    /// The term it leads in, and since when.
+    /// Term in which this node leads, and the start of its leadership.
     leads: Option<(u64, Duration)>,
-    /// The members as they were, and since when.
+    /// Members at the last change, and its time.
     members: (Vec<MemberInfo>, Duration),
-    /// What is wanted, and since when.
+    /// Next change that is needed, and since when.
     wanted: Option<(Next, Duration)>,
-    /// What went wrong last.
-    said: Option<String>,
-    /// Members that did not catch up, and when that was seen: others come first for a while.
+    /// Last logged error.
+    last_logged: Option<String>,
+    /// Members that did not catch up, and when. Other members are preferred for a while.
     stalled: BTreeMap<NodeId, Duration>,
-    /// Members that do not answer, as the log says.
+    /// Members that the log reported as silent.
     away: BTreeSet<NodeId>,
 }
 
-/// Starts the keeper.
 pub fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
     let member = Arc::downgrade(member);
     tokio::spawn(async move {
@@ -123,10 +116,10 @@ impl Memory {
         if let Err(failure) = member.core.finish_change().await {
             return self.say(&failure);
         }
-        if member.pass_leadership_on().await {
+        if member.hand_over_to_serving_voter().await {
             return;
         }
-        // Whatever becomes of the roles: it tells the members what the voters promised.
+        // Also needed without automatic roles: it sends the voters' promises to the members.
         let mut known = member.survey(self.led_for(now)).await;
         if !member.options.roles.automatic {
             return member.keeper.joined.lock().clear();
@@ -151,7 +144,7 @@ impl Memory {
         self.leads.map_or(Duration::ZERO, |(_, since)| now.saturating_sub(since))
     }
 
-    /// One line when a member goes, and one when it is back.
+    /// Logs one line when a member stops answering, and one when it answers again.
     fn note_away(
         &mut self,
         members: &[MemberInfo],
@@ -164,7 +157,7 @@ impl Memory {
         let away: Vec<&MemberInfo> = members.iter().filter(is_away).collect();
         let voters = members.iter().filter(|member| member.votes()).count();
         let answering = voters - away.iter().filter(|member| member.votes()).count();
-        let writes = what_writes_stand_on(voters, answering);
+        let writes = describe_write_safety(voters, answering);
         for MemberInfo { id, address, .. } in &away {
             if self.away.insert(*id) {
                 tracing::warn!(node = id, address, "a member does not answer; {writes}");
@@ -197,12 +190,12 @@ impl Memory {
         };
         match (changed, next) {
             (Ok(()), Next::Assign(id, role)) => {
-                self.said = None;
-                tracing::info!(node = id, %role, "a member has another role now");
+                self.last_logged = None;
+                tracing::info!(node = id, %role, "the role of a member was changed");
             }
             (Ok(()), Next::Swap(old, new)) => {
-                self.said = None;
-                let what = "a member votes instead of one that stays away";
+                self.last_logged = None;
+                let what = "a member replaced a voter that does not answer";
                 tracing::info!(node = new, instead_of = old, "{what}");
             }
             (Err(failure), _) => {
@@ -216,19 +209,19 @@ impl Memory {
 
     fn say(&mut self, failure: &ChangeFailure) {
         let text = failure.to_string();
-        if *failure != ChangeFailure::InProgress && self.said.as_ref() != Some(&text) {
-            tracing::warn!(why = text, "a member's role was not changed; it will be tried again");
-            self.said = Some(text);
+        if *failure != ChangeFailure::InProgress && self.last_logged.as_ref() != Some(&text) {
+            tracing::warn!(why = text, "the change of a member's role failed; retrying");
+            self.last_logged = Some(text);
         }
     }
 }
 
-/// What it means for writes that so many of the voters answer.
-fn what_writes_stand_on(voters: usize, answering: usize) -> String {
+/// Describes the effect on writes when `answering` of `voters` voters answer.
+fn describe_write_safety(voters: usize, answering: usize) -> String {
     match answering.checked_sub(voters / 2 + 1) {
         None => format!("writes have stopped: only {answering} of {voters} voters answer"),
-        Some(0) => "if another voter goes, writes stop".to_owned(),
-        Some(more) => format!("writes go on, also if {more} more of the voters should go"),
+        Some(0) => "writes stop if another voter fails".to_owned(),
+        Some(more) => format!("writes continue even if {more} more of the voters fail"),
     }
 }
 
@@ -239,13 +232,13 @@ impl Traits {
 }
 
 impl Keeper {
-    /// A member has joined: it is promoted as soon as it has caught up, if it is needed.
+    /// Notes a new member. If it is needed, it is promoted as soon as it has caught up.
     pub fn joined(&self, id: NodeId) {
         self.joined.lock().insert(id);
         self.wake.notify_one();
     }
 
-    /// Some of `members` have described themselves just now. What is known of all of them.
+    /// Stores the new descriptions in `now`. Returns the last description of each member.
     fn note_described(
         &self,
         members: &[MemberInfo],
@@ -257,7 +250,7 @@ impl Keeper {
         described.clone()
     }
 
-    /// Nobody is to be promoted: those that have caught up wait for nothing.
+    /// Forgets new members that have caught up: no promotion is needed now.
     fn forget(&self, known: &[Known]) {
         let waits = |id: &NodeId| known.iter().any(|known| known.id == *id && !known.ready);
         self.joined.lock().retain(waits);
@@ -265,15 +258,14 @@ impl Keeper {
 }
 
 impl Member {
-    /// A member has joined.
     pub fn note_joined(&self, id: NodeId) {
         self.keeper.joined(id);
     }
 
-    /// What this leader knows of the members now.
+    /// Collects the data for the choice of the next change.
     async fn survey(&self, led_for: Duration) -> Vec<Known> {
         let (silences, lags) = (self.core.silences(), self.core.lags());
-        // As the core knows them: a new leader may not have told of them yet.
+        // The core's list is newer than the published leadership.
         let members = self.core.view().members;
         let descriptions = self.descriptions(&members, &silences).await;
         let remembered = self.keeper.note_described(&members, &descriptions);
@@ -292,10 +284,10 @@ impl Member {
                 role: member.role,
                 online: match silence {
                     Some(silence) => silence <= offline_after,
-                    // A new leader gives those that vote the time to answer.
+                    // After an election the voters get time to answer.
                     None => member.votes() && led_for <= offline_after,
                 },
-                // Who does not describe itself may have just stopped.
+                // A member that does not describe itself may have just stopped.
                 ready: answers && described && lag.is_some_and(|lag| *lag <= READY_LAG_MAX),
                 failure_domain: traits.map(|traits| traits.failure_domain),
                 weight: traits.map_or(0, |traits| traits.weight),
@@ -304,7 +296,6 @@ impl Member {
         members.iter().map(known).collect()
     }
 
-    /// How those that answer describe themselves.
     async fn descriptions(
         &self,
         members: &[MemberInfo],
@@ -328,26 +319,26 @@ impl Member {
         all
     }
 
-    /// On the leader: lets somebody else vote instead of `leaver`, which is about to stop, if there is
-    /// somebody. Whether there is.
+    /// On the leader: makes another member vote instead of `leaver`, which is about to stop.
+    /// Returns true if there is such a member.
     pub(super) async fn replace(&self, leaver: NodeId) -> Result<bool, ChangeFailure> {
         if !self.options.roles.automatic {
             return Ok(false);
         }
-        let Some(heir) = self.heir_of(leaver).await else { return Ok(false) };
-        // A leader keeps its vote until its successor takes it.
+        let Some(successor) = self.find_successor_of(leaver).await else { return Ok(false) };
+        // A leader keeps its vote until it has handed leadership over.
         match leaver == self.id {
-            true => self.core.assign(heir, Role::Voter, Turn::Wait).await?,
-            false => self.core.swap(leaver, heir, Turn::Wait).await?,
+            true => self.core.assign(successor, Role::Voter, Turn::Wait).await?,
+            false => self.core.swap(leaver, successor, Turn::Wait).await?,
         }
-        let what = "a member votes instead of one that stops";
-        tracing::info!(node = heir, instead_of = leaver, "{what}");
+        let what = "a member replaced a voter that is stopping";
+        tracing::info!(node = successor, instead_of = leaver, "{what}");
         Ok(true)
     }
 
-    /// On the leader: the best member to vote instead of `leaver`.
-    pub(super) async fn heir_of(&self, leaver: NodeId) -> Option<NodeId> {
-        heir(leaver, &self.survey(Duration::ZERO).await)
+    /// On the leader: returns the best member to vote instead of `leaver`.
+    pub(super) async fn find_successor_of(&self, leaver: NodeId) -> Option<NodeId> {
+        successor_of(leaver, &self.survey(Duration::ZERO).await)
     }
 }
 
@@ -359,13 +350,13 @@ mod tests {
     fn the_operator_is_told_when_writes_have_stopped() {
         let cases = [(3, 3, "1 more"), (3, 2, "another"), (3, 1, "only 1 of 3"), (5, 3, "another")];
         for (voters, answering, told) in cases {
-            let said = what_writes_stand_on(voters, answering);
+            let said = describe_write_safety(voters, answering);
             assert!(said.contains(told), "{voters} {answering}: {said}");
         }
     }
 
-    /// A member of failure domain 2 did not answer one question in time. It was taken for one of
-    /// domain 0, another one was made a voter for the sake of domain 2, and the next answer undid it.
+    /// A member of failure domain 2 missed one question. The keeper took it for one of domain 0 and
+    /// made another voter to cover domain 2. The next answer undid that.
     #[test]
     fn a_member_that_does_not_answer_for_once_is_what_it_was() {
         let member = |id| MemberInfo { id, address: format!("a:{id}"), role: Role::Voter };
@@ -377,7 +368,7 @@ mod tests {
         let now = BTreeMap::from([(1, traits(5))]);
         let known = BTreeMap::from([(1, traits(5)), (2, traits(2))]);
         assert_eq!(keeper.note_described(&both, &now), known);
-        // Nothing of one that is gone.
+        // The description of a removed member is dropped.
         assert_eq!(keeper.note_described(&both[..1], &now), now);
         assert_eq!(keeper.note_described(&both, &now), now);
     }

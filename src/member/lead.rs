@@ -1,13 +1,12 @@
-//! Leadership comes and goes. When this node has become leader of a term, and everything before
-//! is applied, the write slots open; when another node leads, or a newer term began, what was
-//! executed ahead is dropped.
+//! Gain and loss of leadership. The write slots open when this node leads a term and everything
+//! before is applied. When another node leads or a newer term begins, pending transactions are
+//! dropped.
 //!
-//! Slots open and close in the apply worker's turn: that may wait for a writer which publishes, and
-//! consensus must not. The task here waits for it, so slots open and close in the order of its
-//! decisions.
+//! Slots open and close on the apply worker. A change may wait for a writer that publishes, and
+//! consensus must not wait for that. The task here waits for each change, so they keep their order.
 //!
-//! *Invariant*: a write slot opens only after a quorum confirmed the leadership by a round begun
-//! in that term, and everything committed before is applied here.
+//! *Invariant*: a write slot opens only after two conditions hold. A quorum has confirmed the
+//! leadership by a round that began in that term. Everything committed before is applied here.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,28 +14,24 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
-use crate::base::planted::{Bug, planted};
-use crate::base::{MemberInfo, NodeId};
-use crate::pages::Store;
 use crate::raft::{Core, CoreView};
+use quire_base::planted::{Bug, planted};
+use quire_base::{MemberInfo, NodeId};
+use quire_store::pages::Store;
 
 use super::Member;
 
-/// After a confirmation round failed, the next one waits this long.
 const CONFIRM_PAUSE: Duration = Duration::from_millis(20);
 
-/// Who leads, as far as this node knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Leadership {
-    /// The leader's id and address. This node names itself only while it takes writes.
+    /// Id and address of the leader. This node names itself only while it accepts writes.
     pub leader: Option<(NodeId, String)>,
-    /// The term in which this node may execute writes.
+    /// Term in which this node may execute writes.
     pub open_term: Option<u64>,
-    /// Who is a member.
     pub members: Vec<MemberInfo>,
 }
 
-/// Starts the task that follows the core.
 pub fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
     let member = member.clone();
     tokio::spawn(async move {
@@ -61,7 +56,7 @@ pub fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
     })
 }
 
-/// Starts the task that ends the core when another part of the node has failed.
+/// Starts the task that stops the core when another part of the node has failed.
 pub fn spawn_ender(member: &Arc<Member>) -> JoinHandle<()> {
     let member = member.clone();
     tokio::spawn(async move {
@@ -70,7 +65,7 @@ pub fn spawn_ender(member: &Arc<Member>) -> JoinHandle<()> {
     })
 }
 
-/// Does what the view asks for. Returns whether to look again at once.
+/// Adapts the slots to the core's view. Returns true if the task must check again at once.
 async fn follow(member: &Arc<Member>, core: &Core, view: &CoreView) -> bool {
     if !view.leads {
         member.close(view).await;
@@ -84,7 +79,7 @@ async fn follow(member: &Arc<Member>, core: &Core, view: &CoreView) -> bool {
         if member.are_slots_settled(view.term).await {
             return false;
         }
-        // Apply met a delta that is not of this epoch.
+        // Apply met a delta of another epoch.
         member.reconfirm(view.term);
     }
     member.close(view).await;
@@ -96,8 +91,8 @@ async fn follow(member: &Arc<Member>, core: &Core, view: &CoreView) -> bool {
     true
 }
 
-/// A quorum confirms the leadership, and everything in the log now is applied here: also what
-/// this node appended itself before a rewind in the same term.
+/// Returns true once a quorum has confirmed the leadership and this node has applied its whole log.
+/// The log may contain entries that this node appended before a rewind in the same term.
 async fn confirm(member: &Arc<Member>, core: &Core) -> bool {
     let limit = member.options.commit_timeout;
     let Ok(Ok(_)) = tokio::time::timeout(limit, core.read_index()).await else { return false };
@@ -108,8 +103,8 @@ async fn confirm(member: &Arc<Member>, core: &Core) -> bool {
 }
 
 impl Member {
-    /// Runs `change` on `stores` in the apply worker's turn. `false` also where it panicked: then
-    /// the node has ended.
+    /// Runs `change` on `stores` on the apply worker and returns its result. If `change` panics,
+    /// the node ends and the result is `false`.
     pub(super) async fn change_slots(
         &self,
         stores: Vec<Arc<Store>>,
@@ -122,11 +117,11 @@ impl Member {
         })
     }
 
-    /// Whether all slots are open in `term`, or closed on purpose. Opens those of new databases.
+    /// Opens slots of new databases. True if all slots are open in `term`, or closed on purpose.
     async fn are_slots_settled(&self, term: u64) -> bool {
         let stores = self.catalog.all();
         let is_open = stores.iter().all(|store| store.open_term() == Some(term))
-            // One that has just been created is not one that was rewound.
+            // A closed slot may belong to a new database instead of a rewound one.
             || self
                 .change_slots(stores.clone(), move |stores| {
                     stores.iter().all(|store| store.open_new(term))
@@ -135,7 +130,7 @@ impl Member {
         self.closed_again(stores).await || is_open
     }
 
-    /// Everything before is applied: transactions may run in `term`.
+    /// Opens the slots in `term`, after everything before is applied.
     async fn open(&self, view: &CoreView, term: u64) {
         if !view.leads || view.term != term {
             return;
@@ -153,7 +148,7 @@ impl Member {
         let now_ms = u64::try_from(self.env.clock.monotonic().as_millis()).unwrap_or(u64::MAX);
         self.leads_since_ms.store(now_ms, Ordering::Release);
         let opened = self.leadership.send_if_modified(|now| {
-            // A handover may have begun since the slots were opened.
+            // A handover may have begun after the slots were opened.
             if self.paused.load(Ordering::Acquire) {
                 return false;
             }
@@ -167,11 +162,11 @@ impl Member {
         if opened {
             tracing::info!(term, node = self.id, "this node leads");
         }
-        // There may be parts of a delta that was dropped.
+        // The proposer may have to discard parts of a dropped delta.
         self.published.notify_one();
     }
 
-    /// This node does not lead: nothing is executed, and what was executed ahead is dropped.
+    /// Stops writes and drops all pending transactions, because this node does not lead.
     async fn close(&self, view: &CoreView) {
         let was_open = self.leadership.borrow().open_term.is_some();
         self.leadership.send_if_modified(|now| {
@@ -201,7 +196,6 @@ impl Member {
         }
     }
 
-    /// The core has ended.
     async fn end(&self, view: &CoreView) {
         self.close(view).await;
         let why = view.fatal.clone().unwrap_or_else(|| "consensus has ended".to_owned());
@@ -221,7 +215,7 @@ impl Member {
         });
     }
 
-    /// Takes no writes from now on, and names no leader until one is known that takes them.
+    /// Stops accepting writes. Names no leader until one accepts writes.
     pub(super) fn stop_leading(&self) {
         self.leadership.send_modify(|now| {
             if now.open_term.take().is_some() {
@@ -230,16 +224,16 @@ impl Member {
         });
     }
 
-    /// Waits until this node takes writes or knows another leader, or until `limit` has passed.
+    /// Waits until this node accepts writes or knows another leader, at most for `limit`.
     pub async fn wait_for_leader(&self, limit: Duration) {
         let mut leadership = self.watch_leadership();
         let known = leadership.wait_for(|now| now.leader.is_some());
-        // The caller looks again, whatever came of it.
+        // The caller checks the result itself.
         let _ = tokio::time::timeout(limit, known).await;
     }
 
-    /// A proposal of `term` failed, or apply met a delta from elsewhere: the slots are closed, and open again only by a new
-    /// confirmation, even in the same term.
+    /// Closes the slots after a proposal of `term` failed, or after apply met a delta from another
+    /// leader. They open again only after a new confirmation, even in the same term.
     pub(super) fn reconfirm(&self, term: u64) {
         let closed = self.leadership.send_if_modified(|now| {
             let mine = now.open_term == Some(term);

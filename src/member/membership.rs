@@ -1,11 +1,11 @@
-//! Members come, go, and change their roles on somebody's word: a client's request to the leader,
-//! a node that joins or has moved, one that is about to stop.
+//! Changes of the membership on request. The requests come from clients, from nodes that join or
+//! have moved, and from nodes that are about to stop.
 //!
-//! What a leader is asked to do to itself it does not do: it hands leadership over and asks its
-//! successor. So a leader can be removed like any other member.
+//! A leader does not remove or demote itself. It hands leadership over and asks its successor to do
+//! it. So a leader can be removed like any other member.
 //!
-//! *Invariant*: whoever is answered "done" finds the change in the leader's membership; a node that
-//! was removed leads nothing and serves nothing.
+//! *Invariant*: when a request succeeds, the leader's membership contains the change. A removed
+//! node neither leads nor serves.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,57 +16,56 @@ use futures::stream::{FuturesOrdered, StreamExt as _};
 use tokio::time::Instant;
 
 use super::{Failure, Member};
-use crate::base::{MemberInfo, NodeId, Role, address};
-use crate::codec::{Malformed, Reader};
 use crate::raft::calls::CallError;
 use crate::raft::machine::applied_members;
 use crate::raft::messages::{Question, Refusal};
 use crate::raft::{ChangeFailure, Turn};
+use quire_base::codec::{Malformed, Reader};
+use quire_base::{MemberInfo, NodeId, Role, address};
 
-/// Words of [`Question::Change`].
+/// First byte of [`Question::Change`].
 const REMOVE: u8 = 1;
 const ASSIGN: u8 = 2;
 const STOPPING: u8 = 3;
 
-/// Leadership is handed over within this time, or stays.
+/// Time limit of a handover. After it leadership stays here.
 pub const TRANSFER_MAX: Duration = Duration::from_secs(3);
 
-/// The new leader is known here, and ready, within this time.
+/// Time limit until the new leader is known here and ready.
 const SUCCESSION_MAX: Duration = Duration::from_secs(5);
 
-/// The leader changes a member on its own word within this time.
+/// Time limit of a change that a member asks of the leader.
 const CHANGE_MAX: Duration = Duration::from_secs(20);
 
-/// A successor lacks at most so many entries when writes pause for it; it gets them then.
-const HEIR_LAG_MAX: u64 = 1000;
+/// Largest number of entries that a successor may lack when writes pause. It gets them then.
+const SUCCESSOR_LAG_MAX: u64 = 1000;
 
-/// How long an answer to [`Question::Describe`] may take while a new leader is waited for.
+/// Time limit of an answer to [`Question::Describe`] during a handover.
 const ANSWER_MAX: Duration = Duration::from_millis(500);
 
-/// A node that asks to join answers a question itself within this time.
+/// Time limit of the leader's question to a node that asks to join.
 const JOINER_MAX: Duration = Duration::from_secs(2);
 
-/// A node is asked again after this time whether it leads yet.
+/// Interval between questions whether the new leader is ready.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// A leader that does not take changes yet is asked again after this time.
+/// Pause before a change is asked again of a leader that does not take changes yet.
 const ASK_PAUSE: Duration = Duration::from_millis(50);
 
-/// Members that may not lead yet are asked again after this time.
+/// Interval between questions whether a member may lead.
 const FITNESS_PAUSE: Duration = Duration::from_millis(100);
 
-/// How a node describes itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Description {
-    /// It leads, and takes writes.
+    /// True while it leads and accepts writes.
     pub leads: bool,
-    /// It takes over leadership when it is asked to.
+    /// True if it takes over leadership on request.
     pub may_lead: bool,
-    /// It lets clients in.
+    /// True if it admits clients.
     pub lets_in: bool,
-    /// What it shares with others that fail together with it.
+    /// Number of its failure domain. Nodes with the same number can fail together.
     pub failure_domain: u64,
-    /// The higher, the less it is wanted as a voter.
+    /// Weight for the choice of voters. Lower weights are preferred.
     pub weight: u64,
 }
 
@@ -85,7 +84,6 @@ fn encode_description(description: Description) -> Bytes {
     out.freeze()
 }
 
-/// Reads the answer to [`Question::Describe`].
 pub fn decode_description(bytes: &[u8]) -> Result<Description, Malformed> {
     let mut reader = Reader::new(bytes);
     let bits = reader.u8()?;
@@ -98,73 +96,71 @@ pub fn decode_description(bytes: &[u8]) -> Result<Description, Malformed> {
     })
 }
 
-/// A node as it asks to be a member.
+/// History of a node that asks to be a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Past {
-    /// It has a log, or a vote, and has not seen that it is a member.
+    /// It has a log or a vote, and has never seen its own membership.
     Unknown,
-    /// It has neither.
+    /// It has no log and no vote.
     Fresh,
-    /// It has neither, and was told that it is a member.
+    /// It has no log and no vote, but a leader has told it that it is a member.
     Told,
-    /// It has seen that it is a member, or was told so and has a log or a vote.
+    /// It has seen its own membership. Or a leader has told it so, and it has a log or a vote.
     Member,
-    /// It is a member that may have forgotten what it promised.
+    /// It is a member that may have forgotten its votes or acknowledgements.
     Forgot,
 }
 
-/// What became of a node that asked to be a member.
+/// Answer to a node that asks to be a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Admission {
-    /// It is a member, at its address.
+    /// The node is a member at its address.
     Member {
-        /// How many entries the leader's log held by then; 0 where the leader is of an earlier build.
+        /// Number of entries in the leader's log by then, or 0 from an earlier build.
         entries: u64,
     },
-    /// It was one, and was removed.
+    /// The node was a member and was removed.
     Removed,
-    /// It is not: why.
+    /// The node is not a member, for this reason.
     Refused(String),
-    /// It is, and runs at this address: whoever asks has a copy of its directory.
+    /// Another process runs as this member at this address. The asker has a copy of its directory.
     Runs(String),
 }
 
 impl Member {
-    /// How this node describes itself.
     pub fn description(&self) -> Description {
         Description {
             leads: self.leading_term().is_ok(),
             may_lead: self.may_lead(),
-            lets_in: self.lets_in(),
+            lets_in: self.admits_clients(),
             failure_domain: self.options.failure_domain,
             weight: self.weight.load(Ordering::Relaxed),
         }
     }
 
-    /// Sets this node's weight, until it stops.
+    /// Sets this node's weight until it stops.
     pub fn set_weight(&self, weight: u64) {
         self.weight.store(weight, Ordering::Relaxed);
     }
 
-    /// Whether this node was removed from its cluster.
     pub fn is_removed(&self) -> bool {
         self.removed.load(Ordering::Acquire)
     }
 
-    /// The leader said whether this node is a member. What is new is logged.
+    /// Notes the leader's answer whether this node was removed, and logs a change.
     pub fn note_removed(&self, removed: bool) {
         match (self.removed.swap(removed, Ordering::AcqRel), removed) {
             (false, true) => tracing::error!(
                 node = self.id,
-                "this node was removed from the cluster and serves nothing: stop it; to join \
-                 anew it needs an empty data directory"
+                "this node was removed from the cluster and does not serve: stop it; to join \
+                 again, start it with an empty data directory"
             ),
             (true, false) => tracing::info!(node = self.id, "this node is a member again"),
             _ => {}
         }
     }
 
-    /// Fails where this node was removed.
+    /// Returns an error if this node was removed.
     pub fn check_belongs(&self) -> Result<(), Failure> {
         match self.is_removed() {
             true => Err(Failure::Stopped("this node was removed from the cluster".to_owned())),
@@ -176,7 +172,7 @@ impl Member {
         self.leading_term().map(drop).map_err(|_| ChangeFailure::NotLeader)
     }
 
-    /// Adds a member, as a spare, whether or not there is a node yet.
+    /// Adds a member as a spare. Its node need not run yet.
     pub async fn add_member(&self, id: NodeId, address: &str) -> Result<(), ChangeFailure> {
         self.check_leads()?;
         if id == 0 {
@@ -185,7 +181,6 @@ impl Member {
         self.core.add(id, address, Turn::Now).await
     }
 
-    /// Gives a member a role.
     pub async fn assign_role(
         self: &Arc<Member>,
         id: NodeId,
@@ -198,7 +193,6 @@ impl Member {
         self.core.assign(id, role, Turn::Now).await
     }
 
-    /// Removes a member.
     pub async fn remove_member(self: &Arc<Member>, id: NodeId) -> Result<(), ChangeFailure> {
         self.check_leads()?;
         self.check_disks_without(id)?;
@@ -210,7 +204,7 @@ impl Member {
         Ok(())
     }
 
-    /// Without `id` a write must still be on as many disks as now, or as `roles.voters` asks for.
+    /// Refuses to remove voter `id` if writes would then be on too few disks for `roles.voters`.
     fn check_disks_without(&self, id: NodeId) -> Result<(), ChangeFailure> {
         let members = self.core.view().members;
         let voters: Vec<NodeId> =
@@ -222,14 +216,13 @@ impl Member {
             return Ok(());
         }
         Err(ChangeFailure::Refused(format!(
-            "a write is on {now} disks now and would be on {then} without node {id}: put another member \
-             in its place (quire cluster replace {id}), or take its vote first, if that is meant (quire \
-             cluster assign {id} spare)"
+            "without node {id} writes would be on {then} instead of {now} disks: replace it with \
+             another member (quire cluster replace {id}), or accept that and remove its vote first \
+             (quire cluster assign {id} spare)"
         )))
     }
 
-    /// Has `new` vote instead of `old`, and removes that one; 0 for the best member that does not vote
-    /// yet.
+    /// Makes `new` vote instead of `old` and removes `old`. 0 means the best member without a vote.
     pub async fn replace_member(&self, old: NodeId, new: NodeId) -> Result<(), ChangeFailure> {
         self.check_leads()?;
         let refuse = |why: &str| Err(ChangeFailure::Refused(format!("node {old} {why}")));
@@ -237,22 +230,22 @@ impl Member {
         let known =
             members.iter().find(|member| member.id == old).ok_or(ChangeFailure::NotFound)?;
         if old == self.id {
-            return refuse("leads: hand leadership over first (quire cluster transfer)");
+            return refuse("is the leader: hand leadership over first (quire cluster transfer)");
         }
         if known.votes() {
-            let heir = if new == 0 { self.heir_of(old).await } else { Some(new) };
-            let Some(heir) = heir else {
+            let successor = if new == 0 { self.find_successor_of(old).await } else { Some(new) };
+            let Some(successor) = successor else {
                 return refuse(
-                    "votes, and no other member could instead: start one that joins, and wait until it \
-                     is listed and has caught up",
+                    "is a voter, and no other member can replace it: start a new member, and wait \
+                     until it has caught up",
                 );
             };
-            self.core.swap(old, heir, Turn::Wait).await?;
+            self.core.swap(old, successor, Turn::Wait).await?;
         }
         self.core.remove(old, Turn::Wait).await
     }
 
-    /// Hands leadership to the voter `to`, 0 for any, and waits until it leads.
+    /// Hands leadership to the voter `to`, or to any voter for 0, and waits until it leads.
     pub async fn transfer_to(self: &Arc<Member>, to: NodeId) -> Result<(), ChangeFailure> {
         self.check_leads()?;
         let mut candidates = self.core.successors();
@@ -262,7 +255,8 @@ impl Member {
             to if candidates.contains(&to) => candidates = vec![to],
             _ => return Err(ChangeFailure::IdNotValid),
         }
-        let to = self.heir(&candidates, TRANSFER_MAX).await.map_err(ChangeFailure::Refused)?;
+        let to =
+            self.find_successor(&candidates, TRANSFER_MAX).await.map_err(ChangeFailure::Refused)?;
         let handed = self.hand_over(to, TRANSFER_MAX).await;
         self.resume_writes();
         if !handed {
@@ -271,11 +265,13 @@ impl Member {
         self.successor_ready().await.map(drop).ok_or(ChangeFailure::TransferFailed)
     }
 
-    /// The first of `candidates` that says that it may lead, and lets clients in if one of them does;
-    /// where there is none, why not. A node that may not lead, or lacks much of the log, ignores the
-    /// request to lead, and then nobody leads until the next election. Who answers is asked again until
-    /// `limit` has passed: it may have started a moment ago.
-    pub(super) async fn heir(
+    /// Returns the first of `candidates` that may lead, and prefers those that admit clients. The
+    /// error says why there is none. It asks again until `limit`, because a member may have just
+    /// started.
+    ///
+    /// This check is necessary: a node that may not lead, or lacks much of the log, ignores a
+    /// handover. Then there is no leader until the next election.
+    pub(super) async fn find_successor(
         &self,
         candidates: &[NodeId],
         limit: Duration,
@@ -288,7 +284,7 @@ impl Member {
             let lags = self.core.lags();
             while let Some((id, answer)) = answers.next().await {
                 match answer {
-                    Some(_) if lags.get(&id).is_none_or(|lag| *lag > HEIR_LAG_MAX) => {
+                    Some(_) if lags.get(&id).is_none_or(|lag| *lag > SUCCESSOR_LAG_MAX) => {
                         behind = lags.get(&id).map(|lag| (id, *lag)).or(behind);
                     }
                     Some(Description { may_lead: true, lets_in: true, .. }) => return Ok(id),
@@ -301,7 +297,9 @@ impl Member {
                 return Ok(fit);
             }
             if silent.len() == candidates.len() {
-                return Err(format!("no voter of {candidates:?} answers: leadership stays here"));
+                return Err(format!(
+                    "none of the voters {candidates:?} answers: leadership stays here"
+                ));
             }
             if Instant::now() >= deadline {
                 if let Some((id, lag)) = behind {
@@ -310,15 +308,15 @@ impl Member {
                     ));
                 }
                 return Err(format!(
-                    "no voter of {candidates:?} may lead now: one that does not answer, has a \
-                     damaged database or has just started takes nothing over"
+                    "none of the voters {candidates:?} can lead now: they do not answer, have a \
+                     damaged database or have just started"
                 ));
             }
             tokio::time::sleep(FITNESS_PAUSE).await;
         }
     }
 
-    /// What a member says of itself; `None` where it does not answer.
+    /// Asks a member for its description. The result is `None` if it does not answer.
     pub(super) async fn ask_fitness(&self, id: NodeId) -> (NodeId, Option<Description>) {
         let members = self.core.view().members;
         let listed = members.into_iter().find(|member| member.id == id);
@@ -327,7 +325,7 @@ impl Member {
         (id, asked.await.ok().and_then(|answer| decode_description(&answer).ok()))
     }
 
-    /// Waits until another node leads and takes writes, as it says itself.
+    /// Waits until another node says that it leads and accepts writes.
     async fn successor_ready(&self) -> Option<(NodeId, String)> {
         let ready = async {
             let mut leadership = self.watch_leadership();
@@ -350,7 +348,7 @@ impl Member {
         tokio::time::timeout(SUCCESSION_MAX, ready).await.ok().flatten()
     }
 
-    /// Hands leadership over and has the next leader change this member.
+    /// Hands leadership over and makes the next leader change this member.
     async fn have_successor_change(
         self: &Arc<Member>,
         word: u8,
@@ -364,7 +362,6 @@ impl Member {
         self.ask_leader(word, role, CHANGE_MAX).await
     }
 
-    /// Asks the leader to change this member.
     async fn ask_leader(&self, word: u8, role: Role, limit: Duration) -> Result<(), ChangeFailure> {
         let leader = self.leadership().leader.filter(|(id, _)| *id != self.id);
         let (id, address) = leader.ok_or(ChangeFailure::NotLeader)?;
@@ -378,8 +375,8 @@ impl Member {
         }
     }
 
-    /// Before a stop: hands leadership over, where there is anybody to hand it to. Whether another
-    /// member was made a voter for that, which is to go on alone.
+    /// Before a stop: hands leadership over if another member can take it. Returns true if it made
+    /// another member a voter for that; that member then votes alone.
     pub async fn leave_leadership(self: &Arc<Member>) -> bool {
         if self.leading_term().is_err() {
             return false;
@@ -388,36 +385,40 @@ impl Member {
         if self.core.successors().is_empty() {
             match self.replace(self.id).await {
                 Ok(made) => made_voter = made,
-                Err(failure) => tracing::info!(why = %failure, "nobody else was made a voter"),
+                Err(failure) => tracing::info!(why = %failure, "no other member could be made a \
+                                                                voter"),
             }
         }
         let candidates = self.core.successors();
         if candidates.is_empty() {
             return made_voter;
         }
-        let to = match self.heir(&candidates, TRANSFER_MAX).await {
+        let to = match self.find_successor(&candidates, TRANSFER_MAX).await {
             Ok(to) => to,
             Err(why) => {
-                tracing::warn!(why, "leadership is handed to nobody; stopping");
+                tracing::warn!(
+                    why,
+                    "no member can take over leadership; stopping without a handover"
+                );
                 return made_voter;
             }
         };
         if self.hand_over(to, TRANSFER_MAX).await {
-            // The new leader need not be ready, only known: the role is to be handed over next.
+            // The new leader must only be known here: the role is handed over next.
             let mut leadership = self.watch_leadership();
             let other = |leader: &Option<(NodeId, String)>| {
                 leader.as_ref().is_some_and(|(id, _)| *id != self.id)
             };
-            // An error means that the member is gone.
+            // An error means that the member has stopped.
             let _ = leadership.wait_for(|now| other(&now.leader)).await;
         } else {
-            tracing::warn!(to, "leadership was not taken over in time; stopping all the same");
+            tracing::warn!(to, "no other node became leader in time; stopping without a handover");
         }
         made_voter
     }
 
-    /// Before a stop: lets somebody else vote instead of this member, if there is somebody. `made_voter`:
-    /// somebody does already, by [`Member::leave_leadership`].
+    /// Before a stop: makes another member vote instead of this one, if possible. `made_voter` is
+    /// the result of [`Member::leave_leadership`]: another member votes already.
     pub async fn leave_role(&self, made_voter: bool, limit: Duration) {
         let leadership = self.leadership();
         let own = leadership.members.iter().find(|member| member.id == self.id);
@@ -434,19 +435,18 @@ impl Member {
             let left = deadline.saturating_duration_since(Instant::now());
             match self.ask_leader(word, Role::Spare, left).await {
                 Ok(()) => return,
-                // It was handed leadership a moment ago, and does not take changes yet.
-                Err(failure) if failure.passes() && Instant::now() + ASK_PAUSE < deadline => {
+                // The new leader does not take changes in its first moments.
+                Err(failure) if failure.is_temporary() && Instant::now() + ASK_PAUSE < deadline => {
                     tokio::time::sleep(ASK_PAUSE).await;
                 }
                 Err(failure) => {
-                    tracing::info!(why = %failure, "this member's role was not handed over");
+                    tracing::info!(why = %failure, "no other member took over this node's vote");
                     return;
                 }
             }
         }
     }
 
-    /// Answers a member that asks the leader to change it.
     pub async fn answer_change(
         self: &Arc<Member>,
         from: NodeId,
@@ -459,44 +459,44 @@ impl Member {
         let done = match (word, role) {
             (REMOVE, _) => self.core.remove(from, Turn::Wait).await,
             (ASSIGN, Some(role)) => self.core.assign(from, role, Turn::Wait).await,
-            // To its end, also when the one that asks has gone by then.
+            // The change is completed even if the asking node has stopped by then.
             (STOPPING, _) => {
                 let member = self.clone();
                 let replaced = tokio::spawn(async move { member.replace(from).await }).await;
                 replaced.unwrap_or(Err(ChangeFailure::LeadershipLost)).map(drop)
             }
-            _ => return Err(Refusal::new("an unknown change")),
+            _ => return Err(Refusal::new("unknown kind of membership change")),
         };
         done.map(|()| Bytes::new())
             .map_err(|failure| Refusal { reason: failure.to_string(), fate: failure.fate() })
     }
 
-    /// Answers a node that asks how this one describes itself, and tells what the voters promised.
+    /// Answers [`Question::Describe`]. The question also brings the voters' promises.
     pub fn answer_describe(&self, promises: &[u8]) -> Bytes {
         self.network.promises().take_in(self.id, promises);
         encode_description(self.description())
     }
 
-    /// Answers a node that asks whether this one is there: with a number of this run.
+    /// Answers [`Question::There`] with the number of this run.
     pub fn answer_there(&self) -> Bytes {
         Bytes::copy_from_slice(&self.run.to_le_bytes())
     }
 
-    /// On the leader: lets a node in, or writes down where it is now. Nothing where this leader
-    /// cannot tell: what it answers is what a quorum holds.
+    /// On the leader: admits a node as a member, or stores its new address. Returns `None` if this
+    /// leader cannot be sure: it answers only what a quorum holds.
     pub async fn admit_node(&self, id: NodeId, past: Past, address: &str) -> Option<Admission> {
         let members = self.leadership().members;
-        // A voter had caught up before it was let vote: what an empty one acknowledged is lost.
+        // A voter without a log or vote has lost entries that it had acknowledged.
         let is_empty = matches!(past, Past::Fresh | Past::Told);
         let changed = match members.iter().find(|member| member.id == id) {
             None if matches!(past, Past::Member | Past::Told | Past::Forgot) => {
-                return self.is_gone(id).await.then_some(Admission::Removed);
+                return self.is_certainly_not_member(id).await.then_some(Admission::Removed);
             }
-            // Anybody may ask for anything: nobody is listed who is not there.
+            // Any node may ask for any id, so the leader first checks that this node answers there.
             None if !self.answers_at(id, address).await => {
                 return Some(Admission::Refused(format!(
-                    "nobody answers as node {id} at {address}: `address` must be where the other members \
-                     reach it"
+                    "node {id} does not answer at {address}: set its `address` to one that the \
+                     other members can reach"
                 )));
             }
             None => match self.core.add(id, address, Turn::Wait).await {
@@ -505,7 +505,7 @@ impl Member {
                     self.note_joined(id);
                     Ok(())
                 }
-                // It asked twice at the same moment.
+                // The node asked twice at the same moment.
                 Err(ChangeFailure::IdInUse) => Ok(()),
                 Err(failure) => Err(failure),
             },
@@ -515,7 +515,7 @@ impl Member {
                 return Some(Admission::Runs(known.address.clone()));
             }
             Some(known) if past == Past::Forgot || is_empty && known.votes() => {
-                self.take_back(known, address).await
+                self.remove_vote(known, address).await
             }
             Some(known) if known.address != address => {
                 self.move_member(&members, known, address).await
@@ -523,55 +523,56 @@ impl Member {
             Some(_) => Ok(()),
         };
         match changed {
-            // It may have asked before, of a leader that could not add it.
+            // The list may contain an addition that no quorum holds, so the applied one counts.
             Ok(()) => {
                 let entries = self.core.applied_index().map_or(0, |index| index + 1);
                 self.has_applied(id).await.then_some(Admission::Member { entries })
             }
             Err(ChangeFailure::AddressInUse) => Some(Admission::Refused(format!(
                 "another member has the address {address}, and node {id} does not answer there: \
-                 give node {id} another one, or remove that member first"
+                 give node {id} another address, or remove that member first"
             ))),
             Err(failure) => Some(Admission::Refused(failure.to_string())),
         }
     }
 
-    /// Whether that node is there. (An earlier build does not know the question, and says so.)
+    /// Returns true if the node answers at `address`. A refusal by an earlier build counts, too.
     async fn answers_at(&self, id: NodeId, address: &str) -> bool {
         let asked =
-            self.network.call_address(id, address, Question::There, Bytes::new(), JOINER_MAX);
+            self.network.call_address(id, address, Question::Ping, Bytes::new(), JOINER_MAX);
         matches!(asked.await, Ok(_) | Err(CallError::Refused(_)))
     }
 
-    /// Whether another process than the one at `to` answers as that member where it is listed.
+    /// Returns true if different processes answer as this member at its listed address and at `to`.
     async fn runs_elsewhere(&self, known: &MemberInfo, to: &str) -> bool {
         let ask = |address| {
-            self.network.call_address(known.id, address, Question::There, Bytes::new(), ANSWER_MAX)
+            self.network.call_address(known.id, address, Question::Ping, Bytes::new(), ANSWER_MAX)
         };
-        // An earlier build does not tell its runs apart.
+        // An earlier build sends no number of its run.
         let (listed, here) = tokio::join!(ask(&known.address), ask(to));
         listed.is_ok_and(|run| !run.is_empty() && here.is_ok_and(|other| other != run))
     }
 
-    /// A member may have forgotten what it promised. Its vote is taken away, which a majority without
-    /// it confirms; then it may speak again, and gets what it lacks.
-    async fn take_back(&self, known: &MemberInfo, address: &str) -> Result<(), ChangeFailure> {
+    /// Removes the vote of a member that may have forgotten its promises. A majority without it
+    /// confirms that. Then the member may take part again and receives the entries that it lacks.
+    async fn remove_vote(&self, known: &MemberInfo, address: &str) -> Result<(), ChangeFailure> {
         self.core.take_vote(known.id, address).await?;
         tracing::warn!(
             node = known.id,
             address,
-            "a member had forgotten what it promised: its vote was taken away until it has caught up"
+            "a member may have forgotten votes or log entries: its vote was removed until it has \
+             caught up"
         );
         self.network.promises().release(known.id);
         self.network.learn(&self.core.view().members);
         self.note_joined(known.id);
         if known.votes() && !self.options.roles.automatic {
-            // Nobody else gives it back.
+            // Without automatic roles, only this task restores the vote.
             let (core, id) = (self.core.clone(), known.id);
             tokio::spawn(async move {
                 if let Err(failure) = core.assign(id, Role::Voter, Turn::Wait).await {
-                    let what =
-                        "a member whose vote was taken away has none yet: `quire cluster assign`";
+                    let what = "a member did not get its vote back: make it a voter with `quire \
+                                cluster assign`";
                     tracing::warn!(node = id, why = %failure, "{what}");
                 }
             });
@@ -579,8 +580,8 @@ impl Member {
         Ok(())
     }
 
-    /// Writes down where a member is now. One that answers at another member's address is there,
-    /// and the other is not: both may have moved at once, each to where the other was.
+    /// Stores a member's new address. The address may still be listed for another member, if both
+    /// moved at once. Then this member must answer there.
     async fn move_member(
         &self,
         members: &[MemberInfo],
@@ -592,37 +593,43 @@ impl Member {
         let taken = members.iter().find(|member| member.id != id && there(&member.address));
         if taken.is_some() {
             let asked =
-                self.network.call_address(id, to, Question::There, Bytes::new(), ANSWER_MAX).await;
+                self.network.call_address(id, to, Question::Ping, Bytes::new(), ANSWER_MAX).await;
             asked.map_err(|_| ChangeFailure::AddressInUse)?;
         }
         let of = taken.map(|member| member.id);
-        tracing::info!(node = id, before = known.address, now = to, of, "a member moves");
+        tracing::info!(
+            node = id,
+            before = known.address,
+            now = to,
+            of,
+            "a member has a new address"
+        );
         self.core.set_address(id, to).await
     }
 
-    /// Whether the applied membership names that node: it was a member, for good, at one time.
+    /// Returns true if the applied membership contains the node. An applied membership is final.
     pub async fn has_applied(&self, id: NodeId) -> bool {
-        // Aside: apply may be reading pages while it holds the membership.
+        // On another thread: apply may hold the membership while it reads pages.
         let catalog = self.catalog.clone();
         let members = self.env.executor.blocking(move || applied_members(&catalog)).await;
         members.unwrap_or_default().iter().any(|member| member.id == id)
     }
 
-    /// On the leader: whether that node is certainly no member. A quorum must have confirmed this
-    /// leader: one that leads no more knows old members. A removal on its way may fail.
-    async fn is_gone(&self, id: NodeId) -> bool {
+    /// On the leader: returns true if the node is certainly not a member. A quorum must confirm
+    /// this leader first, because a deposed leader knows old members. The applied membership counts
+    /// as well, because a removal in progress may fail.
+    async fn is_certainly_not_member(&self, id: NodeId) -> bool {
         let confirmed = self.confirm_by_quorum().await.is_ok();
         let named = self.core.view().members.iter().any(|member| member.id == id);
         confirmed && !named && !self.has_applied(id).await
     }
 
-    /// This node, listed as a member, is at `address`. Tells whether the membership says so; a
-    /// leader sees to it.
+    /// On the leader: stores its own new address in the membership.
     pub async fn move_self(&self, address: &str) -> Result<(), ChangeFailure> {
         self.core.set_address(self.id, address).await
     }
 
-    /// A member listed elsewhere says that it is at `address`: it is dialed there at once.
+    /// Makes this node dial a member at its new address before the membership lists it.
     pub fn note_moved(&self, id: NodeId, address: &str) {
         let members = self.core.view().members;
         let Some(listed) = members.iter().find(|member| member.id == id) else { return };
@@ -636,7 +643,7 @@ impl Member {
 mod tests {
     use super::*;
 
-    /// The bytes that docs/format.md draws.
+    /// The bytes must match the drawing in docs/format.md.
     #[test]
     fn the_bytes_are_the_drawn_ones() {
         let (leads, may_lead, lets_in) = (false, true, false);

@@ -1,23 +1,23 @@
-//! One member's core: the write pipeline, reads at their levels, sessions and the lifecycle of
-//! leadership. It has no doors: what clients and peers say arrives as calls.
+//! Core of one member: writes, reads, client sessions and changes of leadership. It opens no
+//! socket: other modules call it with the requests of clients and peers.
 //!
-//! | file | what it is |
+//! | file | contents |
 //! |---|---|
-//! | [`write`] | the write slot of a database, its write executor |
-//! | `propose` | the task that appends what was executed |
+//! | [`write`] | the write slot of a database |
+//! | `propose` | the task that appends deltas to the log |
 //! | `read` | quorum rounds and the lease |
-//! | `room` | whether the disks have room for writes |
-//! | `lead` | what happens when leadership comes and goes |
-//! | [`membership`] | members that come, go and change, on somebody's word |
-//! | [`roles`], `keeper` | which member should change its role next; what changes it |
-//! | [`repair`] | a damaged copy: standing down, repairing it from another member |
-//! | [`diagnosis`] | why there is no leader |
-//! | `entry` | whether clients are let in |
-//! | [`database`] | one database's slot, executor and pool of readers |
-//! | [`session`] | one client's statements, transactions and answers |
+//! | `room` | free disk space for writes |
+//! | `lead` | gain and loss of leadership |
+//! | [`membership`] | requests to add, remove and change members |
+//! | [`roles`], `keeper` | choice of the next change of a role; the task that makes it |
+//! | [`repair`] | repair of a damaged copy from other members |
+//! | [`diagnosis`] | reasons why there is no leader |
+//! | `entry` | admission of clients |
+//! | [`database`] | slot and connections of one database |
+//! | [`session`] | statements, transactions and answers of one client |
 //!
-//! *Invariant*: nobody is answered, with success or error, from a version above applied; one task
-//! alone appends to the log; a connection that has seen a dropped version is never used again.
+//! *Invariant*: no answer, also no error, depends on a version above applied. Only one task appends
+//! deltas to the log. A connection that has seen a dropped version is never used again.
 
 pub mod database;
 pub mod diagnosis;
@@ -43,14 +43,14 @@ use std::collections::BTreeMap;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinHandle;
 
-use crate::base::memory::Account;
-use crate::base::{DatabaseId, DatabaseName, Env, Fate, Memory, NodeId, Worker, limits};
-use crate::log::Log;
-use crate::pages::{Catalog, PagesError, Store};
 use crate::raft::lease::LeaseGuard;
 use crate::raft::network::Network;
 use crate::raft::{Command, Core, WriteFailure};
 use crate::sqlite::{RequestClock, SqlError, TempSpace};
+use quire_base::memory::Account;
+use quire_base::{DatabaseId, DatabaseName, Env, Fate, Memory, NodeId, Worker, limits};
+use quire_store::log::Log;
+use quire_store::pages::{Catalog, PagesError, Store};
 
 use database::Database;
 pub use keeper::RoleOptions;
@@ -58,48 +58,40 @@ pub use lead::Leadership;
 use places::Places;
 pub use session::Session;
 
-/// How a member behaves.
 #[derive(Clone, Debug)]
 pub struct MemberOptions {
-    /// How long a writer waits for its turn.
+    /// Longest wait for the write slot.
     pub busy_timeout: Duration,
-    /// A transaction that holds the write slot is rolled back after others have waited for it this
-    /// long while it was idle.
+    /// Time that other writers wait for an idle transaction. Then the node rolls it back.
     pub idle_writer_max: Duration,
-    /// ... and after others have waited this long in all.
+    /// Time that other writers wait for a transaction in all. Then the node rolls it back.
     pub transaction_max: Duration,
-    /// A statement may run this long.
     pub statement_max: Option<Duration>,
-    /// The leader creates no more databases than this.
     pub databases_max: usize,
-    /// Unacknowledged transactions of a database.
+    /// Limit of the pending transactions of a database.
     pub run_ahead_transactions_max: usize,
-    /// Bytes of them.
+    /// Limit of the bytes of a database's pending transactions.
     pub run_ahead_bytes_max: usize,
-    /// Bytes of pages that one transaction may write.
     pub transaction_bytes_max: u64,
-    /// How long the leader's lease lasts after a quorum's last answer, drift taken off.
+    /// Length of the leader's lease after a quorum's last answer, less the clock drift.
     pub lease: Duration,
-    /// How long a commit or a quorum round may take before its outcome is unknown.
+    /// Time limit of a commit or a quorum round. After it the outcome is unknown.
     pub commit_timeout: Duration,
-    /// How roles are kept.
     pub roles: RoleOptions,
-    /// What this node shares with others that fail together with it.
+    /// Number of the failure domain. Nodes with the same number can fail together.
     pub failure_domain: u64,
-    /// The higher, the less this node is wanted as a voter.
+    /// Weight for the choice of voters. Lower weights are preferred.
     pub weight: u64,
 }
 
-/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    /// SQLite refused.
     #[error("{0}")]
     Sql(SqlError),
-    /// This node does not lead; the request was certainly not executed.
+    /// This node does not lead. The request was not executed.
     #[error("not leader")]
     NotLeader,
-    /// Leadership was lost on the way; whether the request was executed is not known.
+    /// This node lost leadership meanwhile. The request may have been executed.
     #[error(
         "leadership was lost while the request ran: it may have been executed or not; check that \
          before you repeat it"
@@ -108,45 +100,40 @@ pub enum Failure {
     /// The node has ended the client's transaction. The text says why.
     #[error("{0}")]
     TransactionEnded(String),
-    /// The write slot did not come free within the busy timeout.
+    /// The session waited longer than the busy timeout for the write slot or run-ahead window.
     #[error("database is locked")]
     Busy,
-    /// A database was not created, since there are this many.
+    /// The cluster has this number of databases already, which is the limit.
     #[error(
         "there are {0} databases, as many as limits.databases allows: raise it on every node, or \
          use a database that exists"
     )]
     TooManyDatabases(usize),
-    /// Parameters are left over.
+    /// The request has more parameters than its statements take.
     #[error("bind parameters")]
     BindParameters,
-    /// A row came where none was expected.
     #[error("rows yielded when none expected for EXEC request")]
     RowsYielded,
-    /// Text follows the one statement that was expected.
     #[error("nonempty statement tail")]
     NonemptyTail,
-    /// There is no statement.
     #[error("empty statement")]
     EmptyStatement,
-    /// The client asked to stop.
+    /// The client or an operator cancelled the request.
     #[error("interrupted")]
     Interrupted,
-    /// A request id cannot go with this, or comes too late.
+    /// The request id cannot be used here. The text says why.
     #[error("{0}")]
     Once(&'static str),
-    /// Instead of BEGIN: the transaction of this request id was committed before.
+    /// Answer to BEGIN: a transaction with this request id was committed before.
     #[error("the transaction of this request id was executed before")]
     AlreadyExecuted {
-        /// `last_insert_rowid()` after it.
         last_insert_rowid: i64,
-        /// `changes()` after it.
         changes: u64,
-        /// What its client left to be told.
+        /// Bytes that the client stored for a repeat ([`Session::set_outcome`]).
         outcome: Vec<u8>,
     },
-    /// This member's copy of the database is damaged: it answers nothing from it.
-    #[error("{0}; it is being repaired from another member: ask that one, or again")]
+    /// This member's copy of the database is damaged, so it answers nothing from that copy.
+    #[error("{0}; it is being repaired: retry later, or ask another member")]
     Damaged(String),
     /// The node is stopping or broken.
     #[error("{0}")]
@@ -154,7 +141,6 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// What to do about it.
     pub fn fate(&self) -> Fate {
         match self {
             Failure::NotLeader => Fate::RetryElsewhere,
@@ -188,19 +174,17 @@ impl From<PagesError> for Failure {
     }
 }
 
-/// Waits until everything that the log was given is durable: an append of nothing is told so when
-/// all before it is.
+/// Waits until everything appended so far is durable: an empty append completes last.
 fn wait_durable(log: &Log) -> std::io::Result<()> {
     let (sender, receiver) = std::sync::mpsc::sync_channel(1);
     let told = move |result| {
-        // Only this function waits for it.
+        // The receiver below waits for this message.
         let _ = sender.send(result);
     };
     log.append(Vec::new(), Box::new(told));
     receiver.recv().unwrap_or_else(|_| Err(std::io::ErrorKind::BrokenPipe.into()))
 }
 
-/// One member of the cluster.
 pub struct Member {
     id: NodeId,
     env: Env,
@@ -211,29 +195,28 @@ pub struct Member {
     options: MemberOptions,
     space: Arc<TempSpace>,
     memory: Arc<Memory>,
-    /// Pays for connections to databases that no client uses.
+    /// Memory account of the connections that no client uses.
     idle: Arc<Account>,
-    /// Time as requests with an id count it.
+    /// Clock that measures the age of request ids.
     requests: Arc<RequestClock>,
-    /// Since when this node has led without a pause, in ms of the monotonic clock.
+    /// Start of this node's leadership, in ms of the monotonic clock.
     leads_since_ms: AtomicU64,
-    /// Databases that sessions use or used lately. Each has connections, so those that no session
-    /// uses are dropped when they are too many.
+    /// Databases that sessions use or used lately. Each keeps connections open. So unused ones are
+    /// dropped when there are too many.
     databases: Mutex<BTreeMap<DatabaseId, Arc<Database>>>,
     /// Wakes the proposer.
     published: Arc<Notify>,
-    /// Databases that the proposer has looked at so far.
     proposer_looks: AtomicU64,
     leadership: watch::Sender<Leadership>,
     /// Wakes the task that follows the core.
     reconfirmation: Arc<Notify>,
-    /// Applies entries; write slots open and close there, in turn.
+    /// Runs applies and changes of the write slots, one after the other.
     apply: Worker,
-    /// Leadership is being handed over: the slots stay closed.
+    /// Set while this node hands leadership over. The slots stay closed.
     paused: AtomicBool,
-    /// This disk, or on the leader that of a voter, has nothing beyond its reserve.
+    /// Set while writes are refused because disks are full.
     short_of_room: AtomicBool,
-    /// The node is being stopped on purpose.
+    /// Set after [`Member::stop`] was called.
     stopping: AtomicBool,
     reads: read::Rounds,
     repairs: repair::Repairs,
@@ -241,49 +224,37 @@ pub struct Member {
     keeper: keeper::Keeper,
     entry: entry::Entry,
     weight: AtomicU64,
-    /// Tells this run of the node from others, also of a copy of its directory.
+    /// Random number of this run. A node on a copy of the data directory has another one.
     run: u64,
-    /// Whether this node may take part in elections yet.
+    /// Keeps a restarted node out of elections while a lease that it forgot may be valid.
     lease: Arc<LeaseGuard>,
-    /// The leader says that this node is no member any more.
+    /// Set when the leader says that this node is not a member any more.
     removed: AtomicBool,
     tasks: Mutex<Vec<JoinHandle<()>>>,
-    /// How many more statements may run on the threads that serve clients.
+    /// Free places for short statements on the threads that serve clients.
     places: Places,
-    /// Turns of the queries that are read slice by slice.
+    /// Limits the queries that read a slice at the same time.
     reading: Semaphore,
 }
 
-/// What a member is put together from.
 pub struct MemberParts {
-    /// This node's id.
     pub id: NodeId,
-    /// What is ambient.
     pub env: Env,
-    /// The consensus core.
     pub core: Core,
-    /// The log under it.
     pub log: Log,
-    /// The way to the other members.
     pub network: Network,
-    /// All databases.
     pub catalog: Arc<Catalog>,
-    /// Room for SQLite's temporary files.
     pub space: Arc<TempSpace>,
-    /// The budget that clients' connections share.
     pub memory: Arc<Memory>,
-    /// How it behaves.
     pub options: MemberOptions,
-    /// What the state machine tells when apply has closed a write slot.
+    /// Notified by the state machine when apply has closed a write slot.
     pub disturbed: Arc<Notify>,
-    /// The state machine's apply worker.
     pub apply: Worker,
-    /// Whether this node may take part in elections yet.
     pub lease: Arc<LeaseGuard>,
 }
 
 impl Member {
-    /// Puts a member together; its tasks run on the runtime that this is called from.
+    /// Starts a member. Its tasks run on the caller's runtime.
     pub fn start(parts: MemberParts) -> Arc<Member> {
         let MemberParts { id, env, core, log, network, catalog, space, .. } = parts;
         let MemberParts { options, disturbed, apply, lease, memory, .. } = parts;
@@ -335,62 +306,53 @@ impl Member {
         member
     }
 
-    /// This node's id.
     pub fn id(&self) -> NodeId {
         self.id
     }
 
-    /// What is ambient.
     pub fn env(&self) -> &Env {
         &self.env
     }
 
-    /// How it behaves.
     pub fn options(&self) -> &MemberOptions {
         &self.options
     }
 
-    /// The consensus core.
     pub fn core(&self) -> &Core {
         &self.core
     }
 
-    /// All databases.
     pub fn catalog(&self) -> &Arc<Catalog> {
         &self.catalog
     }
 
-    /// Databases that the proposer has looked at so far: one for an insert, however many there are.
+    /// Number of databases that the proposer has checked. An insert adds one, however many exist.
     pub fn proposer_looks(&self) -> u64 {
         self.proposer_looks.load(Ordering::Relaxed)
     }
 
-    /// The budget that clients' connections share.
     pub fn memory(&self) -> &Arc<Memory> {
         &self.memory
     }
 
-    /// Who leads, as far as this node knows.
     pub fn leadership(&self) -> Leadership {
         self.leadership.borrow().clone()
     }
 
-    /// Follows who leads.
     pub fn watch_leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.subscribe()
     }
 
-    /// Waits until the node cannot go on, and says why.
+    /// Waits until a fatal error ends the node, and returns the reason.
     pub async fn wait_fatal(&self) -> String {
         self.catalog.node_end().failure().await
     }
 
-    /// The term in which this node may execute writes; `NotLeader` while it may not.
+    /// Returns the term in which this node may execute writes, else `NotLeader`.
     pub fn leading_term(&self) -> Result<u64, Failure> {
         self.leadership.borrow().open_term.ok_or(Failure::NotLeader)
     }
 
-    /// The database of this name, if there is one here.
     pub fn find_database(&self, name: &DatabaseName) -> Option<Arc<Database>> {
         let store = self.catalog.by_name(name)?;
         let mut databases = self.databases.lock();
@@ -407,22 +369,22 @@ impl Member {
         let (space, published) = (&self.space, &self.published);
         let (idle, requests) = (&self.idle, &self.requests);
         let database = Database::new(store, env, &self.options, space, published, idle, requests);
-        // Where another copy has taken its store's place, its connections go with their sessions.
+        // An older entry has a store that was replaced. Its connections close with their sessions.
         databases.insert(id, database.clone());
-        // Connections are closed without the lock.
+        // Closes the connections without the lock.
         drop(databases);
         drop(unused);
         Some(database)
     }
 
-    /// Who holds the write slots of the databases, and who waits for them.
+    /// Returns the holder and the queue of each write slot.
     pub fn write_slots(&self) -> Vec<write::SlotUse> {
         self.databases.lock().values().map(|database| database.slot().used_by()).collect()
     }
 
-    /// The database of this name on the leader, created by a replicated entry when there is none.
-    /// The limit is checked here only: replicas apply what is in the log. Clients that create
-    /// databases at the same moment may exceed it, by one each.
+    /// Opens a database on the leader. A replicated entry creates a missing one. Only this function
+    /// checks the limit: replicas apply what is in the log. Clients that create databases at the
+    /// same moment may exceed it by one each.
     pub async fn open_database(&self, name: &DatabaseName) -> Result<Arc<Database>, Failure> {
         let term = self.leading_term()?;
         if self.catalog.by_name(name).is_none() {
@@ -430,7 +392,7 @@ impl Member {
             if count >= self.options.databases_max {
                 return Err(Failure::TooManyDatabases(count));
             }
-            let command = crate::raft::command::create(name, crate::pages::catalog::PAGE_SIZE);
+            let command = crate::raft::command::create(name, quire_store::pages::PAGE_SIZE);
             self.propose(command, term).await?;
         }
         let database = self.find_database(name).ok_or(Failure::NotLeader)?;
@@ -441,7 +403,6 @@ impl Member {
         }
     }
 
-    /// Ends the consensus core and the member's tasks, on purpose.
     pub async fn stop(&self) {
         self.stopping.store(true, Ordering::Release);
         self.core.stop().await;
@@ -450,14 +411,14 @@ impl Member {
         }
     }
 
-    /// Ends the log, for good. Blocks.
+    /// Stops the log. Blocks.
     pub fn release(&self) {
         self.databases.lock().clear();
         self.log.stop();
     }
 
-    /// Stops executing writes for good and waits until what was executed is applied: leadership is
-    /// about to be handed over. A transaction that commits meanwhile is told that it was not.
+    /// Stops writes before a handover of leadership, and waits until all executed ones are applied.
+    /// A transaction that commits meanwhile fails with `NotLeader`.
     pub async fn pause_writes(&self) {
         self.paused.store(true, Ordering::Release);
         self.stop_leading();
@@ -465,7 +426,7 @@ impl Member {
         self.closed_again(stores.clone()).await;
         for store in stores {
             if store.damage().is_some() {
-                // It applies nothing; what it executed ahead is dropped with the leadership.
+                // A damaged store applies nothing, so the wait would not end.
                 continue;
             }
             let head = store.head();
@@ -474,8 +435,8 @@ impl Member {
         }
     }
 
-    /// Closes the slots of `stores` where writes are paused: whoever opens slots asks afterwards, since
-    /// the pause may have come in between.
+    /// Closes the slots of `stores` if writes are paused, and returns true then. Every caller that
+    /// opens slots calls this afterwards, because a pause may have begun meanwhile.
     async fn closed_again(&self, stores: Vec<Arc<Store>>) -> bool {
         let paused = self.paused.load(Ordering::Acquire);
         if paused {
@@ -488,16 +449,16 @@ impl Member {
         paused
     }
 
-    /// Takes back [`Member::pause_writes`]: where this member still leads, its slots open again.
+    /// Ends [`Member::pause_writes`]. If this member still leads, its slots open again.
     pub(crate) fn resume_writes(&self) {
         self.paused.store(false, Ordering::Release);
         self.reconfirmation.notify_one();
     }
 
-    /// Folds what is applied into the base files now, and tells the core.
+    /// Copies all applied pages into the base files. Returns the last log index that this covers.
     pub async fn checkpoint(&self) -> Result<Option<u64>, Failure> {
         let (catalog, log) = (self.catalog.clone(), self.log.clone());
-        let checkpoint = move || catalog.checkpoint_behind(&|| wait_durable(&log));
+        let checkpoint = move || catalog.checkpoint_after_log_sync(&|| wait_durable(&log));
         let done = self.env.executor.blocking(checkpoint).await;
         let covered = match done {
             Some(Ok(covered)) => covered,

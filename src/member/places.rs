@@ -1,12 +1,11 @@
-//! Places for short statements on the threads that serve clients. There are fewer than threads, so
-//! that sockets are served also while statements take longer than it was thought.
+//! Places for short statements on the threads that serve clients. There are fewer places than
+//! threads. So a thread is left for the sockets when statements take longer than expected.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::Member;
 
-/// How many places are free.
 pub struct Places(Arc<AtomicUsize>);
 
 impl Default for Places {
@@ -16,7 +15,7 @@ impl Default for Places {
     }
 }
 
-/// One place, free again when dropped.
+/// One place. Dropping it makes the place free.
 pub struct Place(Arc<AtomicUsize>);
 
 impl Drop for Place {
@@ -26,7 +25,7 @@ impl Drop for Place {
 }
 
 impl Member {
-    /// A place for a short statement on this thread, if one is free.
+    /// Takes a place for a short statement on this thread, if one is free.
     pub(super) fn place(&self) -> Option<Place> {
         let free = &self.places.0;
         let take = |count: usize| count.checked_sub(1);

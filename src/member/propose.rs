@@ -1,13 +1,11 @@
-//! The *proposer*: the one task that appends published deltas to the log, and the one that sees
-//! what came of them.
+//! The *proposer*: the one task that appends published deltas. A second task handles outcomes.
 //!
-//! Databases have their turn, one bounded entry each: small deltas go several to an entry, a
-//! large one goes in parts, of which only a few are on their way at a time. So a large transaction
-//! neither fills the memory nor keeps the others waiting. A database that has nothing is not asked.
+//! Databases take turns, with one bounded entry each. An entry has several small deltas, or one
+//! part of a large delta. Only a few parts are on their way at a time. So a large transaction
+//! neither fills the memory nor delays the other databases.
 //!
-//! *Invariant*: one task appends; deltas of a database are appended in the order of their
-//! versions, each in the term of its epoch; at most [`limits::PARTS_IN_FLIGHT_MAX`] parts are
-//! proposed and not applied.
+//! *Invariant*: one task appends. A database's deltas are appended in order, each in the term of
+//! its epoch. At most [`limits::PARTS_IN_FLIGHT_MAX`] parts are proposed and not applied.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,19 +14,18 @@ use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinHandle;
 
-use crate::base::{DeltaId, limits};
-use crate::pages::store::Outgoing;
-use crate::pages::{Part, Store};
 use crate::raft::command::{self, DELTA_OVERHEAD_BYTES};
-use crate::raft::{Command, WriteFailure, core::Written};
+use crate::raft::core::Written;
+use crate::raft::{Command, WriteFailure};
+use quire_base::{DeltaId, limits};
+use quire_store::pages::{Outgoing, Part, Store};
 
 use super::Member;
 
-/// What one entry carries.
 struct Proposal {
     store: Arc<Store>,
     ids: Vec<DeltaId>,
-    /// A part holds its place among those on their way.
+    /// Permit of a part. It limits the parts on their way.
     in_flight: Option<OwnedSemaphorePermit>,
 }
 
@@ -38,13 +35,12 @@ struct Proposer {
     member: Arc<Member>,
     sender: mpsc::Sender<Proposed>,
     parts: Arc<Semaphore>,
-    /// Whose turn is first in the next round.
+    /// Index of the database that comes first in the next round.
     turn: usize,
-    /// The delta that was discarded last.
     discarded: Option<DeltaId>,
 }
 
-/// Starts the task that appends deltas, and the one that sees what came of them.
+/// Starts the task that appends deltas, and the task that handles the outcomes.
 pub fn spawn_proposer(member: &Arc<Member>) -> [JoinHandle<()>; 2] {
     let (sender, receiver) = mpsc::channel(limits::PROPOSALS_OPEN_MAX);
     let outcomes = tokio::spawn(watch_proposals(member.clone(), receiver));
@@ -60,8 +56,7 @@ pub fn spawn_proposer(member: &Arc<Member>) -> [JoinHandle<()>; 2] {
 }
 
 impl Proposer {
-    /// Gives each database that has something its turn, one entry each. Whether anything was
-    /// proposed.
+    /// Proposes one entry for each database that has new deltas. Returns true if it proposed any.
     async fn round(&mut self) -> bool {
         let mut stores = self.member.catalog.take_outgoing();
         if stores.is_empty() {
@@ -73,7 +68,7 @@ impl Proposer {
         let mut any = false;
         for store in stores {
             let in_flight = if store.next_is_part() {
-                // Woken again when one of those on their way has arrived.
+                // The task wakes again when a part on its way has been applied.
                 let Ok(permit) = self.parts.clone().try_acquire_owned() else {
                     store.note_outgoing();
                     continue;
@@ -93,7 +88,7 @@ impl Proposer {
                 Ok(command) => self.member.core.write(command, term).await,
                 Err(error) => {
                     tracing::error!(database = %store.name(), %error,
-                        "a part of a large transaction cannot be read; it is given up");
+                        "cannot read a part of a large transaction: the transaction fails");
                     Err(WriteFailure::Unknown)
                 }
             };
@@ -108,7 +103,6 @@ impl Proposer {
         any
     }
 
-    /// What the next entry carries.
     async fn entry(
         &self,
         store: &Arc<Store>,
@@ -133,9 +127,8 @@ impl Proposer {
         }
     }
 
-    /// Parts of a delta that was dropped here after some of them were appended would keep the log
-    /// from being purged for as long as nothing else is written to the database: says that the
-    /// others will not come.
+    /// Tells the replicas that the remaining parts of a dropped delta will not come. Without this,
+    /// the log could not be purged until the next write to the database.
     async fn discard_abandoned(&mut self, store: &Arc<Store>) {
         let Some((id, _)) = store.stage() else { return };
         let Some(term) = store.open_term() else { return };
@@ -145,12 +138,12 @@ impl Proposer {
         self.discarded = Some(id);
         let written = self.member.core.write(command::discard(store.id(), id), term).await;
         let proposal = Proposal { store: store.clone(), ids: Vec::new(), in_flight: None };
-        // Whatever comes of it: a later delta or term does the same.
+        // An error needs no retry: a later delta or term discards the parts as well.
         let _ = self.sender.send((written, proposal)).await;
     }
 }
 
-/// As many deltas as one entry takes.
+/// Takes as many deltas as fit into one entry.
 fn gather(store: &Arc<Store>, first: Outgoing) -> (Vec<Bytes>, Vec<DeltaId>) {
     let mut size = first.bytes.len() + DELTA_OVERHEAD_BYTES;
     let (mut bytes, mut ids) = (vec![first.bytes], vec![first.id]);
@@ -165,7 +158,7 @@ fn gather(store: &Arc<Store>, first: Outgoing) -> (Vec<Bytes>, Vec<DeltaId>) {
     (bytes, ids)
 }
 
-/// Sees what came of each proposal, in order. Success was told by apply; a failure rewinds.
+/// Handles the outcomes in order. Apply reports successes. A failure rewinds the database.
 async fn watch_proposals(member: Arc<Member>, mut receiver: mpsc::Receiver<Proposed>) {
     while let Some((written, proposal)) = receiver.recv().await {
         let applied = match written {
@@ -178,7 +171,7 @@ async fn watch_proposals(member: Arc<Member>, mut receiver: mpsc::Receiver<Propo
             member.published.notify_one();
         }
         let Err(failure) = applied else { continue };
-        // A later epoch has other deltas: only the one that failed is rewound.
+        // A later epoch has other deltas. Only the epoch of the failed delta is rewound.
         let Some(id) = ids.iter().find(|id| store.is_pending(**id)) else { continue };
         member.reconfirm(id.term);
         let rewind = move |stores: &[Arc<Store>]| {

@@ -1,9 +1,9 @@
-//! Reads at their levels. *Linearizable*: a quorum round confirms the leadership; rounds are
-//! shared, and a read joins the next round, never one that began before it arrived. *Lease*: a
-//! quorum's last answer is recent enough that no other leader can exist, given bounded clock
-//! drift; a stale lease falls back to a round.
+//! Checks of the read levels. *Linearizable*: a quorum round confirms the leadership. Reads share
+//! rounds, and each read waits for a round that began after it arrived. *Lease*: a quorum answered
+//! so recently that no other leader can exist, if clock drift is bounded. If the lease has run out,
+//! a round confirms the leadership.
 //!
-//! *Invariant*: no clock is asked for a linearizable read.
+//! *Invariant*: a linearizable read depends on no clock.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,37 +15,36 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
 use super::{Failure, Member};
-use crate::base::planted::{Bug, planted};
-use crate::base::wake_pipe::woken_by_pipe;
 use crate::raft::config::without_drift;
 use crate::raft::messages::Question;
+use quire_base::planted::{Bug, planted};
+use quire_base::wake_pipe::woken_by_pipe;
 
-/// Readers that wait for the next round.
 #[derive(Default)]
 pub struct Rounds {
     waiting: Mutex<Vec<oneshot::Sender<Result<u64, Failure>>>>,
     wake: Notify,
-    /// Everything applied before the last stop is applied again.
+    /// True once everything applied before the last stop is applied again.
     recovered: watch::Sender<bool>,
-    /// When the last confirmation that succeeded was begun, on the monotonic clock.
+    /// Start of the last confirmation for a bounded local read, on the monotonic clock.
     fresh_at: Mutex<Option<Duration>>,
     awake: Mutex<Awake>,
 }
 
-/// Since when this machine has not slept, as far as it was seen.
+/// Time since which this machine has not been suspended, as far as this node noticed.
 #[derive(Default)]
 struct Awake {
-    /// How long it had slept in all.
+    /// Total time that the machine has been suspended.
     slept: Duration,
-    /// On the monotonic clock.
+    /// End of the last suspension, on the monotonic clock.
     since: Duration,
 }
 
-/// The system's two clocks are not read at the same moment.
+/// Shortest suspension that counts: the system's two clocks are not read at the same moment.
 const SLEEP_MIN: Duration = Duration::from_millis(10);
 
 impl Awake {
-    /// Whether the machine was awake for the last `age`. While it slept leases ran out elsewhere.
+    /// True if the machine was awake for the last `age`. Leases run out while it is suspended.
     fn for_the_last(&mut self, age: Duration, slept: Duration, now: Duration) -> bool {
         if slept > self.slept + SLEEP_MIN {
             *self = Awake { slept, since: now };
@@ -54,7 +53,6 @@ impl Awake {
     }
 }
 
-/// Starts the task that runs the rounds.
 pub fn spawn_rounds(member: &Arc<Member>) -> JoinHandle<()> {
     let member = member.clone();
     tokio::spawn(async move {
@@ -68,15 +66,15 @@ pub fn spawn_rounds(member: &Arc<Member>) -> JoinHandle<()> {
                 Ok(Err(_)) | Err(_) => None,
             };
             for reader in waiting {
-                // A reader that went away needs no answer.
+                // An error means that the reader has gone.
                 let _ = reader.send(index.ok_or(Failure::NotLeader));
             }
         }
     })
 }
 
-/// Starts the task that sees when everything that was applied before the last stop is applied
-/// again: until then a local read could go back in time.
+/// Starts the task that waits until everything applied before the last stop is applied again.
+/// Before that, a local read could return older data than the node has served.
 pub fn spawn_recovery(member: &Arc<Member>) -> JoinHandle<()> {
     let member = member.clone();
     tokio::spawn(async move {
@@ -90,8 +88,8 @@ pub fn spawn_recovery(member: &Arc<Member>) -> JoinHandle<()> {
 }
 
 impl Member {
-    /// Confirms by a quorum that this node leads now, and that everything committed before is
-    /// applied here. The index of the last such entry.
+    /// Confirms by a quorum that this node leads, and that everything committed before is applied
+    /// here. Returns the index of the last such entry.
     pub async fn confirm_by_quorum(&self) -> Result<u64, Failure> {
         self.leading_term()?;
         if planted(Bug::StaleRead) {
@@ -103,8 +101,7 @@ impl Member {
         woken_by_pipe(receiver).await.unwrap_or(Err(Failure::NotLeader))
     }
 
-    /// On a follower: asks the leader for the index of a quorum round begun now, and waits until
-    /// it is applied here.
+    /// On a follower: asks the leader for a new quorum round, and waits until its index is applied.
     pub async fn confirm_by_leader(&self) -> Result<(), Failure> {
         let Some((id, address)) = self.leadership().leader.filter(|(id, _)| *id != self.id) else {
             return Err(Failure::NotLeader);
@@ -123,14 +120,15 @@ impl Member {
         }
     }
 
-    /// Waits until this node has what it had before its last stop, and is no older than
-    /// `staleness_max`, where there is such a bound.
+    /// Waits until everything applied before the last stop is applied again. With `staleness_max`,
+    /// it also confirms that this node's data is no older.
     pub async fn confirm_local(&self, staleness_max: Option<Duration>) -> Result<(), Failure> {
         let limit = self.options.commit_timeout;
         let mut recovered = self.reads.recovered.subscribe();
         let recovery = tokio::time::timeout(limit, recovered.wait_for(|done| *done));
         if !matches!(recovery.await, Ok(Ok(_))) {
-            let what = "this node has just started and does not know yet what it had applied";
+            let what = "this node has just started and has not applied its log again yet: retry \
+                        later";
             return Err(Failure::Stopped(what.to_owned()));
         }
         let Some(max) = staleness_max else { return Ok(()) };
@@ -147,8 +145,8 @@ impl Member {
         Ok(())
     }
 
-    /// Whether the leader's lease still holds, so that no other node can lead. The voters may have
-    /// been told another length: the shortest counts.
+    /// Returns true while the leader's lease is valid, so that no other node can lead. Voters may
+    /// have different leases; the shortest one counts.
     pub fn lease_holds(&self) -> bool {
         if planted(Bug::LeaseOutlived) {
             return self.leading_term().is_ok();
@@ -166,8 +164,8 @@ impl Member {
 mod tests {
     use super::*;
 
-    /// A leader's machine was suspended for a minute, its clock with it. Back again, it answered
-    /// from its lease while another node had led for most of that minute.
+    /// A leader's machine was suspended for a minute, and its clock stopped. Afterwards it answered
+    /// from its lease, though another node had led for most of that minute.
     #[test]
     fn what_a_quorum_said_before_the_machine_slept_counts_no_more() {
         let ms = Duration::from_millis;

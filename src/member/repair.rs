@@ -1,14 +1,15 @@
-//! What a member does about a damaged copy of a database: it stands down (does not campaign, unless
-//! nobody leads; a leader hands over first), fetches the pages that differ from a healthy member, at
-//! one position, puts them in place, follows the log from there, and stands up again. Where every copy is
-//! damaged, it gathers the pages that its own one lacks from whoever has them whole.
+//! Repair of a damaged copy of a database from other members.
 //!
-//! Its log is intact all the while: it votes, acknowledges entries and serves its other databases.
+//! A leader with a damaged copy first hands over. Another member with one campaigns only if there
+//! is no leader. The member fetches the pages that differ from a healthy member's copy, at one
+//! position. It puts them in place, follows the log from there, and may lead again. If every copy
+//! is damaged, it collects each missing page from any member with a whole one.
 //!
-//! The asked side lends a *view* of the database for as long as it is asked about it.
+//! Its log is intact meanwhile: it votes, acknowledges entries and serves its other databases. The
+//! asked member keeps a *view* of the database as long as the questions continue.
 //!
-//! *Invariant*: no page is put in place that does not match its hash, nor a copy that does not match its
-//! digest; of a damaged copy a member sends only pages of which the asker knows the hash.
+//! *Invariant*: every page in place matches its hash, and every copy its digest. A member sends
+//! pages of a damaged copy only if the asker knows their hashes.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,30 +20,27 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
-use crate::base::{DatabaseId, MemberInfo, NodeId, limits};
-use crate::codec::Reader;
-use crate::pages::incoming::{Incoming, Scope};
-use crate::pages::view::{Described, View};
-use crate::pages::{PageNo, Store};
 use crate::raft::messages::{Question, Refusal};
 use crate::raft::snapshot::{DatabaseOffer, PageRange};
 use crate::raft::view::{described_of, offer_of, ranges};
+use quire_base::codec::Reader;
+use quire_base::{DatabaseId, MemberInfo, NodeId, limits};
+use quire_store::pages::{DatabaseDescription, Incoming, PageNo, Scope, Store, View};
 
 use super::Member;
 
-/// How often the databases are looked at.
+/// Interval between two checks of the databases.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// After an attempt that failed the next one waits this long.
+/// Shortest pause after a failed repair.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// ... and this long where there is nobody to repair it from.
+/// Shortest pause after a failed repair when this node is the only member.
 const PAUSE_ALONE: Duration = Duration::from_secs(60);
 
-/// After a handover that somebody was to take and did not, the next attempt waits this long.
+/// Pause after a handover of leadership that the other member did not take.
 const HANDOVER_PAUSE: Duration = Duration::from_secs(20);
 
-/// What a member remembers of repairs, its own and others'.
 #[derive(Default)]
 pub struct Repairs {
     lent: Mutex<Lending>,
@@ -61,28 +59,27 @@ struct Lent {
     used: Duration,
 }
 
-// ---- the asked side
+// ---- the member that is asked
 
 impl Member {
-    /// Whether this member takes over leadership when it is asked to: not while a copy is damaged
-    /// here, nor while a lease that it forgot may be outstanding.
+    /// Returns true if this member takes over leadership on request. It refuses while a copy is
+    /// damaged here, or while a lease that it forgot may be valid.
     pub fn may_lead(&self) -> bool {
-        !self.has_stood_down() && self.lease.check().is_ok()
+        !self.has_damaged_copy() && self.lease.check().is_ok()
     }
 
-    /// Whether a copy is damaged here, as far as it was looked at.
-    pub fn has_stood_down(&self) -> bool {
+    /// Returns true if a copy was damaged here at the last check.
+    pub fn has_damaged_copy(&self) -> bool {
         self.repairs.stood_down.load(Ordering::Acquire)
     }
 
-    /// Answers one of the questions of this module.
     pub async fn answer_repair(&self, question: Question, body: &Bytes) -> Result<Bytes, Refusal> {
         let mut reader = Reader::new(body);
         if question == Question::View {
             let database = reader.u64().map_err(Refusal::new)?;
             return self.lend(database).await;
         }
-        if question == Question::Piece {
+        if question == Question::Page {
             return self.piece(reader).await;
         }
         let number = reader.u64().map_err(Refusal::new)?;
@@ -96,14 +93,14 @@ impl Member {
             let exist = end <= u64::from(described.folded.point.page_count) + 1;
             let bytes = u64::from(count) * described.page_size as u64;
             if first == 0 || !exist || count > limits::SNAPSHOT_HASHES_MAX {
-                return Err(Refusal::new("pages that the view has not"));
+                return Err(Refusal::new("the view does not have these pages"));
             }
             if question == Question::Hashes {
                 let hashes = viewed.hashes(first, count).map_err(Refusal::new)?;
                 return Ok(hashes.iter().flat_map(|hash| hash.to_le_bytes()).collect());
             }
             if bytes > limits::SNAPSHOT_CHUNK_BYTES_MAX as u64 {
-                return Err(Refusal::new("too many pages at a time"));
+                return Err(Refusal::new("too many pages in one request"));
             }
             let mut out = Vec::new();
             viewed.read(first, count, &mut out).map_err(Refusal::new)?;
@@ -113,7 +110,7 @@ impl Member {
         done.unwrap_or_else(|| Err(Refusal::new("the node is stopping")))
     }
 
-    /// A page of a database, if it is here with that content, whatever else is damaged.
+    /// Returns the page with the given hash, or nothing. Other pages of this copy may be damaged.
     async fn piece(&self, mut reader: Reader<'_>) -> Result<Bytes, Refusal> {
         let database = reader.u64().map_err(Refusal::new)?;
         let (page, hash) =
@@ -128,7 +125,6 @@ impl Member {
         self.aside(read).await.map_err(Refusal::new)
     }
 
-    /// Pins a view of one database for another member.
     async fn lend(&self, database: DatabaseId) -> Result<Bytes, Refusal> {
         self.forget_idle_views();
         let catalog = self.catalog.clone();
@@ -155,7 +151,7 @@ impl Member {
 
     fn lent(&self, number: u64) -> Result<(Arc<View>, DatabaseId), Refusal> {
         let mut lending = self.repairs.lent.lock();
-        let lent = lending.views.get_mut(&number).ok_or(Refusal::new("that view was given up"))?;
+        let lent = lending.views.get_mut(&number).ok_or(Refusal::new("this view has expired"))?;
         lent.used = self.env.clock.monotonic();
         Ok((lent.view.clone(), lent.database))
     }
@@ -167,9 +163,8 @@ impl Member {
     }
 }
 
-// ---- the damaged side
+// ---- the member with the damaged copy
 
-/// Starts the task that looks after damaged copies.
 pub fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
     let member = Arc::downgrade(member);
     tokio::spawn(async move {
@@ -185,29 +180,27 @@ pub fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
 
 #[derive(Default)]
 struct Watch {
-    /// When the next handover may be tried.
     handover_after: Duration,
-    /// Why nobody else leads instead.
-    no_heir: Option<String>,
-    /// Nobody leads, so that this member campaigns all the same.
+    /// Last logged reason why no other member takes over leadership.
+    no_successor: Option<String>,
+    /// Set while this member campaigns despite its damaged copy, because there is no leader.
     campaigns: bool,
-    /// When the next repair may be tried.
     repair_after: Duration,
-    /// What went wrong last, by database.
-    said: BTreeMap<DatabaseId, String>,
+    /// Last logged error, by database.
+    last_logged: BTreeMap<DatabaseId, String>,
 }
 
 impl Watch {
-    /// `false` when the member is gone.
+    /// Runs one check. Returns `false` when the member is gone.
     async fn look(&mut self, member: &Weak<Member>) -> bool {
         let Some(member) = member.upgrade() else { return false };
         member.forget_idle_views();
         let mut damaged = member.catalog.changed();
         damaged.retain(|store| store.damage().is_some());
         if damaged.is_empty() {
-            if member.has_stood_down() {
-                tracing::info!("every copy is whole again; this member may lead");
-                member.stand(true);
+            if member.has_damaged_copy() {
+                tracing::info!("all damaged copies are repaired: this member may lead again");
+                member.set_may_lead(true);
             }
             return true;
         }
@@ -221,44 +214,44 @@ impl Watch {
         for store in damaged {
             let name = store.name();
             match member.repair(&store).await {
-                Ok(()) => drop(self.said.remove(&store.id())),
+                Ok(()) => drop(self.last_logged.remove(&store.id())),
                 Err(why) => {
-                    // A large copy that nobody can repair must not keep the disk busy.
+                    // Failed repairs of a large copy must not keep the disk busy.
                     let after = member.env.clock.monotonic();
                     let alone = member.core.view().members.len() <= 1;
                     let pause = if alone { PAUSE_ALONE } else { PAUSE };
                     self.repair_after = after + pause + 4 * after.saturating_sub(now);
-                    if self.said.get(&store.id()) != Some(&why) {
+                    if self.last_logged.get(&store.id()) != Some(&why) {
                         tracing::warn!(database = %name, %why,
-                            "the damaged copy is not repaired yet; it will be tried again");
+                            "the repair of the damaged copy failed; retrying");
                     }
-                    self.said.insert(store.id(), why);
+                    self.last_logged.insert(store.id(), why);
                 }
             }
         }
         true
     }
 
-    /// Where all that could lead have stood down, one that leads without the damaged database is
-    /// better than none. Once it leads, it hands over to a better one.
+    /// Lets this member campaign while there is no leader. A leader without the damaged database is
+    /// better than none. Once it leads, it hands over to a healthy member.
     fn campaign_without_a_leader(&mut self, member: &Member) {
         let leaderless = member.is_leaderless(&member.core.view());
         if leaderless == self.campaigns {
             return;
         }
         if leaderless {
-            tracing::warn!("nobody leads: this member campaigns, though a copy is damaged here");
+            tracing::warn!("there is no leader: this member campaigns despite its damaged copy");
         }
         member.core.set_candidate(leaderless);
         self.campaigns = leaderless;
     }
 
     async fn stand_down(&mut self, member: &Arc<Member>) {
-        if !member.has_stood_down() {
+        if !member.has_damaged_copy() {
             tracing::warn!(
                 "a copy is damaged here: this member does not lead until it is repaired"
             );
-            member.stand(false);
+            member.set_may_lead(false);
             self.campaigns = false;
         }
         self.campaign_without_a_leader(member);
@@ -266,49 +259,56 @@ impl Watch {
         if !member.core.view().leads || now < self.handover_after {
             return;
         }
-        let to = match member.heir(&member.core.successors(), Duration::ZERO).await {
+        let to = match member.find_successor(&member.core.successors(), Duration::ZERO).await {
             Ok(to) => to,
             Err(why) => {
                 self.handover_after = member.env.clock.monotonic() + PAUSE;
-                if self.no_heir.as_ref() != Some(&why) {
-                    tracing::warn!(why, "leading on, without the damaged database");
-                    self.no_heir = Some(why);
+                if self.no_successor.as_ref() != Some(&why) {
+                    tracing::warn!(
+                        why,
+                        "cannot hand leadership over: this node still leads, without the damaged \
+                         database"
+                    );
+                    self.no_successor = Some(why);
                 }
                 return;
             }
         };
-        self.no_heir = None;
-        tracing::warn!(to, "handing leadership over, for a copy is damaged here");
+        self.no_successor = None;
+        tracing::warn!(to, "handing leadership over, because a copy is damaged here");
         if !member.hand_over(to, limits::HANDOVER_OF_DAMAGED_MAX).await {
-            tracing::warn!(to, "leadership was not taken over; leading on, without that database");
+            tracing::warn!(
+                to,
+                "no other node became leader in time: this node still leads, without the damaged \
+                 database"
+            );
             self.handover_after = member.env.clock.monotonic() + HANDOVER_PAUSE;
         }
         member.resume_writes();
     }
 }
 
-/// Where the pages of a repaired copy come from.
+/// Source of the pages of a repaired copy.
 enum Source {
-    /// A view of another member's copy.
+    /// View of another member's copy.
     View { id: NodeId, address: String, view: u64 },
-    /// This member's own base file, of which others have what is damaged here.
+    /// This member's own base file. The other members send the pages that are damaged here.
     Pieces { store: Arc<Store>, members: Vec<MemberInfo> },
 }
 
 impl Member {
-    fn stand(&self, up: bool) {
+    fn set_may_lead(&self, up: bool) {
         self.repairs.stood_down.store(!up, Ordering::Release);
         self.core.set_candidate(up);
     }
 
-    /// Whether there is no other member that votes.
+    /// Returns true if no other member votes.
     fn alone(&self) -> bool {
         let members = self.core.view().members;
         !members.iter().any(|member| member.id != self.id && member.votes())
     }
 
-    /// Hands leadership to `to`, when it has all that was written, and waits until another member
-    /// leads.
+    /// Hands leadership to `to` after it has received all writes. True once another node leads.
     pub async fn hand_over(self: &Arc<Member>, to: NodeId, limit: Duration) -> bool {
         let handed = async {
             self.pause_writes().await;
@@ -320,16 +320,16 @@ impl Member {
         tokio::time::timeout(limit, handed).await.is_ok()
     }
 
-    /// Fetches what is wrong with `store` from a healthy member and puts it in place.
+    /// Repairs `store` from another member's copy and puts the repaired copy in place.
     async fn repair(self: &Arc<Member>, store: &Arc<Store>) -> Result<(), String> {
         if store.awaits_catching_up() {
             return self.readmit(store).await;
         }
         let of = store.clone();
-        // A file that cannot be read is damaged, too.
+        // An error of reading the file counts as damage, too.
         if self.aside(move || of.remake_hashes()).await.unwrap_or(false) {
             tracing::info!(database = %store.name(),
-                "every page is whole: the file of their hashes was damaged, and is made anew");
+                "all pages are undamaged; the damaged file of page hashes was rebuilt");
             let reopened = self.reopen(store).await?;
             return self.readmit(&reopened).await;
         }
@@ -344,7 +344,7 @@ impl Member {
                 Err(error) => why = format!("member {id}: {error}"),
             }
         }
-        // Different pages may be damaged in each copy.
+        // Each copy may have other damaged pages.
         if !members.is_empty() {
             let (described, store, members) = (store.described(), store.clone(), members.clone());
             match self.fetch(&Source::Pieces { store, members }, described).await {
@@ -355,7 +355,7 @@ impl Member {
         if members.is_empty() {
             let damage = store.damage().unwrap_or_default();
             let reopened = self.reopen(store).await?;
-            reopened.serve_what_is_whole();
+            reopened.serve_undamaged_pages();
             self.core.readmit(reopened).await.map_err(|error| error.to_string())?;
             tracing::error!(database = %store.name(), damage,
                 "part of the database is damaged, and there is no other member to repair it from; the rest \
@@ -365,13 +365,13 @@ impl Member {
         Err(why)
     }
 
-    /// A store that follows the log anew, from the base file on.
+    /// Opens the store again on its base file. The new store follows the log from there.
     async fn reopen(&self, store: &Arc<Store>) -> Result<Arc<Store>, String> {
         let (catalog, old) = (self.catalog.clone(), store.clone());
         self.aside(move || Ok(catalog.reopen(&old))).await
     }
 
-    /// The repaired copy follows the log to where the others are, and serves again.
+    /// Lets the repaired copy follow the log up to the other databases, and serve again.
     async fn readmit(&self, store: &Arc<Store>) -> Result<(), String> {
         self.core.readmit(store.clone()).await.map_err(|error| error.to_string())?;
         tracing::info!(database = %store.name(), "the damaged copy is repaired and serves again");
@@ -391,19 +391,18 @@ impl Member {
         self.fetch(&source, described).await
     }
 
-    /// Asks member `id` for a view of the database.
     async fn borrow_view(
         &self,
         store: &Arc<Store>,
         id: NodeId,
         address: &str,
-    ) -> Result<(Source, Described), String> {
+    ) -> Result<(Source, DatabaseDescription), String> {
         let body = Bytes::copy_from_slice(&store.id().to_le_bytes());
         let asked =
             self.network.call(id, address, Question::View, body, limits::REPAIR_ANSWER_MAX).await;
         let answer = asked.map_err(|error| error.to_string())?;
         let mut reader = Reader::new(&answer);
-        let malformed = |error: crate::codec::Malformed| error.to_string();
+        let malformed = |error: quire_base::codec::Malformed| error.to_string();
         let (view, index) = (reader.u64().map_err(malformed)?, reader.u64().map_err(malformed)?);
         let page_bytes = reader.u32().map_err(malformed)?;
         let page_count = reader.u32().map_err(malformed)?;
@@ -411,21 +410,20 @@ impl Member {
         let offer = DatabaseOffer { id: store.id(), page_bytes, page_count, about };
         let described = described_of(&offer).map_err(|error| error.to_string())?;
         if described.name != *store.name() || described.page_size != store.page_size() {
-            return Err("it has another database of that id".to_owned());
+            return Err("its database with this id has another name or page size".to_owned());
         }
-        // What follows it must still be in this member's log.
+        // The entries after the view must still be in this member's log.
         if self.log.state().purged.is_some_and(|purged| index < purged.index) {
             return Err("its copy is older than this member's log".to_owned());
         }
         Ok((Source::View { id, address: address.to_owned(), view }, described))
     }
 
-    /// Makes a copy of `described` out of this member's own pages and those that it lacks, and puts it in
-    /// place.
+    /// Builds the copy `described` from this member's pages and fetched ones. Puts it in place.
     async fn fetch(
         self: &Arc<Member>,
         source: &Source,
-        described: Described,
+        described: DatabaseDescription,
     ) -> Result<Arc<Store>, String> {
         let (catalog, of) = (self.catalog.clone(), described.clone());
         let begin = move || Incoming::begin(&catalog, Scope::Part, vec![of]);
@@ -451,7 +449,7 @@ impl Member {
             "fetched the pages that differ; putting the repaired copy in place");
         let catalog = self.catalog.clone();
         let mut stores = self.aside(move || catalog.install(ready, |_| Ok(()))).await?;
-        stores.pop().ok_or("nothing was put in place".to_owned())
+        stores.pop().ok_or("the repaired copy has no database: this is a bug".to_owned())
     }
 
     async fn hashes(&self, source: &Source, range: PageRange) -> Result<Vec<u128>, String> {
@@ -466,7 +464,7 @@ impl Member {
         let answer = self.ask(id, address, Question::Hashes, pages_of(view, range)).await?;
         let (hashes, rest) = answer.as_chunks::<16>();
         if !rest.is_empty() || hashes.len() != count as usize {
-            return Err("not one hash for each page".to_owned());
+            return Err("received a wrong number of page hashes".to_owned());
         }
         Ok(hashes.iter().map(|hash| u128::from_le_bytes(*hash)).collect())
     }
@@ -474,12 +472,12 @@ impl Member {
     async fn fetch_pages(
         &self,
         source: &Source,
-        described: &Described,
+        described: &DatabaseDescription,
         range: PageRange,
         hashes: &[u128],
         mut incoming: Incoming,
     ) -> Result<Incoming, String> {
-        let Described { id, page_size, .. } = *described;
+        let DatabaseDescription { id, page_size, .. } = *described;
         let pages_max = match source {
             Source::View { .. } => limits::SNAPSHOT_CHUNK_BYTES_MAX / page_size,
             Source::Pieces { .. } => 1,
@@ -499,7 +497,7 @@ impl Member {
                 }
             };
             if raw.len() != count as usize * page_size {
-                return Err("not as many bytes as pages".to_owned());
+                return Err("received a wrong number of page bytes".to_owned());
             }
             let receive = move |incoming: &mut Incoming| incoming.receive(id, first, &raw);
             (incoming, ()) = self.step(incoming, receive).await?;
@@ -508,7 +506,7 @@ impl Member {
         Ok(incoming)
     }
 
-    /// The page with that hash, from whichever member has it.
+    /// Asks the members in turn for the page with that hash.
     async fn find_piece(
         &self,
         members: &[MemberInfo],
@@ -522,13 +520,13 @@ impl Member {
         body.extend_from_slice(&hash.to_le_bytes());
         let body = Bytes::from(body);
         for member in members {
-            let asked = self.ask(member.id, &member.address, Question::Piece, body.clone()).await;
-            // Who cannot answer may be an earlier build.
+            let asked = self.ask(member.id, &member.address, Question::Page, body.clone()).await;
+            // An error does not matter: an earlier build does not know the question.
             if let Some(content) = asked.ok().filter(|content| !content.is_empty()) {
                 return Ok(content);
             }
         }
-        Err(format!("no member has page {page} as it was"))
+        Err(format!("no member has an undamaged copy of page {page}"))
     }
 
     async fn ask(
@@ -543,11 +541,11 @@ impl Member {
         answer.map_err(|error| error.to_string())
     }
 
-    /// Runs a step of a reception where it may block.
+    /// Runs a step of the reception on a thread that may block.
     async fn step<T: Send + 'static>(
         &self,
         mut incoming: Incoming,
-        work: impl FnOnce(&mut Incoming) -> Result<T, crate::pages::PagesError> + Send + 'static,
+        work: impl FnOnce(&mut Incoming) -> Result<T, quire_store::pages::PagesError> + Send + 'static,
     ) -> Result<(Incoming, T), String> {
         let step = move || work(&mut incoming).map(|result| (incoming, result));
         self.aside(step).await
@@ -555,7 +553,7 @@ impl Member {
 
     async fn aside<T: Send + 'static>(
         &self,
-        work: impl FnOnce() -> Result<T, crate::pages::PagesError> + Send + 'static,
+        work: impl FnOnce() -> Result<T, quire_store::pages::PagesError> + Send + 'static,
     ) -> Result<T, String> {
         match self.env.executor.blocking(work).await {
             Some(done) => done.map_err(|error| error.to_string()),
@@ -564,7 +562,6 @@ impl Member {
     }
 }
 
-/// Pages of a view, as they are asked for.
 fn pages_of(view: u64, pages: PageRange) -> Bytes {
     let mut body = Vec::with_capacity(16);
     body.extend_from_slice(&view.to_le_bytes());

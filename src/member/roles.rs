@@ -1,56 +1,50 @@
-//! Which member should change its role next: the rules of dqlite's role management as one
-//! function on values.
+//! Choice of the next change of a role, by the rules of dqlite's role management.
 //!
-//! A cluster grows to an odd number of voters, as many as the target says and the members allow (of two
-//! members one votes: a second vote would only make either of them indispensable), then so many
-//! stand-bys; the rest are spares. Their number never falls because somebody is away or was removed: a
-//! write would be on fewer disks. Another member votes instead of one that stays away, by one change.
-//! Voters are spread over failure domains; within one, lower weights are preferred.
+//! A cluster grows to an odd number of voters, up to the target and the number of members. Of two
+//! members one votes: with two votes the cluster would stop when either member fails. The next
+//! members become stand-bys up to their target, and the rest are spares.
 //!
-//! Who is online is found out elsewhere ([`super::keeper`]), which also carries a change out.
+//! An offline or removed member never lowers the number of voters, because a write would then be on
+//! fewer disks. Another member replaces an offline voter in one change. Voters are spread over
+//! failure domains, and lower weights are preferred within a domain.
 //!
-//! *Invariant*: the leader is never demoted, and the answer depends on nothing but the arguments.
+//! [`super::keeper`] finds out which members are online, and makes the change.
+//!
+//! *Invariant*: the leader is never demoted, and the result depends only on the arguments.
 
 use std::collections::BTreeMap;
 
-use crate::base::{NodeId, Role};
+use quire_base::{NodeId, Role};
 
-/// A member as the leader knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Known {
-    /// Its id.
     pub id: NodeId,
-    /// Its role.
     pub role: Role,
-    /// It has not stayed away for so long that its role should be another's.
+    /// False once it has been offline so long that another member should take its role.
     pub online: bool,
-    /// It answers now, and has about all that the leader has: it can be promoted at once.
+    /// True if it answers and has nearly the whole log, so that it can be promoted at once.
     pub ready: bool,
-    /// What it shares with others that fail together with it; `None` while it has never said.
+    /// Number of its failure domain, or `None` until it has described itself.
     pub failure_domain: Option<u64>,
-    /// The higher, the less it is wanted as a voter.
+    /// Weight for the choice of voters. Lower weights are preferred.
     pub weight: u64,
 }
 
-/// How many there should be of each role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Targets {
-    /// Voters; odd.
+    /// Number of voters, which is odd.
     pub voters: usize,
-    /// Stand-bys.
     pub standbys: usize,
 }
 
-/// A change of roles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// A member gets a role.
     Assign(NodeId, Role),
-    /// The second votes instead of the first.
+    /// Makes the second member vote instead of the first.
     Swap(NodeId, NodeId),
 }
 
-/// The next change to make, if there is one.
+/// Returns the next change, if one is needed.
 pub fn next_change(leader: NodeId, members: &[Known], targets: Targets) -> Option<Next> {
     let voters = InRole::of(members, Role::Voter);
     let wanted = voters_wanted(members, targets);
@@ -86,9 +80,9 @@ pub fn next_change(leader: NodeId, members: &[Known], targets: Targets) -> Optio
     demoted.map(|member| Next::Assign(member.id, Role::Spare))
 }
 
-/// The best member to vote instead of `leaver`, which is about to stop. Where there is none it keeps its
-/// vote: without it a write would be on fewer disks.
-pub fn heir(leaver: NodeId, members: &[Known]) -> Option<NodeId> {
+/// Returns the best member to vote instead of `leaver`, which is about to stop. Without such a
+/// member `leaver` keeps its vote: otherwise a write would be on fewer disks.
+pub fn successor_of(leaver: NodeId, members: &[Known]) -> Option<NodeId> {
     let votes = members.iter().any(|known| known.id == leaver && known.role == Role::Voter);
     let rest: Vec<Known> = members.iter().filter(|known| known.id != leaver).copied().collect();
     let voters = InRole::of(&rest, Role::Voter);
@@ -96,18 +90,17 @@ pub fn heir(leaver: NodeId, members: &[Known]) -> Option<NodeId> {
     best.map(|known| known.id)
 }
 
-/// An odd number. Members that are away count while they vote.
+/// Returns the number of voters to reach, which is odd. Offline members count while they vote.
 fn voters_wanted(members: &[Known], targets: Targets) -> usize {
     let counted = |known: &&Known| known.online || known.role == Role::Voter;
     let most = members.iter().filter(counted).count().min(targets.voters);
     if most.is_multiple_of(2) { most.saturating_sub(1).max(1) } else { most }
 }
 
-/// The members of one role.
 struct InRole {
     online: Vec<Known>,
     offline: Vec<Known>,
-    /// How many of those that are online each failure domain has.
+    /// Number of online members in each failure domain.
     domains: BTreeMap<u64, usize>,
 }
 
@@ -126,7 +119,8 @@ impl InRole {
         known.failure_domain.and_then(|of| self.domains.get(&of)).copied().unwrap_or_default()
     }
 
-    /// One that does not answer now; of the others, of the largest failure domain, the heaviest.
+    /// Returns the first member to demote. Members that do not answer come first, then those of the
+    /// largest failure domain, then the heaviest.
     fn worst_but(&self, leader: NodeId) -> Option<Known> {
         let others = self.online.iter().filter(|known| known.id != leader);
         let key = |known: &&Known| (!known.ready, self.in_domain(known), known.weight, known.id);
@@ -134,15 +128,15 @@ impl InRole {
     }
 }
 
-/// Of a failure domain without one in that role, the lightest.
+/// Returns the first member to promote: from a failure domain without this role, then the lightest.
 fn best_candidate(members: &[Known], from: &[Role], there: &InRole) -> Option<Known> {
     let candidates = members.iter().filter(|known| known.ready && from.contains(&known.role));
     let key = |known: &&Known| (there.in_domain(known) > 0, known.weight, known.role, known.id);
     candidates.min_by_key(key).copied()
 }
 
-/// A candidate of a failure domain without a voter, while another domain has several. Nobody, while
-/// a voter has not said yet where it is: that may be there.
+/// Returns a candidate from a failure domain without a voter, if another domain has several.
+/// Returns `None` until every voter has described itself: its domain may be that one.
 fn of_another_domain(members: &[Known], voters: &InRole) -> Option<Known> {
     let crowded = voters.domains.values().any(|count| *count > 1);
     let told = voters.online.iter().all(|known| known.failure_domain.is_some());
@@ -159,8 +153,8 @@ mod tests {
 
     const TARGETS: Targets = Targets { voters: 3, standbys: 3 };
 
-    /// Members written as `V` voter, `S` stand-by, `-` spare; in lower case, or `.` for a spare,
-    /// where it is away; `n` is a spare that has not caught up.
+    /// Builds members from letters: `V` voter, `S` stand-by, `-` spare. Lower case, or `.` for a
+    /// spare, means offline. `n` is a spare that has not caught up.
     fn members(text: &str) -> Vec<Known> {
         let known = |(id, letter): (u64, char)| Known {
             id,
@@ -181,7 +175,7 @@ mod tests {
         next_change(1, &members(text), TARGETS)
     }
 
-    /// All changes that follow one another, then how the members end.
+    /// Makes all changes in turn, and returns the members' final roles.
     fn settled(mut members: Vec<Known>, targets: Targets) -> String {
         for _ in 0..50 {
             let next = next_change(1, &members, targets);
@@ -224,7 +218,11 @@ mod tests {
         assert_eq!(next("VVV-"), Some(Next::Assign(4, Role::Standby)));
         assert_eq!(settled(members("V---------"), TARGETS), "VVVSSS----");
         let five = Targets { voters: 5, standbys: 0 };
-        assert_eq!(settled(members("V---"), five), "VVV-", "four would bear no more than three");
+        assert_eq!(
+            settled(members("V---"), five),
+            "VVV-",
+            "four tolerate no more failures than three"
+        );
         assert_eq!(settled(members("V----"), five), "VVVVV");
     }
 
@@ -237,11 +235,11 @@ mod tests {
     }
 
     #[test]
-    fn whoever_stays_away_is_replaced() {
-        assert_eq!(next("VVv"), None, "there is nobody instead");
+    fn a_voter_that_stays_away_is_replaced() {
+        assert_eq!(next("VVv"), None, "no other member can replace it");
         assert_eq!(next("VVvS"), Some(Next::Swap(3, 4)));
         assert_eq!(next("VVvV"), Some(Next::Assign(3, Role::Spare)), "once the other votes");
-        assert_eq!(next("VVv."), None, "somebody else who is away is no help");
+        assert_eq!(next("VVv."), None, "a member that is away cannot replace it");
         assert_eq!(next("VVVs"), Some(Next::Assign(4, Role::Spare)));
         assert_eq!(settled(members("VvvSSS--"), TARGETS), "V..VVSSS");
     }
@@ -272,11 +270,11 @@ mod tests {
         for known in &mut all {
             known.failure_domain = Some(known.id);
         }
-        assert_eq!(settled(all, TARGETS), "VVVSS.", "each has its own: nothing to mend");
+        assert_eq!(settled(all, TARGETS), "VVVSS.", "each has its own: nothing to change");
     }
 
-    /// A new leader had heard nothing of two voters yet; both were taken for voters of one domain, and
-    /// another one was made a voter for the sake of a domain that had one.
+    /// A new leader had no description of two voters yet, and took both for members of one domain.
+    /// It made another voter to cover a domain that had one already.
     #[test]
     fn a_voter_that_has_not_said_where_it_is_may_be_anywhere() {
         let mut all = members("VVV-");
@@ -309,11 +307,11 @@ mod tests {
 
     #[test]
     fn who_takes_over_from_one_that_stops() {
-        assert_eq!(heir(1, &members("VVV")), None);
-        assert_eq!(heir(1, &members("VVVn.")), None);
-        assert_eq!(heir(1, &members("VVV-S")), Some(5));
-        assert_eq!(heir(1, &members("VS")), Some(2));
-        assert_eq!(heir(2, &members("VS")), None, "it has no vote");
-        assert_eq!(heir(1, &members("VV")), None, "one disk would be left");
+        assert_eq!(successor_of(1, &members("VVV")), None);
+        assert_eq!(successor_of(1, &members("VVVn.")), None);
+        assert_eq!(successor_of(1, &members("VVV-S")), Some(5));
+        assert_eq!(successor_of(1, &members("VS")), Some(2));
+        assert_eq!(successor_of(2, &members("VS")), None, "it has no vote");
+        assert_eq!(successor_of(1, &members("VV")), None, "one disk would be left");
     }
 }

@@ -1,13 +1,14 @@
-//! The room on the disks: writes stop before they are full, for a full disk may hit all replicas
-//! together, and a node that cannot write its log has to stop.
+//! Free space on the disks. Writes stop before a disk is full, because all replicas may fill up
+//! together. A node that cannot write its log has to stop.
 //!
-//! Each node looks at its own disk now and then; followers report with each acknowledgement. The
-//! leader refuses writes while its own reserve is touched, or where those that have room are no
-//! majority of the voters. One full follower stops nobody: it takes entries until its reserve is nearly
-//! gone, then none until it has room again, and then gets what it lacks. A leader whose own disk is full
-//! has another one lead.
+//! Each node checks its own disk, and followers report their free space with each acknowledgement.
+//! The leader refuses writes while its own disk is full up to the reserve. It also refuses them
+//! when fewer than a majority of the voters have free space.
 //!
-//! *Invariant*: looking is one task's; a writer asks one flag.
+//! One full follower does not stop writes. It accepts entries until its reserve is nearly used up,
+//! and catches up once it has free space. A leader with a full disk hands leadership over.
+//!
+//! *Invariant*: only one task checks the disks, and a writer reads only one flag.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,34 +19,33 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::{Failure, Member};
-use crate::base::{NodeId, limits};
 use crate::raft::ChangeFailure;
 use crate::sqlite::SqlError;
+use quire_base::{NodeId, limits};
 
-/// How often the disk is looked at.
+/// Interval between two checks of the disk.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// A voter that has been silent for longer does not count: it may be gone.
+/// Silence after which a voter does not count any more.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 
-/// A leader whose disk is full for longer has another one lead. By then the others have told of theirs.
+/// Time until a leader with a full disk hands over. By then it knows the voters' free space.
 const FULL_MAX: Duration = Duration::from_secs(1);
 
-/// Who has less room does not lead instead: it would be full a moment later.
+/// Least free space of a successor. With less it would be full a moment later.
 const ROOM_TO_LEAD_BYTES: u64 = 4 * limits::LOG_SEGMENT_BYTES;
 
-/// What is said of the disks: whose have no room, and whether writes are refused.
+/// Last logged state: the nodes with full disks, and whether writes are refused.
 #[derive(Default, PartialEq)]
-struct Short {
+struct FullDisks {
     nodes: Vec<NodeId>,
     refuses: bool,
 }
 
-/// Starts the task that looks.
 pub fn spawn_room_keeper(member: &Arc<Member>) -> JoinHandle<()> {
     let member = member.clone();
     tokio::spawn(async move {
-        let mut said = Short::default();
+        let mut said = FullDisks::default();
         let (mut full_since, mut hindered) = (None, None);
         loop {
             if member.core.view().fatal.is_some() {
@@ -76,33 +76,38 @@ pub fn spawn_room_keeper(member: &Arc<Member>) -> JoinHandle<()> {
     })
 }
 
-impl Short {
+impl FullDisks {
     fn tell(&self) {
         let nodes = &self.nodes;
         if nodes.is_empty() {
-            tracing::info!("the disks have room again");
+            tracing::info!("all disks have free space again");
         } else if self.refuses {
-            tracing::warn!(?nodes, "disks have no room beyond their reserve: writes are refused");
+            tracing::warn!(
+                ?nodes,
+                "disks are full up to their reserve: writes are refused until there is free space"
+            );
         } else {
             tracing::warn!(
                 ?nodes,
-                "disks have no room beyond their reserve: these nodes fall behind, and writes are on fewer \
-                 disks"
+                "disks are full up to their reserve: these nodes get no new entries until there is \
+                 free space, so writes are on fewer disks"
             );
         }
     }
 }
 
 impl Member {
-    async fn look_at_room(self: &Arc<Member>) -> Option<Short> {
+    async fn look_at_room(self: &Arc<Member>) -> Option<FullDisks> {
         let catalog = self.catalog.clone();
-        if let Some(Err(error)) = self.env.executor.blocking(move || catalog.look_at_room()).await {
-            tracing::warn!(%error, "cannot tell how much room is left on the disk");
+        if let Some(Err(error)) =
+            self.env.executor.blocking(move || catalog.measure_free_space()).await
+        {
+            tracing::warn!(%error, "cannot measure the free space of the disk");
             return None;
         }
         let refuses = self.catalog.room().is_short();
         let leads = self.leading_term().is_ok();
-        let mut short = Short { nodes: Vec::from_iter(refuses.then_some(self.id)), refuses };
+        let mut short = FullDisks { nodes: Vec::from_iter(refuses.then_some(self.id)), refuses };
         if leads {
             let full = self.others_with(|room_bytes| room_bytes == 0);
             let with_room = 1 + self.others_with(|room_bytes| room_bytes > 0).len();
@@ -110,12 +115,12 @@ impl Member {
             short.nodes.extend(full);
         }
         self.short_of_room.store(short.refuses, Ordering::Relaxed);
-        // Others may take writes while this follower is full.
+        // A full follower does not stop the writes of the cluster.
         short.refuses &= leads;
         Some(short)
     }
 
-    /// The other voters that have answered lately, and said that they have such room.
+    /// Returns the other voters that answered lately and have free space for which `such` is true.
     fn others_with(&self, such: impl Fn(u64) -> bool) -> Vec<NodeId> {
         let mut others = self.core.heard_lately(SILENCE_MAX);
         others.retain(|id| such(self.network.room_bytes(*id).unwrap_or(u64::MAX)));
@@ -127,18 +132,18 @@ impl Member {
         of * 2 > voters
     }
 
-    /// Where this node's disk is the one that stops the cluster, another leads.
+    /// Hands leadership over if this node's disk alone stops the writes.
     async fn lead_elsewhere(self: &Arc<Member>) -> Result<(), ChangeFailure> {
         let others = self.others_with(|room_bytes| room_bytes >= ROOM_TO_LEAD_BYTES);
         if self.leading_term().is_err() || !self.is_majority(others.len()) {
             return Ok(());
         }
         self.transfer_to(others[0]).await?;
-        tracing::warn!(to = others[0], "this leader's disk is full: another leads");
+        tracing::warn!(to = others[0], "this leader's disk is full: handed leadership over");
         Ok(())
     }
 
-    /// Whether a write may be accepted.
+    /// Returns an error while writes are refused because disks are full.
     pub(super) fn check_room(&self) -> Result<(), Failure> {
         if self.short_of_room.load(Ordering::Relaxed) {
             let message = "database or disk is full";

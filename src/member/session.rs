@@ -1,21 +1,18 @@
-//! One client's session with one database: where each statement runs, and when its answer may
-//! leave.
+//! One client's session with one database.
 //!
-//! A statement runs in one of three places: on a pooled *reader*, in the *write slot* with its warm
-//! connection, or on the session's *own* connection. A session has one of its own while a
-//! transaction is open, and for good where the client has set something on it (a temp table,
-//! `PRAGMA foreign_keys = ..`).
+//! A statement runs on a pooled *reader*, in the *write slot*, or on the session's *own*
+//! connection. A session has its own connection while a transaction is open. It keeps that
+//! connection if the client has set state on it (a temp table, `PRAGMA foreign_keys = ..`).
 //!
-//! What a statement saw or made above the applied version is a *debt* ([`Debts`]); an answer
-//! leaves when the debts are settled: the versions applied, or, where they were dropped, an error
-//! instead of the answer.
+//! A version above applied that a statement read or made is a *debt* ([`Debts`]). An answer leaves
+//! when its debts are settled. If a version was dropped, an error replaces the answer.
 //!
-//! A large result is read slice by slice: [`Session::query`] answers [`Answer::More`] when the sink
-//! is full, and [`Session::go_on`] reads on. In between the query holds a connection, no thread.
+//! A large result is read slice by slice. [`Session::query`] returns [`Answer::More`] when the sink
+//! is full, and [`Session::go_on`] reads the next slice. Between them the query holds no thread.
 //!
-//! *Invariant*: no answer is returned before its debts are settled; after every statement, also
-//! one that failed, slot and connection follow SQLite's own autocommit flag; who has the write slot
-//! has the connection that it is for.
+//! *Invariant*: no answer leaves before its debts are settled. After every statement, also a failed
+//! one, slot and connection follow SQLite's own autocommit flag. The holder of the write slot also
+//! has the connection that belongs to it.
 
 mod batch;
 mod believed;
@@ -29,27 +26,27 @@ use std::time::Duration;
 
 use rusqlite::ffi;
 
-use crate::base::memory::Account;
-use crate::base::sql::{self, Verb};
-use crate::base::{Freshness, limits};
 use crate::sqlite::connection::{Counters, Described};
 use crate::sqlite::{
     Cancel, Columns, Ran, Request, RowSink, SqlError, Surplus, Value, ValueRef, pragma,
 };
+use quire_base::memory::Account;
+use quire_base::sql::{self, Verb};
+use quire_base::{Freshness, limits};
 
 use super::database::{Borrowed, Database};
 use super::places::Place;
 use super::write::SlotGuard;
 use super::{Failure, Member};
-use believed::{Believed, leaves_none};
+use believed::{ClientTransaction, leaves_none};
 use debts::Debts;
 use once::OnceTransaction;
 use route::{Kind, begins_writing};
 use work::Work;
 
-/// Refuses rows: for requests that expect none.
+/// Sink for requests that expect no rows. It refuses them.
 struct NoRows {
-    /// The rows are the answer to a PRAGMA that sets something, and nobody wants it.
+    /// Set for a PRAGMA that sets something. Its rows are ignored.
     of_setting: bool,
 }
 
@@ -74,15 +71,14 @@ impl RowSink for NoRows {
 
 const ROWS_YIELDED: &str = "rows yielded when none expected for EXEC request";
 
-/// The answer to a query, with the sink that has its rows.
+/// Answer to a query, with the sink that holds its rows.
 pub enum Answer<S> {
-    /// The statement has ended.
     Done(Ran, S),
     /// The sink is full, and more rows follow.
     More(S),
 }
 
-/// Where a statement runs.
+/// Connection on which a statement runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Where {
     Reader,
@@ -90,57 +86,55 @@ enum Where {
     Own,
 }
 
-/// What came of a statement in its place.
 enum Next<S> {
     Answer(Answer<S>),
-    /// SQLite says that it belongs elsewhere; it has not run.
+    /// The statement has not run: SQLite says that it needs another connection.
     Elsewhere(Where, Work<S>),
 }
 
-/// A connection of the session's own. The slot is released after the connection is closed.
+/// Connection of one session. In this order of fields it closes before the slot is released.
 struct Own {
     borrowed: Borrowed,
     slot: Option<SlotGuard>,
 }
 
-/// Which connection a query reads from whose rows have not all been taken.
+/// Connection of a query that has more rows.
 enum Reading {
     Pooled(Box<Borrowed>),
     Own,
 }
 
-/// One client's session with one database.
 pub struct Session {
-    /// By which an operator knows the session; 0 where it has none.
+    /// Number of the session for operators, or 0 if it has none.
     number: u64,
     member: Arc<Member>,
     database: Arc<Database>,
     level: Freshness,
-    /// Pays for what the client makes the node hold.
+    /// Memory account of the client.
     account: Arc<Account>,
     counters: Counters,
     own: Option<Own>,
-    /// The own connection has state that outlives a transaction.
+    /// Set while the own connection has state that outlives a transaction.
     keeps: bool,
     busy_timeout: Duration,
-    believed: Believed,
-    /// State that the client has set on its connection (temp tables, pragmas) is gone.
+    believed: ClientTransaction,
+    /// Set after state of the client (temp tables, pragmas) was lost with its connection.
     state_lost: bool,
-    /// The last transaction was refused with 517: the next BEGIN takes the write slot.
+    /// Set after SQLite refused the last transaction with 517. The next BEGIN takes the write slot.
     begins_with_slot: bool,
-    /// A statement of the open transaction took long: so may its COMMIT.
+    /// Set after a slow statement in the open transaction. Its COMMIT may be slow, too.
     is_long: bool,
-    /// The open transaction may keep others waiting for as long as it takes.
+    /// Set while the open transaction has no time limits.
     is_exempt: bool,
     reading: Option<Reading>,
-    /// What the statement that runs now, or comes next, is to be executed once for.
+    /// Request id of the present or next statement.
     request: Option<Request>,
-    /// What the open transaction is to be executed once for.
+    /// Request id of the open transaction.
     once: Option<OnceTransaction>,
 }
 
 impl Session {
-    /// A session that reads linearizably.
+    /// Creates a session with linearizable reads.
     pub fn new(member: Arc<Member>, database: Arc<Database>) -> Session {
         let busy_timeout = member.options().busy_timeout;
         let account = member.memory().open_account();
@@ -154,7 +148,7 @@ impl Session {
             own: None,
             keeps: false,
             busy_timeout,
-            believed: Believed::default(),
+            believed: ClientTransaction::default(),
             state_lost: false,
             begins_with_slot: false,
             is_long: false,
@@ -165,47 +159,42 @@ impl Session {
         }
     }
 
-    /// From now on `account` pays for what the client makes the node hold.
+    /// Makes `account` pay for the client's memory from now on.
     pub fn set_account(&mut self, account: Arc<Account>) {
         self.account = account;
     }
 
-    /// Gives the session the number by which an operator knows it.
     pub fn set_number(&mut self, number: u64) {
         self.number = number;
     }
 
-    /// How fresh reads must be from now on.
     pub fn set_level(&mut self, level: impl Into<Freshness>) {
         self.level = level.into();
     }
 
-    /// Whether a transaction is open.
     pub fn in_transaction(&self) -> bool {
         self.own.as_ref().is_some_and(|own| !own.borrowed.connection.is_autocommit())
     }
 
-    /// Whether `sql` is one statement outside of any transaction: it can run again where it was
-    /// certainly not executed.
+    /// True if `sql` can be repeated when it was not executed: one statement, no transaction.
     pub fn may_repeat(&self, sql: &str) -> bool {
         self.own.is_none() && self.believed.is_none() && only_statement(sql).is_ok()
     }
 
-    /// Whether the session cannot go on: temp tables or settings of its connection are gone. The
-    /// client has to open the database again.
+    /// Returns true if the connection's state was lost. The client has to open the database again.
     pub fn has_lost_state(&self) -> bool {
         self.state_lost
     }
 
-    /// Exempts the open transaction from the limits of time. Whether there is one.
+    /// Removes the time limits of the open transaction. Returns true if there is one.
     pub fn exempt_transaction(&mut self) -> bool {
         self.is_exempt = self.in_transaction();
         self.is_exempt
     }
 
-    /// Waits until the open transaction has been in the way of others for too long. `idle`: for how
-    /// long others had waited when the client's last statement ended ([`Session::waited`]).
-    pub async fn in_the_way(&mut self, idle: Duration) {
+    /// Waits until the open transaction has delayed other sessions for too long. `idle` is the
+    /// value of [`Session::waited`] after the client's last statement.
+    pub async fn blocks_others_too_long(&mut self, idle: Duration) {
         let options = self.member.options();
         match self.own.as_ref().and_then(|own| own.slot.as_ref()) {
             Some(slot) if self.in_transaction() && !self.is_exempt => {
@@ -216,14 +205,14 @@ impl Session {
         }
     }
 
-    /// For how long others have waited for the session's transaction.
+    /// Returns the time that other sessions have waited for this transaction.
     pub fn waited(&self) -> Duration {
         let slot = self.own.as_ref().and_then(|own| own.slot.as_ref());
         slot.map_or(Duration::ZERO, SlotGuard::waited)
     }
 
-    /// Rolls the open transaction back; the client is told until it ends the transaction, too.
-    /// Whether there was one.
+    /// Rolls the open transaction back. The client gets errors until it ends the transaction, too.
+    /// Returns true if a transaction was open.
     pub fn expire(&mut self, why: &str) -> bool {
         if !self.in_transaction() {
             return false;
@@ -235,14 +224,14 @@ impl Session {
         true
     }
 
-    /// An operator has interrupted the last statement. Whether that has ended the open transaction:
-    /// then the client is told who did it.
+    /// Sets the reason for the client after an operator interrupted a statement. Returns true if
+    /// that ended the open transaction.
     pub fn explain_interrupt(&mut self, why: &str) -> bool {
         self.believed.explain(why)
     }
 
-    /// Runs all statements of `sql`, each taking its own number of parameters; the first that
-    /// fails ends it. What the last one left behind.
+    /// Runs all statements of `sql` until one fails. Each takes its own number of parameters.
+    /// Returns the counters after the last one.
     pub async fn exec(
         &mut self,
         sql: &str,
@@ -316,7 +305,6 @@ impl Session {
         answer.map_err(|failure| self.after_failure(leaves_none(sql, outside), failure))
     }
 
-    /// Runs a statement that was checked, and settles its debts.
     async fn answer<S: RowSink + Send + 'static>(
         &mut self,
         work: Result<Work<S>, Failure>,
@@ -329,8 +317,8 @@ impl Session {
         self.finish(result, debts).await
     }
 
-    /// Reads on where [`Answer::More`] left off.
-    pub async fn go_on<S: RowSink + Send + 'static>(
+    /// Reads the next slice after [`Answer::More`].
+    pub async fn next_rows<S: RowSink + Send + 'static>(
         &mut self,
         cancel: &Cancel,
         sink: S,
@@ -341,13 +329,12 @@ impl Session {
                 Some(own) => self.read_own(own, None, cancel, sink).await,
                 None => Err(Failure::NotLeader),
             },
-            None => Err(Failure::Stopped("there is no query to go on with".to_owned())),
+            None => Err(Failure::Stopped("no query is in progress on this connection".to_owned())),
         };
         let result = self.finish(result, Debts::default()).await;
         result.map_err(|failure| self.after_failure(false, failure))
     }
 
-    /// Ends a query whose rows nobody wants any more.
     pub fn stop_reading(&mut self) {
         match self.reading.take() {
             Some(Reading::Pooled(reader)) => {
@@ -364,16 +351,16 @@ impl Session {
         }
     }
 
-    /// The answer, once its debts are settled; or why it may not be said.
+    /// Settles the debts of a result, then returns the result, or an error if that failed.
     async fn finish<T>(
         &mut self,
         result: Result<T, Failure>,
         mut debts: Debts,
     ) -> Result<T, Failure> {
-        // An id is for one request only, whatever came of it.
+        // A request id is valid for one request only.
         self.request = None;
         if let Some(own) = &self.own {
-            // Also of what was only prepared.
+            // A statement that was only prepared can leave debts, too.
             debts.add(Debts::of(&own.borrowed.connection));
         }
         let any_published = debts.any_published();
@@ -382,22 +369,21 @@ impl Session {
         self.follow_transaction(result.is_err());
         settled?;
         match result {
-            // That would say that nothing was executed.
+            // `NotLeader` would say that nothing was executed.
             Err(Failure::NotLeader) if any_published => Err(Failure::LeadershipLost),
             result => result,
         }
     }
 
-    /// Ends a transaction whose debts could not be settled: what it has seen may not be said, so it
-    /// is of no use, and later answers of it would owe nothing.
+    /// Ends a transaction after its debts could not be settled. The client must not see what it has
+    /// read, and its later answers would have no debts.
     fn abandon_unsettled(&mut self, settled: &Result<(), Failure>) {
         if settled.is_err() && self.in_transaction() {
             self.drop_own();
         }
     }
 
-    /// Drops a connection that may have seen versions that were dropped: with its transaction, and
-    /// with what the client has set on it.
+    /// Closes a connection that may have seen dropped versions. Its transaction and state are lost.
     fn drop_own(&mut self) {
         self.state_lost |= self.keeps;
         (self.own, self.keeps, self.once, self.reading) = (None, false, None, None);
@@ -405,21 +391,21 @@ impl Session {
         self.believed.end("the leadership changed");
     }
 
-    /// It must be one statement, and one that may have the id that it has.
+    /// Checks that `sql` is one statement, and that it may carry the request id, if any.
     fn check_query<'a>(&mut self, sql: &'a str) -> Result<&'a str, Failure> {
         let statement = only_statement(sql)?;
         self.check_request(statement)?;
         Ok(statement)
     }
 
-    /// Prepares the first statement of `sql`: what it is, and how many bytes it takes.
+    /// Prepares the first statement of `sql`. Returns its description and its length in bytes.
     pub async fn describe(&mut self, sql: &str) -> Result<(Described, usize), Failure> {
         let first = sql::pieces(sql).next().ok_or(Failure::EmptyStatement)?;
         let (statement, bytes) = (first.text, first.start + first.text.len());
         self.leave_old_epoch()?;
         if self.own.is_none() {
             let described = match self.describe_on_reader(statement) {
-                // This node may have been deposed without knowing it.
+                // This node may have an old schema, because it lost leadership without knowing it.
                 Err(_) => {
                     debts::check_level(&self.member, self.level).await?;
                     self.describe_on_reader(statement)?
@@ -453,9 +439,9 @@ impl Session {
     }
 
     /// Describes a statement on a pooled reader while the open transaction has no snapshot yet.
-    /// Preparing the statement on the transaction's connection would take the snapshot, and a
-    /// transaction that writes has to take it after the write slot. `None`: only the transaction's
-    /// connection can describe the statement, or the snapshot is taken.
+    /// Preparing the statement on the transaction's connection would take the snapshot. But a
+    /// transaction that writes must take the write slot first. Returns `None` if only the
+    /// transaction's connection can describe the statement, or if the snapshot is taken.
     fn describe_before_snapshot(&self, statement: &str) -> Option<Described> {
         let own = self.own.as_ref()?;
         if !self.in_transaction() || own.borrowed.connection.link().holds_version() {
@@ -465,7 +451,7 @@ impl Session {
         described.filter(|described| !described.needs_own_connection)
     }
 
-    /// Where another copy has taken this one's place (a snapshot, a repair), goes over to it.
+    /// Changes to the new store after a snapshot or a repair has replaced the old one.
     fn follow_replacement(&mut self) {
         if !self.database.store().is_retired() {
             return;
@@ -477,7 +463,7 @@ impl Session {
 
     // ---- one statement
 
-    /// Runs one statement where it belongs. The first words tell the place; SQLite has the last word.
+    /// Runs one statement. Its first words suggest a connection, and SQLite can overrule that.
     async fn run<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Work<S>,
@@ -494,7 +480,7 @@ impl Session {
             match work.kind {
                 Kind::Own | Kind::Rollback => Where::Own,
                 Kind::Write => Where::Slot,
-                Kind::Perhaps => Where::Reader,
+                Kind::ProbablyRead => Where::Reader,
             }
         };
         loop {
@@ -510,13 +496,12 @@ impl Session {
         }
     }
 
-    /// On a pooled reader, if it only reads.
     async fn run_on_reader<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Work<S>,
         debts: &mut Debts,
     ) -> Result<Next<S>, Failure> {
-        // It sees what the statements before it in the same request made.
+        // The statement must see what earlier statements of the same request changed.
         debts.settle(&self.member, self.database.store(), self.level).await?;
         debts::check_level(&self.member, self.level).await?;
         let reader = self.database.reader(&self.account)?;
@@ -524,7 +509,7 @@ impl Session {
             Ok(described) if described.needs_own_connection => Some(Where::Own),
             Ok(described) if !described.readonly => Some(Where::Slot),
             Ok(_) => None,
-            // A repeat need not prepare any more: it is looked for first.
+            // A repeat may not prepare any more. Its stored result is looked up first.
             Err(_) if work.request.is_some() => Some(Where::Slot),
             Err(error) => {
                 self.database.return_reader(reader);
@@ -558,7 +543,7 @@ impl Session {
         Ok(Next::Answer(Answer::Done(ran?, work.sink)))
     }
 
-    /// Reads the next slice of a query, which `query` begins, from a pooled reader.
+    /// Reads the next slice of a query from a pooled reader. `query` begins a new query.
     async fn read_on<S: RowSink + Send + 'static>(
         &mut self,
         reader: Borrowed,
@@ -594,7 +579,6 @@ impl Session {
         }
     }
 
-    /// In the write slot, on its warm connection.
     async fn run_in_slot<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Work<S>,
@@ -641,7 +625,6 @@ impl Session {
         Ok(Next::Answer(Answer::Done(done.result?, work.sink)))
     }
 
-    /// On the session's own connection.
     async fn run_on_own<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Work<S>,
@@ -656,7 +639,7 @@ impl Session {
             self.remember_transaction()?;
         }
         let Some(own) = self.own.take() else { return Err(Failure::NotLeader) };
-        if !writes && work.kind == Kind::Perhaps {
+        if !writes && work.kind == Kind::ProbablyRead {
             let quick = match self.member.place() {
                 Some(_place) => work.read_quickly(&own.borrowed.connection),
                 None => None,
@@ -670,8 +653,8 @@ impl Session {
             return Ok(Answer::Done(ran?, work.sink));
         }
         work.request = work.request.filter(|_| writes && !begins);
-        // SQLite cannot be interrupted here without the end of the whole transaction, and on this
-        // thread nobody would hear the client's wish to stop: only what was quick before runs here.
+        // An interrupt would end the whole transaction, and this thread could not receive the
+        // client's request to stop. So only statements that were fast before run here.
         let shape = work.shape();
         let is_quick = if writes { self.database.is_quick(shape) } else { !self.is_long };
         let is_quick = is_quick && work.is_small();
@@ -693,13 +676,13 @@ impl Session {
         self.after_once(work.request.is_some(), commits);
         self.after_own(&work.sql, done.ran, done.result.as_ref().err(), debts);
         if writes && self.own.as_ref().is_some_and(|own| !own.borrowed.connection.is_writing()) {
-            // It changed a temp table only, or failed early.
+            // The statement changed only a temp table, or failed early.
             self.give_back_slot();
         }
         Ok(Answer::Done(done.result?, work.sink))
     }
 
-    /// Reads the next slice of a query, which `query` begins, from the session's own connection.
+    /// Like [`Session::read_on`], from the session's own connection.
     async fn read_own<S: RowSink + Send + 'static>(
         &mut self,
         own: Own,
@@ -714,7 +697,7 @@ impl Session {
         };
         let (own, sink, read) = self.aside_in_turn(slice).await?;
         self.own = Some(own);
-        // Without memory, or room for a temporary file, SQLite rolls back also what only read.
+        // SQLite also rolls back a reading transaction if memory or disk space is short.
         self.believed.follow("", self.in_transaction(), read.as_ref().err());
         match read? {
             None => {
@@ -725,7 +708,7 @@ impl Session {
         }
     }
 
-    /// After a statement on the own connection: what it noted, and what became of the transaction.
+    /// Updates settings, debts, counters and transaction after a statement on the own connection.
     fn after_own(
         &mut self,
         sql: &str,
@@ -751,13 +734,13 @@ impl Session {
             // The next BEGIN of the same script begins another transaction.
             (self.once, self.is_long, self.is_exempt) = (None, false, false);
         } else if overtaken {
-            // It can never write: nobody is to wait for it.
+            // This transaction can never write, so it must not keep the slot.
             self.give_back_slot();
         }
     }
 
-    /// Gives the session a connection of its own and, where the statement will write, room and the
-    /// write slot. Whether it will write.
+    /// Gives the session its own connection. If the statement will write, also waits for room and
+    /// the write slot. Returns true if the statement will write.
     async fn prepare_own<S>(&mut self, work: &Work<S>, debts: &mut Debts) -> Result<bool, Failure> {
         self.pin()?;
         let Some(own) = &self.own else { return Err(Failure::NotLeader) };
@@ -766,8 +749,9 @@ impl Session {
             || match work.kind {
                 Kind::Write => true,
                 Kind::Own | Kind::Rollback => false,
-                // What does not prepare says so when it is run; what has an id is looked for first.
-                Kind::Perhaps => {
+                // A statement that does not prepare fails when it runs. One with a request id may
+                // be a repeat, so it counts as a write.
+                Kind::ProbablyRead => {
                     let before = (!sql::is_read_only(&work.sql))
                         .then(|| self.describe_before_snapshot(&work.sql));
                     let described =
@@ -778,13 +762,13 @@ impl Session {
                 }
             };
         let after_refusal = work.verb == Verb::Begin && std::mem::take(&mut self.begins_with_slot);
-        // A transaction that may only read begins also where there is no room for writes.
+        // A transaction that may only read can begin even if the disks are full.
         let takes_slot = writes || after_refusal && self.member.check_room().is_ok();
-        // No wait would help a transaction that reads an older version: SQLite refuses its writes.
+        // SQLite refuses writes on an older version, so waiting for the slot would be useless.
         if takes_slot && own.slot.is_none() && !connection.link().is_overtaken() {
             self.room(&work.cancel).await?;
             let slot = self.database.slot().take(self.number, self.busy_timeout, &work.cancel);
-            // A quorum is asked while others have the slot, not while they wait for this transaction.
+            // The quorum round runs during the wait for the slot, so it delays no other session.
             let checked = async {
                 if work.verb == Verb::Begin {
                     debts.check_level(&self.member, self.level).await
@@ -803,7 +787,6 @@ impl Session {
         Ok(writes)
     }
 
-    /// Makes sure that the session has a connection of its own.
     fn pin(&mut self) -> Result<(), Failure> {
         if self.own.is_some() {
             return Ok(());
@@ -833,13 +816,13 @@ impl Session {
         }
     }
 
-    /// After a request: the slot and the connection go back when no transaction is open.
+    /// Returns the slot and the connection after a request, if no transaction is open.
     fn follow_transaction(&mut self, failed: bool) {
         if matches!(self.reading, Some(Reading::Own)) {
             return;
         }
         if !self.in_transaction() {
-            // Statements that begin or end a transaction were followed. All others have ended it.
+            // `after_own` has handled COMMIT and ROLLBACK, so another statement ended it.
             self.believed.end("a statement in it failed");
             self.once = None;
             if self.own.is_some() {
@@ -852,13 +835,13 @@ impl Session {
         }
     }
 
-    /// A place for `work` on this thread, unless such a statement kept one for long before.
+    /// Takes a place for `work` on this thread, unless such a statement blocked a thread before.
     fn place_for<S: RowSink>(&self, work: &Work<S>) -> Option<Place> {
         if self.database.is_slow(|| work.shape()) { None } else { self.member.place() }
     }
 
-    /// After a statement in place that began at `began`: SQLite can be stopped between two steps only,
-    /// and one step can take seconds.
+    /// Notes a statement that blocked this thread for too long. SQLite stops only between two
+    /// steps, and one step can take seconds.
     fn note_held_up<S: RowSink>(&self, work: &Work<S>, began: Duration) {
         let took = self.member.env().clock.monotonic().saturating_sub(began);
         if took > limits::SOCKETS_HELD_UP_MAX {
@@ -866,36 +849,35 @@ impl Session {
         }
     }
 
-    /// After a statement aside, which itself `took` so long: on a busy machine a short one may have seemed
-    /// to take long before.
+    /// Notes a statement that was fast on a thread for SQL. An earlier run may have been slow only
+    /// because the machine was busy.
     fn note_short(&self, took: Duration, shape: impl FnOnce() -> u64) {
         if took <= limits::SHORT_STATEMENT_MAX {
             self.database.note_slow(shape(), false);
         }
     }
 
-    /// As [`Session::aside`], for a slice of a query. A thousand of them leave threads to who writes.
+    /// Runs a slice of a query like [`Session::aside`]. A limit keeps some threads free for writes.
     async fn aside_in_turn<T: Send + 'static>(
         &mut self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Failure> {
         let member = self.member.clone();
-        // It is never closed.
+        // The semaphore is never closed.
         let _turn = member.reading.acquire().await;
         self.aside(work).await
     }
 
-    /// Runs `work` on a thread for SQL, which may take long.
+    /// Runs `work` on a thread for SQL, where it may take long.
     async fn aside<T: Send + 'static>(
         &mut self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Failure> {
         let done = self.member.env().executor.blocking(work).await;
-        // The node is stopping, or the statement ended by a panic.
+        // The node is stopping, or the statement panicked.
         done.ok_or(Failure::LeadershipLost)
     }
 
-    /// Waits for room in the run-ahead window.
     async fn room(&mut self, cancel: &Cancel) -> Result<(), Failure> {
         self.member.leading_term()?;
         self.member.check_room()?;
@@ -921,11 +903,11 @@ impl Session {
         }
     }
 
-    /// The session's counters after a statement that may have changed rows, also one that failed.
+    /// Updates the counters after a statement that may have changed rows, even if it failed.
     fn count(&mut self, sql: &str, ran: Option<Ran>) {
         let Some(ran) = ran else { return };
         self.counters.last_insert_rowid = ran.last_insert_rowid;
-        // DROP TABLE counts the rows that a foreign key may point to.
+        // DROP TABLE counts the rows that a foreign key may reference.
         if Verb::of(sql).counts_changes() || ran.total_changes > 0 {
             self.counters.changes = ran.changes;
             self.counters.total_changes += ran.total_changes;
@@ -939,7 +921,6 @@ impl Session {
 }
 
 impl<S> Answer<S> {
-    /// The sink with the rows so far.
     pub fn into_sink(self) -> S {
         match self {
             Answer::Done(_, sink) | Answer::More(sink) => sink,
@@ -954,7 +935,6 @@ impl<S> Answer<S> {
     }
 }
 
-/// The one statement of a text.
 fn only_statement(sql: &str) -> Result<&str, Failure> {
     let start = sql::skip_blank(sql);
     if start.is_empty() {

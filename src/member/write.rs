@@ -1,14 +1,13 @@
-//! The *write slot* of one database: who holds it may write. First come, first served. It brings a
-//! warm SQLite connection for autocommit statements. What is published under it is appended by
-//! [`super::propose`].
+//! The *write slot* of one database: its holder may write. Sessions get the slot in the order of
+//! their requests. With the slot comes an open SQLite connection for autocommit statements.
 //!
-//! A transaction that has published its delta gives the slot back at once: the next one runs on
-//! top of what no quorum has acknowledged yet. The client's answer waits; the slot does not.
+//! A transaction returns the slot as soon as it has published its delta. The next one runs on top
+//! of it before a quorum has acknowledged it. Only the client's answer waits for the quorum.
 //!
-//! The slot counts for how long others have waited for its holder, all of them together. That time
-//! decides when an idle transaction has to go: while nobody waits, nobody is in the way.
+//! The slot measures how long other sessions have waited for its holder. That time decides when the
+//! node rolls an idle transaction back. It does not grow while the queue is empty.
 //!
-//! *Invariant*: one holder at a time; who waits leaves the line at its own timeout.
+//! *Invariant*: the slot has at most one holder. Each waiting session has its own timeout.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,34 +17,32 @@ use futures::channel::oneshot;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::base::Clock;
-use crate::base::memory::Account;
-use crate::base::planted::{Bug, planted};
-use crate::pages::Store;
 use crate::sqlite::{Cancel, Connection};
+use quire_base::Clock;
+use quire_base::memory::Account;
+use quire_base::planted::{Bug, planted};
+use quire_store::pages::Store;
 
 use super::Failure;
 
-/// Opens the connection for autocommit statements, again after each rewind.
+/// Opens the connection for autocommit statements. Each epoch needs a new one.
 pub type Connect = Box<dyn Fn() -> Option<Connection> + Send + Sync>;
 
-/// A session that holds the slot, or waits for it.
+/// Session that holds the slot or waits for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Turn {
-    /// Number of the session; 0 where it was given none.
+    /// Number of the session, or 0 if it has none.
     pub session: u64,
-    /// When it got the slot, or began to wait, on the monotonic clock.
+    /// Time when the session got the slot or began to wait, on the monotonic clock.
     pub since: Duration,
 }
 
-/// The slot as an operator sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SlotUse {
-    /// The holder.
     pub holder: Option<Turn>,
-    /// For how long others have waited for the holder.
+    /// Time that other sessions have waited for the holder.
     pub waited: Duration,
-    /// The line, the next holder first.
+    /// Queue of sessions, the next holder first.
     pub waiting: Vec<Turn>,
 }
 
@@ -60,11 +57,11 @@ struct Line {
     holder: Option<Turn>,
     waiting: VecDeque<Ticket>,
     tickets: u64,
-    /// The connection for autocommit statements, and its epoch, while nobody uses it.
+    /// Unused connection for autocommit statements, with its epoch.
     warm: Option<(u64, Connection)>,
-    /// For how long others have waited for this holder, up to `since`.
+    /// Time that other sessions waited for this holder before `since`.
     waited: Duration,
-    /// Since when somebody waits without a pause.
+    /// Time since which the queue has not been empty.
     since: Option<Duration>,
 }
 
@@ -73,7 +70,7 @@ impl Line {
         self.waited + self.since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
     }
 
-    /// Starts and stops the clock, after the line has changed.
+    /// Starts or stops the measurement of waiting time after a change of the queue.
     fn follow_waiting(&mut self, now: Duration) {
         if self.waiting.is_empty() {
             (self.waited, self.since) = (self.waited(now), None);
@@ -88,33 +85,32 @@ struct Shared {
     store: Arc<Store>,
     connect: Connect,
     clock: Arc<dyn Clock>,
-    /// Told when somebody begins to wait.
+    /// Notified when a session begins to wait.
     contended: Notify,
 }
 
-/// The write slot of one database.
 pub struct WriteSlot {
     shared: Arc<Shared>,
 }
 
-/// Holds the slot; dropping it hands the slot to the next in line.
+/// Right to use the slot. Dropping it gives the slot to the next session in the queue.
 pub struct SlotGuard {
     shared: Arc<Shared>,
-    /// Whether this guard still has the slot to give back.
+    /// Set while this guard has to return the slot.
     holds: bool,
 }
 
 impl Drop for SlotGuard {
     fn drop(&mut self) {
         if self.holds {
-            self.shared.hand_on();
+            self.shared.pass_to_next();
         }
     }
 }
 
 impl Shared {
-    /// Gives the slot to the next in line, or leaves it free.
-    fn hand_on(self: &Arc<Shared>) {
+    /// Gives the slot to the next session in the queue, or leaves it free.
+    fn pass_to_next(self: &Arc<Shared>) {
         loop {
             let next = {
                 let now = self.clock.monotonic();
@@ -128,7 +124,7 @@ impl Shared {
             let Some(Ticket { sender, .. }) = next else { return };
             match sender.send(SlotGuard { shared: self.clone(), holds: true }) {
                 Ok(()) => return,
-                // Its waiter has gone: not to come back here from the guard's drop.
+                // The waiting session has gone. The guard's drop must not call this function again.
                 Err(mut guard) => guard.holds = false,
             }
         }
@@ -136,12 +132,12 @@ impl Shared {
 }
 
 impl SlotGuard {
-    /// The connection for autocommit statements; `None` where none can be opened. It comes back by
-    /// [`SlotGuard::keep_warm`], and `account` pays for it until then.
+    /// Takes the connection for autocommit statements, or `None` if none can be opened.
+    /// [`SlotGuard::keep_warm`] returns it. `account` pays for its memory until then.
     pub fn connection(&self, account: &Arc<Account>) -> Option<(u64, Connection)> {
         let epoch = self.shared.store.epoch();
         let warm = self.shared.line.lock().warm.take();
-        // One of an earlier epoch may have seen versions that were dropped.
+        // A connection of an earlier epoch may have seen versions that were dropped.
         let good = warm.filter(|(of, _)| *of == epoch || planted(Bug::ConnectionReused));
         let (of, connection) = match good {
             Some(warm) => warm,
@@ -152,7 +148,6 @@ impl SlotGuard {
         Some((of, connection))
     }
 
-    /// Takes the connection back for the next holder.
     pub fn keep_warm(&self, epoch: u64, connection: Connection) {
         connection.roll_back();
         connection.link().allow_write(false);
@@ -162,12 +157,11 @@ impl SlotGuard {
         }
     }
 
-    /// For how long others have waited for this holder.
     pub fn waited(&self) -> Duration {
         self.shared.line.lock().waited(self.shared.clock.monotonic())
     }
 
-    /// Waits until others have waited for so long in all.
+    /// Waits until other sessions have waited for this holder for `max` in all.
     pub async fn until_waited(&self, max: Duration) {
         loop {
             let contended = self.shared.contended.notified();
@@ -188,18 +182,16 @@ impl SlotGuard {
 }
 
 impl WriteSlot {
-    /// A free slot; `connect` opens a connection that is good for one epoch of `store`.
+    /// Creates a free slot. `connect` opens a connection that is valid for one epoch of `store`.
     pub fn new(clock: Arc<dyn Clock>, store: Arc<Store>, connect: Connect) -> WriteSlot {
         let (line, contended) = (Mutex::default(), Notify::new());
         WriteSlot { shared: Arc::new(Shared { line, store, connect, clock, contended }) }
     }
 
-    /// Whether there is a holder.
     pub fn is_used(&self) -> bool {
         self.shared.line.lock().holder.is_some()
     }
 
-    /// Who holds the slot, and who waits for it.
     pub fn used_by(&self) -> SlotUse {
         let line = self.shared.line.lock();
         SlotUse {
@@ -209,11 +201,11 @@ impl WriteSlot {
         }
     }
 
-    /// The slot for a session, when its turn comes within `patience` and before it is cancelled.
+    /// Waits for the slot, at most for `patience` and until `cancel`.
     pub async fn take(
         &self,
         session: u64,
-        patience: Duration,
+        timeout: Duration,
         cancel: &Cancel,
     ) -> Result<SlotGuard, Failure> {
         let (sender, mut receiver) = oneshot::channel();
@@ -235,15 +227,15 @@ impl WriteSlot {
             biased;
             turn = &mut receiver => return turn.map_err(|_| Failure::NotLeader),
             () = cancel.cancelled() => Failure::Interrupted,
-            () = tokio::time::sleep(patience) => Failure::Busy,
+            () = tokio::time::sleep(timeout) => Failure::Busy,
         };
         drop(place);
-        // The turn may have come at the last moment: then it is taken.
+        // The slot may have arrived at the last moment. Then the session takes it.
         receiver.try_recv().ok().flatten().ok_or(failure)
     }
 }
 
-/// A place in the line, left when it is dropped.
+/// Place in the queue. Dropping it leaves the queue.
 struct Place<'a> {
     shared: &'a Arc<Shared>,
     number: u64,

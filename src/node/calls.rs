@@ -1,7 +1,6 @@
-//! What nodes ask each other beyond consensus: to join, to change a member, for a read index, and for
-//! entries of the log that one of them lost.
+//! Calls between nodes beyond consensus, for example to join or to fetch lost entries of the log.
 //!
-//! *Invariant*: a call changes something only on the leader.
+//! *Invariant*: only the leader changes the membership for a call.
 
 use std::io;
 use std::ops::Range;
@@ -12,10 +11,6 @@ use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use crate::base::{Executor, NodeId, address, limits};
-use crate::codec::{Malformed, Reader};
-use crate::disk::{Disk, Room};
-use crate::log::{self, Log};
 use crate::member::Member;
 use crate::member::membership::{Admission, Past};
 use crate::raft::messages::{Question, Refusal, put_entry, read_entry};
@@ -23,9 +18,13 @@ use crate::raft::peers::PeerHooks;
 use crate::raft::snapshot::SnapshotSink;
 use crate::raft::view::IncomingSink;
 use crate::raft::{Command, command, fields};
+use quire_base::codec::{Malformed, Reader};
+use quire_base::{Executor, NodeId, address, limits};
+use quire_disk::{Disk, Room};
+use quire_store::log::{self, Log};
 
 use super::ended::{self, End};
-use super::founding::{Founding, Standing, Told};
+use super::founding::{Founding, NodeStatus, Standing};
 use super::gate::NodeGate;
 use super::identity::StoredIdentity;
 
@@ -35,7 +34,6 @@ const REMOVED: u8 = 2;
 const REFUSED: u8 = 3;
 const RUNS: u8 = 4;
 
-/// The body of [`Question::Join`].
 pub fn encode_join(id: NodeId, past: Past, address: &str) -> Bytes {
     let mut out = BytesMut::new();
     out.put_u64_le(id);
@@ -67,12 +65,11 @@ fn decode_join(body: &[u8]) -> Result<(NodeId, Past, &str), Malformed> {
 
 const MALFORMED: Malformed = Malformed { offset: 0, what: "a join" };
 
-/// What came of a [`Question::Join`].
+/// Answer to [`Question::Join`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum Joined {
-    /// The leader says so.
     Answered(Admission),
-    /// The leader is elsewhere; nothing when nobody is known to lead, or who leads cannot tell.
+    /// Address of the leader; empty if it is unknown or cannot confirm its leadership.
     AskLeader(String),
 }
 
@@ -93,7 +90,6 @@ fn encode_joined(joined: &Joined) -> Bytes {
     out.into()
 }
 
-/// Reads the answer to [`Question::Join`].
 pub fn decode_joined(bytes: &[u8]) -> Result<Joined, Malformed> {
     let mut reader = Reader::new(bytes);
     let kind = reader.u8()?;
@@ -111,7 +107,7 @@ pub fn decode_joined(bytes: &[u8]) -> Result<Joined, Malformed> {
     })
 }
 
-/// The body of [`Question::Entries`]: those from `wanted.start` on, before `wanted.end`.
+/// Encodes the body of [`Question::Entries`]: the first wanted index, and the index after the last.
 pub fn encode_entries_wanted(wanted: &Range<u64>) -> Bytes {
     let mut out = BytesMut::new();
     out.put_u64_le(wanted.start);
@@ -119,15 +115,13 @@ pub fn encode_entries_wanted(wanted: &Range<u64>) -> Bytes {
     out.freeze()
 }
 
-/// The answer to [`Question::Entries`]: consecutive ones, as many as go into an answer, at least one if the
-/// first that is wanted is there.
+/// Encodes the answer to [`Question::Entries`]: consecutive entries, at least one if possible.
 fn encode_entries(entries: &[log::Entry]) -> Bytes {
     let mut out = BytesMut::new();
     entries.iter().for_each(|entry| put_entry(&mut out, entry));
     out.freeze()
 }
 
-/// Reads the answer to [`Question::Entries`].
 pub fn decode_entries(bytes: Bytes) -> Result<Vec<log::Entry>, fields::Malformed> {
     let mut reader = fields::Reader::new(bytes);
     let mut entries = Vec::new();
@@ -137,14 +131,14 @@ pub fn decode_entries(bytes: Bytes) -> Result<Vec<log::Entry>, fields::Malformed
     Ok(entries)
 }
 
-/// The answering side.
+/// Answers calls from other nodes, and keeps `node.toml`.
 pub struct Hooks {
     own: Weak<Hooks>,
     disk: Arc<dyn Disk>,
     log: Log,
     executor: Executor,
     stored: Mutex<StoredIdentity>,
-    /// What the configuration says in `cluster`.
+    /// Value of `cluster` in the configuration.
     list: Vec<String>,
     member: OnceLock<Weak<Member>>,
     gate: OnceLock<Weak<NodeGate>>,
@@ -152,7 +146,6 @@ pub struct Hooks {
 }
 
 impl Hooks {
-    /// For the node that `stored` names.
     pub fn new(
         disk: Arc<dyn Disk>,
         log: Log,
@@ -168,8 +161,8 @@ impl Hooks {
         })
     }
 
-    /// Where this node stands, told to one at the address `to`.
-    pub fn told(&self, to: &str) -> Told {
+    /// Describes this node's relation to its cluster, for a node at the address `to`.
+    pub fn status_for(&self, to: &str) -> NodeStatus {
         let stored = self.stored.lock().clone();
         let standing = match stored.cluster_id() {
             0 => Standing::Empty,
@@ -183,13 +176,13 @@ impl Hooks {
             .find(|member| address::for_members(&member.address) == to)
             .map_or(0, |of| of.id);
         let (cluster, address) = (stored.cluster_id(), stored.address);
-        Told { standing, cluster, id, address, list: self.list.clone() }
+        NodeStatus { standing, cluster, id, address, list: self.list.clone() }
     }
 
-    /// Answers another node of the list; takes part where that one founds.
+    /// Answers another founder of the list, and takes part if that node has founded the cluster.
     async fn answer_founder(&self, body: &[u8]) -> Result<Bytes, Refusal> {
-        let asked = Told::decode(body).map_err(Refusal::new)?;
-        let own = self.told(&asked.address);
+        let asked = NodeStatus::decode(body).map_err(Refusal::new)?;
+        let own = self.status_for(&asked.address);
         let founding = self.founding.get().and_then(Weak::upgrade);
         let agrees = !self.list.is_empty() && own.list == asked.list;
         if let Some(founding) = founding
@@ -198,50 +191,54 @@ impl Hooks {
         {
             founding.take_part(asked.cluster).await.map_err(Refusal::new)?;
         }
-        Ok(self.told(&asked.address).encode())
+        Ok(self.status_for(&asked.address).encode())
     }
 
     /// Notes durably that this node has founded `cluster` alone.
     pub fn found_alone(&self, cluster: u64) -> io::Result<()> {
-        self.change_stored(|stored| StoredIdentity { lacks: None, ..stored.in_cluster(cluster) })
+        self.change_stored(|stored| StoredIdentity {
+            entries_needed: None,
+            ..stored.in_cluster(cluster)
+        })
     }
 
     /// Notes durably that this node is one of the founders of `cluster`.
     pub async fn begin_founding(self: &Arc<Hooks>, cluster: u64) -> io::Result<()> {
         self.note(move |stored| {
             let founding = !stored.joined;
-            StoredIdentity { founding, lacks: None, ..stored.in_cluster(cluster) }
+            StoredIdentity { founding, entries_needed: None, ..stored.in_cluster(cluster) }
         })
         .await
     }
 
-    /// Whether a leader has said, at any time, that this node is a member.
+    /// True when a leader has ever said that this node is a member.
     pub fn has_joined(&self) -> bool {
         self.stored.lock().joined
     }
 
-    /// A leader says that this node is a member: that is remembered durably, so that it is not taken
-    /// for a new one when it is a member no more. The leader's log held so many `entries`.
+    /// Notes durably that a leader calls this node a member, so that it never counts as new after a
+    /// removal. The leader's log had this many `entries`.
     pub async fn remember_joined(self: &Arc<Hooks>, entries: u64) -> io::Result<()> {
-        self.note(move |stored| stored.let_in(entries)).await
+        self.note(move |stored| stored.with_admission(entries)).await
     }
 
-    /// How many entries the log has to hold before this node may campaign, if it lacked some.
+    /// Number of log entries that this node needs before it may campaign, if it lacked some.
     pub fn lacks(&self) -> Option<u64> {
-        self.stored.lock().lacks
+        self.stored.lock().entries_needed
     }
 
-    /// The log holds what it lacked.
+    /// Notes that the log has the entries that it lacked.
     pub async fn lacks_nothing(self: &Arc<Hooks>) -> io::Result<()> {
-        self.note(|stored| StoredIdentity { lacks: None, others: Vec::new(), ..stored }).await
+        self.note(|stored| StoredIdentity { entries_needed: None, others: Vec::new(), ..stored })
+            .await
     }
 
-    /// Members of a cluster that has ended, still to be told.
+    /// Members of the cluster before its recovery that do not know of its end yet.
     pub fn old_members(&self) -> Vec<String> {
         self.stored.lock().old_members.clone()
     }
 
-    /// That one need not be told any more.
+    /// Removes a member from [`Hooks::old_members`].
     pub async fn forget_old_member(self: &Arc<Hooks>, member: &str) -> io::Result<()> {
         let member = member.to_owned();
         self.note(move |mut stored| {
@@ -251,13 +248,12 @@ impl Hooks {
         .await
     }
 
-    /// This node's cluster, and its address.
     pub fn cluster_and_address(&self) -> (u64, String) {
         let stored = self.stored.lock();
         (stored.cluster_id(), stored.address.clone())
     }
 
-    /// The cluster has ended, says one that was recovered from it: notes that durably, and stops.
+    /// Notes durably that a recovered cluster replaces this node's cluster, and stops the node.
     async fn end(self: &Arc<Hooks>, member: &Member, body: &[u8]) -> Result<Bytes, Refusal> {
         let End { old, new, address } = End::decode(body).map_err(Refusal::new)?;
         let ours = self.cluster_and_address().0;
@@ -266,8 +262,8 @@ impl Hooks {
         }
         let why = ended::why(&address);
         let noted =
-            self.note(|stored| StoredIdentity { goes_on_at: Some(address), ..stored }).await;
-        // Also where it could not be noted: it will be told again.
+            self.note(|stored| StoredIdentity { recovered_at: Some(address), ..stored }).await;
+        // The node stops even without the note: the recovered cluster calls again.
         member.catalog().node_end().fail(&why);
         noted.map(|()| Bytes::new()).map_err(Refusal::new)
     }
@@ -275,13 +271,13 @@ impl Hooks {
     /// Notes durably whether this node is silent.
     pub async fn remember_silence(self: &Arc<Hooks>, silent: bool) -> io::Result<()> {
         self.note(move |stored| match silent {
-            true if !stored.silent => StoredIdentity { silent, ..stored.lacking() },
+            true if !stored.silent => StoredIdentity { silent, ..stored.with_entries_needed() },
             _ => StoredIdentity { silent, ..stored },
         })
         .await
     }
 
-    /// As [`Hooks::change_stored`], where it may block.
+    /// Calls [`Hooks::change_stored`] where it may block, if `change` has an effect.
     async fn note(
         self: &Arc<Hooks>,
         change: impl FnOnce(StoredIdentity) -> StoredIdentity + Clone + Send + 'static,
@@ -295,7 +291,7 @@ impl Hooks {
         stored.unwrap_or_else(|| Err(io::Error::other("this node is stopping")))
     }
 
-    /// Changes what `node.toml` says. Several may want to at once.
+    /// Changes `node.toml`. The lock orders concurrent changes.
     fn change_stored(
         &self,
         change: impl FnOnce(StoredIdentity) -> StoredIdentity,
@@ -303,16 +299,16 @@ impl Hooks {
         let mut stored = self.stored.lock();
         let changed = change(stored.clone());
         changed.store(&*self.disk)?;
-        if changed.lacks != stored.lacks
+        if changed.entries_needed != stored.entries_needed
             && let Some(member) = self.member.get().and_then(Weak::upgrade)
         {
-            member.core().set_lacks(changed.lacks);
+            member.core().set_lacks(changed.entries_needed);
         }
         *stored = changed;
         Ok(())
     }
 
-    /// The member is there: calls can be answered.
+    /// Sets the member, so that calls can be answered.
     pub fn attach(
         &self,
         member: &Arc<Member>,
@@ -345,7 +341,9 @@ impl PeerHooks for Hooks {
                 return Err(Refusal::new("this node is starting"));
             };
             let Some(question) = Question::numbered(kind) else {
-                return Err(Refusal::new(format!("node {from} asked for something unknown here")));
+                return Err(Refusal::new(format!(
+                    "node {from} asked a question that this version does not know"
+                )));
             };
             match question {
                 Question::Join => join(&member, from, &body).await,
@@ -368,10 +366,10 @@ impl PeerHooks for Hooks {
                     gate.inspect(|gate| gate.note_upgraded());
                     Ok(Bytes::new())
                 }
-                Question::View | Question::Hashes | Question::Pages | Question::Piece => {
+                Question::View | Question::Hashes | Question::Pages | Question::Page => {
                     member.answer_repair(question, &body).await
                 }
-                Question::There => Ok(member.answer_there()),
+                Question::Ping => Ok(member.answer_there()),
                 Question::Found => match own.upgrade() {
                     Some(hooks) => hooks.answer_founder(&body).await,
                     None => Err(Refusal::new("this node is stopping")),
@@ -418,24 +416,24 @@ impl PeerHooks for Hooks {
 
     fn has_room(&self) -> bool {
         let member = self.member.get().and_then(Weak::upgrade);
-        let is_spent = |member: Arc<Member>| member.catalog().room().is_spent();
+        let is_spent = |member: Arc<Member>| member.catalog().room().is_reserve_low();
         !member.is_some_and(is_spent) || !self.log.metrics().lacks_spare.load(Ordering::Relaxed)
     }
 
     fn room_bytes(&self) -> u64 {
         let member = self.member.get().and_then(Weak::upgrade);
-        member.map_or(Room::PLENTY, |member| member.catalog().room().beyond_bytes())
+        member.map_or(Room::UNKNOWN, |member| member.catalog().room().beyond_bytes())
     }
 }
 
-/// Answers [`Question::Entries`] with what `read` finds of those that are wanted.
+/// Answers [`Question::Entries`] with the wanted entries that `read` finds.
 pub async fn entries<E: ToString + Send + 'static>(
     executor: Executor,
     body: Bytes,
     read: impl FnOnce(Range<u64>) -> Result<Vec<log::Entry>, E> + Send + 'static,
 ) -> Result<Bytes, Refusal> {
     let mut reader = Reader::new(&body);
-    let refuse = |error: crate::codec::Malformed| Refusal::new(error);
+    let refuse = |error: quire_base::codec::Malformed| Refusal::new(error);
     let wanted = reader.u64().map_err(refuse)?..reader.u64().map_err(refuse)?;
     match executor.blocking(move || read(wanted)).await {
         Some(Ok(entries)) => Ok(encode_entries(&entries)),
@@ -447,10 +445,10 @@ pub async fn entries<E: ToString + Send + 'static>(
 async fn join(member: &Arc<Member>, from: NodeId, body: &[u8]) -> Result<Bytes, Refusal> {
     let (id, past, address) = decode_join(body).map_err(Refusal::new)?;
     if id != from {
-        return Err(Refusal::new(format!("node {from} asks for node {id}")));
+        return Err(Refusal::new(format!("node {from} asked to join as node {id}")));
     }
     if past != Past::Fresh {
-        // Dialed there from now on, by whoever hears it: all may have moved at once.
+        // Every node that gets this call dials the new address: all members may have moved.
         member.note_moved(id, address);
     }
     let leadership = member.leadership();
@@ -468,7 +466,7 @@ async fn join(member: &Arc<Member>, from: NodeId, body: &[u8]) -> Result<Bytes, 
 mod tests {
     use super::*;
 
-    /// The bytes that docs/format.md draws.
+    /// The bytes are those that docs/format.md shows.
     #[test]
     fn the_bytes_are_the_drawn_ones() {
         assert_eq!(encode_join(7, Past::Fresh, "a:1"), &b"\x07\0\0\0\0\0\0\0\x01a:1"[..]);

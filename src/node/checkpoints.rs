@@ -1,29 +1,28 @@
-//! When the node folds what is applied into its base files, what the log may forget then, and when the node
-//! gives back the memory that it does not use.
+//! Decides when the node makes a checkpoint, purges the log, and frees unused memory.
 //!
-//! *Invariant*: a checkpoint that fails is tried again, and said once.
+//! *Invariant*: a failed checkpoint is retried, and logged as an error only once.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::base::limits;
-use crate::log::Log;
 use crate::member::Member;
 use crate::raft::holds::PurgeHolds;
 use crate::sqlite::give_back_memory;
+use quire_base::limits;
+use quire_store::log::Log;
 
 use super::config::Limits;
 
-/// How often the need for a checkpoint is looked at.
+/// Interval at which the need for a checkpoint is checked.
 const LOOK: Duration = Duration::from_millis(500);
 
-/// Page images rest for at most about this long when nothing is written.
+/// Time without writes after which a checkpoint folds the page images.
 const IDLE: Duration = Duration::from_secs(3);
 
-/// Folds when enough has gathered, when nothing has been written for a while, when the last time is long
-/// ago or when the disk is short of room, and lets the log forget what is folded and not kept for followers.
+/// Makes checkpoints and purges the log. A checkpoint is due after many writes, after a pause,
+/// after a long time, or on a nearly full disk. The log keeps entries that followers may need.
 pub async fn keep(
     member: Arc<Member>,
     log: Log,
@@ -41,14 +40,14 @@ pub async fn keep(
             _ = stopping.wait_for(|stop| *stop) => return,
             () = tokio::time::sleep(LOOK) => {}
         }
-        // What clients have left is in the allocator, also where nothing was written.
+        // Clients leave memory in the allocator, even if they wrote nothing.
         let clients_bytes = member.memory().used_bytes();
         clients_peak_bytes = clients_bytes.max(clients_peak_bytes);
         if clients_peak_bytes - clients_bytes > limits::CLIENTS_MEMORY_LEFT_BYTES {
             member.env().executor.blocking(give_back_memory).await;
             clients_peak_bytes = clients_bytes;
         }
-        // Aside: apply may be reading pages while it holds what is asked for here.
+        // On another thread, because apply may hold these locks while it reads pages.
         let (of, bytes, max) = (member.clone(), log.clone(), limits.clone());
         let look = move || (of.catalog().applied().last, is_due(&of, &bytes, &max));
         let Some((applied, due)) = member.env().executor.blocking(look).await else { return };
@@ -61,8 +60,8 @@ pub async fn keep(
         let short = member.catalog().room().is_short();
         if applied == member.catalog().recorded().last && !short {
             checkpointed = now;
-            // The core may not have known of the checkpoint yet when it was last told to purge, and
-            // holds come to an end.
+            // The last purge may have missed this checkpoint, and followers may need less of the
+            // log now.
             if let Some(recorded) = member.catalog().recorded().last {
                 let (keep_bytes, held_bytes) = (limits.log_keep_bytes, limits::LOG_HELD_BYTES_MAX);
                 purge(&member, &log, &holds, recorded.index, keep_bytes, held_bytes).await;
@@ -90,7 +89,7 @@ pub async fn keep(
             Ok(None) => {}
             Err(error) if failed => tracing::debug!(%error, "a checkpoint failed again"),
             Err(error) => {
-                tracing::error!(%error, "a checkpoint failed; it will be tried again");
+                tracing::error!(%error, "a checkpoint failed; retrying");
                 failed = true;
             }
         }
@@ -105,8 +104,7 @@ fn is_due(member: &Member, log: &Log, limits: &Limits) -> bool {
         || log.bytes_since(from) > limits.log_keep_bytes
 }
 
-/// Forgets folded entries, but for the newest `keep_bytes` of the log, and for up to `held_bytes` more
-/// that follow a snapshot which is on its way.
+/// Purges folded entries, except the newest `keep_bytes` and up to `held_bytes` for a snapshot.
 async fn purge(
     member: &Arc<Member>,
     log: &Log,

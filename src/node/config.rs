@@ -1,15 +1,11 @@
-//! What a node is told at its start: [`Config`], from a TOML file, then the environment, then
-//! flags, each overriding the one before.
+//! Configuration of a node: [`Config`]. Values come from a TOML file, then from the environment,
+//! then from flags. Later sources override earlier ones.
 //!
-//! The names of the fields are the names of the keys: `timeouts.busy` in the file is
-//! `QUIRE_TIMEOUTS__BUSY` in the environment and `--set timeouts.busy=2s` as a flag. An unknown
-//! key is an error wherever it stands. `config/node.toml` shows every key at its default.
+//! The key `timeouts.busy` in the file is `QUIRE_TIMEOUTS__BUSY` in the environment and
+//! `--set timeouts.busy=2s` as a flag. `config/node.toml` shows every key with its default.
 //!
-//! It only reads: what the configuration names (addresses, directories) is opened by whoever
-//! starts the node, after [`Config::validate`] has passed.
-//!
-//! *Invariant*: each error is one line that says where it stands, what is wrong, and the mend;
-//! nothing here writes anything.
+//! *Invariant*: an unknown key is an error. Each error is one line: its place, the reason, and how
+//! to fix it. This module writes nothing, and opens only the configuration file.
 
 mod check;
 mod layers;
@@ -20,242 +16,213 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::{Fate, NodeId, limits};
+use quire_base::{Fate, NodeId, limits};
 
 pub use layers::Override;
 
-/// Everything a node is told at its start. Fields left out of a file keep the values of
-/// [`Config::default`].
+/// Settings of a node. A field that is missing in a file keeps the value of [`Config::default`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// Where the node keeps everything. Created when it does not exist. Default `data`.
+    /// Data directory. Created when it does not exist. Default `data`.
     pub data_dir: PathBuf,
-    /// The node's id in the cluster; in text, 0 stands for none. The node that bootstraps is 1
-    /// where it is given none; one that joins without an id is given one; a node that has been a member before knows its
-    /// own, and one given here must be the same. Default none.
+    /// Node's id; 0 in text means none. Without it, a node that bootstraps gets 1, and a joining
+    /// node gets a new id. A node that was a member keeps its id, which must match. Default none.
     #[serde(with = "text::id")]
     pub id: Option<NodeId>,
-    /// What stands in the membership for clients and peers, and where the node listens unless
-    /// `listen` says otherwise: `host:port`, the path of a Unix socket, or `@name` for an abstract
-    /// one. Default `127.0.0.1:9001`.
+    /// Address in the membership: `host:port`, the path of a Unix socket, or `@name` (abstract).
+    /// The node listens there unless `listen` is set. Default `127.0.0.1:9001`.
     pub address: String,
-    /// Where the node listens, if that is not `address`: behind a proxy, a published port, or on
-    /// all of the machine's addresses (`0.0.0.0:9001`). In text, empty for the same. Default none.
+    /// Address to listen on if not `address`: behind a proxy, or on all of the machine's addresses
+    /// (`0.0.0.0:9001`). Empty text means none. Default none.
     #[serde(with = "text::optional")]
     pub listen: Option<String>,
-    /// What clients are told instead of `address`, where they reach the node by another one. In text, empty
-    /// for the same. Default none.
+    /// Address that clients get instead of `address`. Empty text means none. Default none.
     #[serde(with = "text::optional")]
     pub advertise: Option<String>,
-    /// The addresses of all nodes that found the cluster, the same on each: the first one founds it
-    /// when all of them answer. Later it only says where the others are. Default none.
+    /// Addresses of all founders of the cluster, the same on each. The first one founds when all of
+    /// them answer. Later the list only helps to find members. Default none.
     pub cluster: Vec<String>,
-    /// Addresses of members of the cluster to join, any of them. Ignored once this node is a
-    /// member. Default none.
+    /// Addresses of members to join, any of them. Ignored by a member. Default none.
     pub join: Vec<String>,
-    /// Whether a node with an empty data directory founds a cluster of its own.
-    /// Does nothing once the node is a member. Default false.
+    /// True when a node with an empty data directory founds a cluster alone. Default false.
     pub bootstrap: bool,
-    /// Whether a node with an empty data directory waits until a client adds it to a cluster (the
-    /// request Add). Does nothing once the node is a member. Default false.
+    /// True when a node with an empty data directory waits until a client adds it. Default false.
     pub wait: bool,
-    /// Whether this start goes on without the end of a log that nobody else has. No key of the file.
+    /// True when this start accepts the loss of the log's end. Only a flag sets it.
     #[serde(skip)]
     pub accept_loss: bool,
-    /// Whether plain text may leave this machine: an address off loopback is refused without it.
-    /// Default false.
+    /// True when plain text may leave this machine, to addresses off loopback. Default false.
     pub insecure: bool,
-    /// What the other members are told of this one.
     pub member: Member,
-    /// Who has which role in the cluster.
     pub roles: Roles,
-    /// The schema gate.
     pub schema: Schema,
-    /// How long things may take.
     pub timeouts: Timeouts,
-    /// How much there may be of things.
     pub limits: Limits,
-    /// What is logged, and how.
     pub log: Log,
 }
 
-/// What the other members are told of this one.
+/// Properties of this member that the leader uses when it assigns roles.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Member {
-    /// What this node shares with others that fail together with it (a rack, a zone), as a
-    /// number; voters are spread over them. Default 0.
+    /// Number of the node's rack or zone. Voters are spread over different numbers. Default 0.
     pub failure_domain: u64,
-    /// The higher, the less this node is wanted as a voter. Default 0.
+    /// Rank as a voter: the leader prefers nodes with a lower weight. Default 0.
     pub weight: u64,
 }
 
-/// Who has which role in the cluster. The leader goes by its own; give all nodes the same.
+/// Numbers of members in each role. Only the leader's settings count, so give all nodes the same.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Roles {
-    /// Whether the leader keeps the roles as below. Without it a role changes only on request,
-    /// and a node that joins stays a spare. Default true.
+    /// True when the leader keeps the numbers below. Otherwise a role changes only on request, and
+    /// a node that joins stays a spare. Default true.
     pub automatic: bool,
-    /// How many voters there should be: an odd number. Default 3.
+    /// Number of voters; it must be odd. Default 3.
     pub voters: u32,
-    /// How many stand-bys. Default 3.
+    /// Number of stand-bys. Default 3.
     pub standbys: u32,
-    /// A member that has not answered for so long loses its role to another one. Default 30 s.
+    /// Time without an answer after which a member loses its role to another one. Default 30 s.
     #[serde(with = "text::duration")]
     pub offline_after: Duration,
 }
 
-/// The schema that this node was built for. A node that has one keeps clients out until all members
-/// have the same: see docs/upgrades.md.
+/// Schema that this node was built for. A node with a schema lets no clients in until all members
+/// have the same one: see docs/upgrades.md.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Schema {
-    /// The directory with its numbered updates; in text, empty for no gate. Default none.
+    /// Directory with the numbered updates. Empty text means no schema gate. Default none.
     #[serde(with = "text::path")]
     pub dir: Option<PathBuf>,
-    /// The database that has this schema. Default `main`.
+    /// Database that has this schema. Default `main`.
     pub database: String,
-    /// What becomes of a node that is older than another one. Default `exit`.
+    /// Reaction when this node's schema is older than another node's. Default `exit`.
     pub when_behind: WhenBehind,
 }
 
-/// What becomes of a node whose level is behind that of another member. (One whose level is
-/// inconsistent with another's exits, whatever this says.)
+/// Reaction of a node with an older schema. A node with an inconsistent schema always exits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum WhenBehind {
-    /// It lets no clients in and looks again when the members' levels change.
+    /// The node lets no clients in, and checks again when the members' levels change.
     Wait,
-    /// It stops, with exit code 1.
+    /// The node stops, with exit code 1.
     Exit,
 }
 
-/// How long things may take.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Timeouts {
-    /// How often a leader tells its followers that it lives. Default 100 ms.
+    /// Interval of the leader's heartbeats. Default 100 ms.
     #[serde(with = "text::duration")]
     pub heartbeat: Duration,
-    /// A follower that has not heard from a leader campaigns after a random time between this...
-    /// Default 200 ms.
+    /// Shortest time after which a follower without a leader campaigns. The time is random, and
+    /// counts from the end of the leader's lease. Default 200 ms.
     #[serde(with = "text::duration")]
     pub election_min: Duration,
-    /// ... and this, counted from the end of the leader's lease, which is as long as this.
-    /// Default 450 ms.
+    /// Longest such time. The leader's lease has the same length. Default 450 ms.
     #[serde(with = "text::duration")]
     pub election_max: Duration,
-    /// How long a writer waits for its turn before `database is locked`. Default 5 s.
+    /// Longest wait of a writer for the write slot, before `database is locked`. Default 5 s.
     #[serde(with = "text::duration")]
     pub busy: Duration,
-    /// A transaction that holds the write slot is rolled back after others have waited for it this
-    /// long while it was idle; less than `busy`, else one idle writer fails everybody. Default 3 s.
+    /// Wait of other writers after which an idle transaction is rolled back. It must be less than
+    /// `busy`, else one idle writer makes all of them fail. Default 3 s.
     #[serde(with = "text::duration")]
     pub idle_writer: Duration,
-    /// The same after others have waited this long in all, idle or not. Default 30 s.
+    /// Wait of other writers after which any transaction is rolled back. Default 30 s.
     #[serde(with = "text::duration")]
     pub transaction: Duration,
-    /// A statement that runs longer is interrupted; in text, `none` for no bound. Waiting for its
-    /// turn does not count, the time in which its rows are taken does. Default none.
+    /// Time limit of a statement; `none` in text for no limit. The wait before the statement starts
+    /// does not count. The time in which the client takes the rows counts. Default none.
     #[serde(with = "text::optional_duration")]
     pub statement: Option<Duration>,
-    /// A connection is closed when an unfinished request brings less than 256 KiB in this time.
-    /// Default 30 s.
+    /// Time for each 256 KiB of a request, else the connection is closed. Default 30 s.
     #[serde(with = "text::duration")]
     pub frame: Duration,
 }
 
-/// How much there may be of things. Sizes are in bytes; in text with a unit, as in `64 MiB`.
+/// Sizes are in bytes. In text they have a unit, as in `64 MiB`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Limits {
-    /// Clients that have a database open, in all. Health checks, administration and members need
-    /// none of these places. Default 1,024.
+    /// Number of clients with an open database. Other connections do not count. Default 1,024.
     pub connections: u32,
-    /// The same from one address; all Unix sockets count as one. 0 stands for three quarters of
+    /// Number of such clients from one address, or from all Unix sockets. 0 means three quarters of
     /// `connections`. Default 0.
     pub connections_per_address: u32,
-    /// Memory that clients can make the node use, over all connections: frames, parameters, rows that
-    /// wait, and what SQLite allocates for their statements. One connection gets half of it at most.
-    /// In text, `none` for a quarter of the machine's memory, or of the control group's where that is
-    /// smaller. Default none.
+    /// Memory that clients can make the node use: frames, parameters, unsent rows, and SQLite's
+    /// allocations. One connection gets at most half of it. `none` in text means a quarter of the
+    /// machine's memory, or of its control group's if that is smaller. Default none.
     #[serde(with = "text::optional_size")]
     pub memory: Option<u64>,
-    /// Databases in the cluster: the leader creates no more, by its own number. Default 1,000.
+    /// Number of databases that the leader allows in the cluster. Default 1,000.
     pub databases: u32,
-    /// One frame of the client protocol, header included. Default 64 MiB.
+    /// Size of one frame of the client protocol, with its header. Default 64 MiB.
     #[serde(with = "text::size")]
     pub frame_bytes: u64,
-    /// Transactions the leader runs ahead of what the quorum has acknowledged, per database.
-    /// Default 4,096.
+    /// Number of pending transactions of a database on the leader. Default 4,096.
     pub run_ahead_transactions: u32,
-    /// Bytes of unacknowledged transactions the leader holds, per database. Default 64 MiB.
+    /// Bytes of pending transactions of a database on the leader. Default 64 MiB.
     #[serde(with = "text::size")]
     pub run_ahead_bytes: u64,
-    /// What one transaction may change; a larger one fails with `database or disk is full`.
-    /// Default 4 GiB.
+    /// Bytes that a transaction may change, else `database or disk is full`. Default 4 GiB.
     #[serde(with = "text::size")]
     pub transaction_bytes: u64,
-    /// Page images kept in memory before a checkpoint folds them into the database file.
-    /// Default 64 MiB.
+    /// Bytes of page images in memory that start a checkpoint. Default 64 MiB.
     #[serde(with = "text::size")]
     pub overlay_bytes: u64,
-    /// Bytes of log kept, although checkpointed, for followers that are behind. Default 128 MiB.
+    /// Bytes of the log that a checkpoint keeps for followers that are behind. Default 128 MiB.
     #[serde(with = "text::size")]
     pub log_keep_bytes: u64,
-    /// A file of the log is made at this size. Default, and at most, 16 MiB.
+    /// Size of a log file. Default, and at most, 16 MiB.
     #[serde(with = "text::size")]
     pub log_segment_bytes: u64,
-    /// Bytes that the data directory may hold before the node behaves as on a full disk; in
-    /// text, `none` for as many as the disk has. For tests; the one key that SIGHUP takes over
-    /// while the node runs. Default none.
+    /// Bytes at which the data directory counts as a full disk, for tests. `none` in text means no
+    /// limit. SIGHUP changes only this key while the node runs. Default none.
     #[serde(with = "text::optional_size")]
     pub disk_budget: Option<u64>,
 }
 
-/// What is logged, and how. Logs go to stderr.
+/// Settings of the log. It goes to stderr.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Log {
     /// One line of text or one JSON object for each event. Default text.
     pub format: LogFormat,
-    /// `error`, `warn`, `info`, `debug`, `trace`, or directives such as `info,quire::raft=debug`.
-    /// Default `info`.
+    /// Level, such as `debug`, or directives, such as `info,quire::raft=debug`. Default `info`.
     pub level: String,
 }
 
-/// How an event is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogFormat {
-    /// A line for people.
     Text,
-    /// A JSON object on a line.
     Json,
 }
 
-/// The configuration is wrong: one line, where it stands, what is wrong, and the mend.
+/// Error in the configuration, in one line.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ConfigError(pub(crate) String);
 
 impl ConfigError {
-    /// What to do about it: mend the configuration.
+    /// Returns [`Fate::Reject`]: the operator has to fix the configuration.
     pub fn fate(&self) -> Fate {
         Fate::Reject
     }
 }
 
 impl Config {
-    /// The configuration as TOML, every key written out: what `quire config print` shows.
+    /// Writes every key of the configuration as TOML, for `quire config print`.
     pub fn to_toml(&self) -> String {
         // A struct of plain values always has a TOML form.
         toml::to_string(self).unwrap_or_default()
     }
 
-    /// How the members list this node: see [`crate::base::address`].
+    /// Address of this node in the membership: see [`quire_base::address`].
     pub fn listed_address(&self) -> String {
         match &self.advertise {
             Some(clients) if *clients != self.address => format!("{} {clients}", self.address),
@@ -263,12 +230,11 @@ impl Config {
         }
     }
 
-    /// Where the node listens.
     pub fn listens_at(&self) -> &str {
         self.listen.as_deref().unwrap_or(&self.address)
     }
 
-    /// The addresses of other nodes, by `cluster` and `join`, without doubles.
+    /// Addresses of other nodes in `join` and `cluster`, without duplicates.
     pub fn known_addresses(&self) -> Vec<String> {
         let mut all: Vec<String> = Vec::new();
         for address in self.join.iter().chain(&self.cluster) {
@@ -367,7 +333,7 @@ mod tests {
         std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path:?}: {error}"))
     }
 
-    /// Takes the comment sign off every commented key (`#key = value`; prose is `# text`).
+    /// Removes the `#` from every commented key (`#key = value`). Prose is `# text`.
     fn uncommented(text: &str) -> String {
         let line = |line: &str| match line.strip_prefix('#') {
             Some(key) if key.starts_with(|c: char| c.is_ascii_lowercase()) => key.to_owned(),

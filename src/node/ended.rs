@@ -1,8 +1,8 @@
-//! A cluster that was recovered goes on without the other members of the old one. Should they come
-//! back, two of three are a quorum, and there would be two clusters that take writes. So its founder
-//! calls them, and says that theirs has ended: they note that, and stop.
+//! Stops the old members of a recovered cluster. If they came back, two of three would be a quorum,
+//! and two clusters would take writes. So the recovered node calls them and says that their cluster
+//! has ended. They note that, and stop.
 //!
-//! *Invariant*: a member stops only for one who names its cluster's number.
+//! *Invariant*: a member stops only for a caller that names its cluster's number.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,21 +10,19 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use tokio::sync::watch;
 
-use crate::base::NodeId;
-use crate::codec::{Malformed, Reader};
 use crate::raft::calls::{CallClient, CallError};
 use crate::raft::connection::{ConnectError, Dialer, Identity};
 use crate::raft::messages::{Question, Request};
+use quire_base::NodeId;
+use quire_base::codec::{Malformed, Reader};
 
 use super::calls::Hooks;
 
-/// How often members that may come back are called.
 const CALL_EVERY: Duration = Duration::from_secs(5);
 
-/// An answer takes no longer.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-/// "Cluster `old` has ended; `new` goes on, at `address`."
+/// Message that cluster `old` has ended, and that cluster `new` replaces it at `address`.
 #[derive(Debug, PartialEq, Eq)]
 pub struct End {
     pub old: u64,
@@ -49,22 +47,21 @@ impl End {
     }
 }
 
-/// Why a member of a cluster that has ended does not run, and what to do. `goes_on`: where the new one
-/// answers.
+/// Explains why a member of an ended cluster does not run. `goes_on` is the new cluster's address.
 pub fn why(goes_on: &str) -> String {
     format!(
-        "the cluster of this data directory has ended: it was recovered without this node, and goes on at \
-         {goes_on}. Set the directory aside, and start with an empty one and --join {goes_on}"
+        "the cluster of this data directory has ended: it was recovered without this node, and the \
+         new cluster runs at {goes_on}. Move the directory away, and start with an empty one and \
+         --join {goes_on}"
     )
 }
 
-/// Who was a member of a cluster that has ended, as `node.toml` has it: the cluster, and an address.
+/// Entry of `old_members` in `node.toml`: the ended cluster's id and a member's address.
 pub fn old_member(cluster: u64, address: &str) -> String {
     format!("{cluster:016x} {address}")
 }
 
-/// Calls the members of the cluster before the recovery until each has been told, or has joined another
-/// cluster.
+/// Calls each member of the old cluster until it answers or belongs to another cluster.
 pub async fn tell(
     hooks: Arc<Hooks>,
     id: NodeId,
@@ -80,7 +77,8 @@ pub async fn tell(
             if tell_one(&hooks, id, &dialer, &member).await
                 && let Err(error) = hooks.forget_old_member(&member).await
             {
-                tracing::warn!(%error, "cannot note that a member of the old cluster was told");
+                tracing::warn!(%error, "cannot store in node.toml that a member of the old cluster \
+                                        was notified");
             }
         }
         tokio::select! {
@@ -91,7 +89,7 @@ pub async fn tell(
     }
 }
 
-/// Whether that one need not be called any more.
+/// Calls one member. True when it needs no more calls.
 async fn tell_one(hooks: &Hooks, id: NodeId, dialer: &Arc<dyn Dialer>, member: &str) -> bool {
     let Some((cluster, address)) = member.split_once(' ') else { return true };
     let Ok(old) = u64::from_str_radix(cluster, 16) else { return true };
@@ -102,7 +100,7 @@ async fn tell_one(hooks: &Hooks, id: NodeId, dialer: &Arc<dyn Dialer>, member: &
         Ok(_) => {
             tracing::warn!(
                 address,
-                "a member of the cluster before the recovery was back; it stops"
+                "a member of the cluster before the recovery came back; it stops"
             );
             true
         }

@@ -1,20 +1,18 @@
-//! Founding a cluster with one configuration for all nodes: `cluster = ["a:9001", "b:9001", "c:9001"]`.
+//! Founds a cluster with one configuration for all nodes:
+//! `cluster = ["a:9001", "b:9001", "c:9001"]`. An empty node asks all addresses of the list until
+//! it belongs to a cluster:
 //!
-//! An empty node asks every address of the list, again and again, until it belongs to a cluster:
+//! - A node belongs to a cluster: the asking node joins it.
+//! - A node does not answer, or has another list: the asking node waits.
+//! - All answer, and all are empty: the first one founds. All vote from the first write.
 //!
-//! - one belongs to a cluster: it joins there, the list is of no more use;
-//! - one does not answer, or has another list: it waits, and says for whom;
-//! - all answer, and all are empty: the first of the list founds. All of them vote from the first write.
+//! So no second cluster begins while the members of the first one are away.
 //!
-//! So founding needs every node once. That is the price for never founding a second cluster while the
-//! members of the first one are away.
+//! The founder draws the cluster's number and sends it to the other nodes. Each node begins its log
+//! with the whole membership. A node that stops in between repeats this; it has not voted yet.
 //!
-//! To found is to draw the cluster's number, tell it to the others, and begin the log with the whole
-//! membership; each of them does the same. Who stops in between repeats it at its next start, or is told
-//! again: it has not voted yet.
-//!
-//! *Invariant*: a node that has ever heard a leader founds nothing, nor does one while any of the list
-//! does not answer.
+//! *Invariant*: a node that ever heard from a leader founds nothing. No node founds while a node of
+//! the list does not answer.
 
 use std::collections::BTreeMap;
 use std::net::{TcpListener, ToSocketAddrs as _};
@@ -24,51 +22,44 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::join_all;
 
-use crate::base::{Env, NodeId, limits};
-use crate::codec::{Malformed, Reader};
 use crate::raft::Core;
 use crate::raft::calls::CallClient;
 use crate::raft::connection::{Dialer, Identity};
 use crate::raft::messages::{Question, Request};
 use crate::raft::network::Network;
 use crate::raft::peers::PeerHooks as _;
+use quire_base::codec::{Malformed, Reader};
+use quire_base::{Env, NodeId, limits};
 
 use super::calls::Hooks;
 use super::{Config, NodeError};
 
-/// An answer takes no longer.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-/// Where a node stands.
+/// Relation of a node to its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Standing {
-    /// It belongs to no cluster.
     Empty = 0,
-    /// It is one of the founders of a cluster, and has not heard a leader yet.
+    /// The node is a founder, and has not heard from a leader yet.
     Founds = 1,
-    /// It belongs to a cluster.
     Belongs = 2,
 }
 
-/// What a node says of itself, as a question and as an answer.
+/// Description that a node gives of itself, as a question and as an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Told {
-    /// Where it stands.
+pub struct NodeStatus {
     pub standing: Standing,
-    /// Its cluster, or 0.
+    /// Node's cluster, or 0.
     pub cluster: u64,
-    /// In a question its own number; in an answer that of the member listed where the question came
-    /// from, or 0.
+    /// In a question the asker's id. In an answer the id listed for the asker's address, or 0.
     pub id: NodeId,
-    /// Its address.
     pub address: String,
-    /// What its configuration says in `cluster`.
+    /// Value of `cluster` in the configuration.
     pub list: Vec<String>,
 }
 
-impl Told {
-    /// Its bytes.
+impl NodeStatus {
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         out.put_u8(self.standing as u8);
@@ -82,8 +73,7 @@ impl Told {
         out.freeze()
     }
 
-    /// Reads [`Told::encode`]'s bytes.
-    pub fn decode(bytes: &[u8]) -> Result<Told, Malformed> {
+    pub fn decode(bytes: &[u8]) -> Result<NodeStatus, Malformed> {
         let malformed = Malformed { offset: 0, what: "a founder's word" };
         let mut reader = Reader::new(bytes);
         let standing = match reader.u8()? {
@@ -96,16 +86,16 @@ impl Told {
         let text = std::str::from_utf8(reader.rest()).map_err(|_| malformed)?;
         let mut lines = text.split('\n').map(ToOwned::to_owned);
         let address = lines.next().unwrap_or_default();
-        Ok(Told { standing, cluster, id, address, list: lines.collect() })
+        Ok(NodeStatus { standing, cluster, id, address, list: lines.collect() })
     }
 }
 
-/// The founders by their numbers: those of their places in the list, from 1.
+/// Numbers the founders by their places in the list, from 1.
 fn numbered(list: &[String]) -> BTreeMap<NodeId, String> {
     (1..).zip(list.iter().cloned()).collect()
 }
 
-/// A node that is named in the list and belongs to no cluster yet.
+/// State of a node that is in the list and belongs to no cluster yet.
 pub struct Founding {
     pub id: NodeId,
     pub address: String,
@@ -118,23 +108,23 @@ pub struct Founding {
 }
 
 impl Founding {
-    /// Asks all others, and founds if it is to. `Ok`: there is a cluster now, to which this node
-    /// belongs, or which it may join. Else what it waits for.
+    /// Asks all other nodes of the list, and founds the cluster if that is this node's task.
+    /// Succeeds when there is a cluster for this node. An error says what the node waits for.
     pub async fn attempt(&self) -> Result<(), String> {
-        let own = self.hooks.told(&self.address);
+        let own = self.hooks.status_for(&self.address);
         let has_begun = own.standing == Standing::Founds && self.hooks.has_history();
         if self.list.is_empty() || own.standing == Standing::Belongs || has_begun {
             return Ok(());
         }
         let others = self.list.iter().filter(|address| **address != self.address);
-        // A question: only who has heard all others tells them to take part.
-        let question = Told { standing: Standing::Empty, ..own.clone() }.encode();
+        // Only a question. The founder tells other nodes to take part after all have answered.
+        let question = NodeStatus { standing: Standing::Empty, ..own.clone() }.encode();
         let ask = |address: &String| {
             let (address, body) = (address.clone(), question.clone());
             async move {
                 let call =
                     self.network.call_address(0, &address, Question::Found, body, ANSWER_MAX);
-                let told = call.await.ok().and_then(|answer| Told::decode(&answer).ok());
+                let told = call.await.ok().and_then(|answer| NodeStatus::decode(&answer).ok());
                 (address, told)
             }
         };
@@ -145,7 +135,8 @@ impl Founding {
         }
         if let Some(other) = told().find(|told| told.list != self.list) {
             return Err(format!(
-                "{} has another list of the cluster ({}) than this node ({}): give all the same",
+                "{} has the cluster list {}, but this node has {}: start all nodes with the same \
+                 list",
                 other.address,
                 other.list.join(", "),
                 self.list.join(", ")
@@ -155,14 +146,14 @@ impl Founding {
         let silent: Vec<&str> = silent.map(|(address, _)| address.as_str()).collect();
         if !silent.is_empty() {
             return Err(format!(
-                "to found a cluster all of its nodes have to answer once; still missing: {}",
+                "the new cluster begins when all of its nodes have answered; no answer yet from {}",
                 silent.join(", ")
             ));
         }
         if numbered(&self.list).get(&self.id) != Some(&self.address) {
             return Err(format!(
-                "the founders of a cluster have the numbers of their places in `cluster`, and this \
-                 node, {}, is node {}: leave --id out, and start it with an empty directory",
+                "the id of a founder is its place in `cluster`, but this node, {}, has the id {}: \
+                 leave --id out, and start it with an empty directory",
                 self.address, self.id
             ));
         }
@@ -172,16 +163,16 @@ impl Founding {
         }
         let cluster = if founded == 0 { self.env.random.next_u64().max(1) } else { founded };
         self.enter(cluster).await?;
-        let word = Told { standing: Standing::Founds, cluster, ..own }.encode();
+        let word = NodeStatus { standing: Standing::Founds, cluster, ..own }.encode();
         let tell = |(address, _): &(String, _)| {
             let (address, word) = (address.clone(), word.clone());
             async move {
                 self.network.call_address(0, &address, Question::Found, word, ANSWER_MAX).await
             }
         };
-        // Who does not hear it asks.
+        // A node that misses this message asks by itself.
         join_all(answers.iter().map(tell)).await;
-        self.core.found(&numbered(&self.list)).await?;
+        self.core.begin_cluster(&numbered(&self.list)).await?;
         tracing::info!(cluster = format!("{cluster:016x}"), "the cluster is founded");
         Ok(())
     }
@@ -189,7 +180,7 @@ impl Founding {
     /// Begins the log of `cluster` with the whole membership.
     pub async fn take_part(&self, cluster: u64) -> Result<(), String> {
         self.enter(cluster).await?;
-        self.core.found(&numbered(&self.list)).await
+        self.core.begin_cluster(&numbered(&self.list)).await
     }
 
     async fn enter(&self, cluster: u64) -> Result<(), String> {
@@ -202,28 +193,27 @@ impl Founding {
     }
 }
 
-/// Who this node is to a cluster that exists: the number of the member that is listed at its address.
-/// `None` where no node of the list belongs to a cluster, as far as can be told in a moment.
+/// Asks for the id of this node in its cluster. `None` if no node that answers has a cluster.
 pub async fn known_as(
     config: &Config,
     dialer: &Arc<dyn Dialer>,
     env: &Env,
 ) -> Option<Option<NodeId>> {
-    let own = Told {
+    let own = NodeStatus {
         standing: Standing::Empty,
         cluster: 0,
         id: 0,
         address: config.address.clone(),
         list: config.cluster.clone(),
     };
-    // Nobody is known by that number.
+    // No member has this id.
     let asker = Identity::new(env.random.next_u64() | 1 << 63, 0);
     let ask = |address: &String| {
         let client = CallClient::new(dialer.clone(), asker.clone(), 0, address.clone());
         let request = Request::of(Question::Found, own.encode());
         async move {
             let answer = client.ask(request, limits::JOIN_CHECK_MAX).await.ok()?;
-            let told = Told::decode(&answer).ok()?;
+            let told = NodeStatus::decode(&answer).ok()?;
             (told.standing == Standing::Belongs).then_some(told.id)
         }
     };
@@ -233,13 +223,13 @@ pub async fn known_as(
     answers.first().map(|_| listed)
 }
 
-/// The number of a node that was given none: by its place in the list, where it may be a founder.
+/// Id of a founder that has no configured id: its place in the list.
 pub fn number_of(config: &Config) -> Option<NodeId> {
     let numbered = numbered(&config.cluster);
     numbered.into_iter().find(|(_, address)| *address == config.address).map(|(id, _)| id)
 }
 
-/// Those of the addresses that are of this machine. Looks names up, and may block for that.
+/// Returns the addresses that belong to this machine. May block, because it looks up names.
 pub fn on_this_machine(addresses: &[String]) -> Vec<String> {
     let is_here = |address: &&String| {
         let found = address.to_socket_addrs().ok().into_iter().flatten();
@@ -248,9 +238,8 @@ pub fn on_this_machine(addresses: &[String]) -> Vec<String> {
     addresses.iter().filter(is_here).cloned().collect()
 }
 
-/// Where this node is, where its configuration names all nodes and not this one's own address: at the
-/// entry of the list that is of this machine, and at the first of several that is free. `before`: where
-/// it was.
+/// Finds this node's address in `cluster`, if the configuration does not set it. The last address
+/// (`before`) comes first, then a free address of this machine.
 pub fn own_address(config: &Config, before: Option<String>) -> Result<String, NodeError> {
     let default = Config::default().address;
     if config.cluster.is_empty() || config.address != default {
@@ -263,8 +252,8 @@ pub fn own_address(config: &Config, before: Option<String>) -> Result<String, No
     let free = here.iter().find(|address| TcpListener::bind(address.as_str()).is_ok());
     free.or(here.first()).cloned().ok_or_else(|| {
         NodeError::Configuration(format!(
-            "cluster: none of {} is an address of this machine: say which this node is with --address, \
-             and with --listen where it listens",
+            "cluster: none of {} is an address of this machine: set --address to this node's entry \
+             in the list, and --listen to the address where it listens",
             config.cluster.join(", ")
         ))
     })
@@ -274,16 +263,16 @@ pub fn own_address(config: &Config, before: Option<String>) -> Result<String, No
 mod tests {
     use super::*;
 
-    /// The bytes that docs/format.md draws.
+    /// The bytes are those that docs/format.md shows.
     #[test]
     fn the_bytes_are_the_drawn_ones() {
         let list = vec!["a:1".to_owned(), "b:2".to_owned()];
         let address = "a:1".to_owned();
-        let told = Told { standing: Standing::Founds, cluster: 7, id: 1, address, list };
+        let told = NodeStatus { standing: Standing::Founds, cluster: 7, id: 1, address, list };
         let bytes = told.encode();
         assert_eq!(bytes, &b"\x01\x07\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0a:1\na:1\nb:2"[..]);
-        assert_eq!(Told::decode(&bytes), Ok(told));
-        assert!(Told::decode(&[3; 20]).is_err() && Told::decode(&[]).is_err());
+        assert_eq!(NodeStatus::decode(&bytes), Ok(told));
+        assert!(NodeStatus::decode(&[3; 20]).is_err() && NodeStatus::decode(&[]).is_err());
     }
 
     #[test]

@@ -1,12 +1,10 @@
-//! The node's own schema gate (`schema.dir`): the node lets no clients in before all nodes of the
-//! cluster have its level, and migrates the database if it is the last one to come.
+//! Schema gate of the node (`schema.dir`): no client is let in until all nodes of the cluster have
+//! its level. The last node to arrive migrates the database.
 //!
-//! The gate is [`crate::cluster`]'s; here is what it stands on in a node: a driver whose
-//! connections are let in also where clients are not (channel 4 of the peers' protocol), the watch
-//! over the replica of this node, and what the leader does for all nodes: heartbeats, and taking
-//! the rows of removed members away.
+//! [`quire_schema`] has the gate itself. Its driver connects on channel 4 of the peers' protocol,
+//! because members may let no clients in. The leader also writes heartbeats for all nodes.
 //!
-//! *Invariant*: a node with a gate never served a client while its gate was not open.
+//! *Invariant*: a node with a gate never serves a client before the gate is open.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -21,55 +19,54 @@ use tokio::task::JoinHandle;
 
 use super::NodeError;
 use super::config::{Config, WhenBehind};
-use crate::base::{DatabaseName, NodeId};
-use crate::cluster::nodes::{self, NodeRow};
-use crate::cluster::{
-    self, Cluster, Error, Extensions, FileSystem, Gate, Module, Notify, Registration, Replicated,
-    Signal, WaitOptions,
-};
-use crate::disk::Disk;
-use crate::driver::{Client, Dial, Options, ReadLevel, Server, ServerStore, Stream};
 use crate::member::{Leadership, Member};
-use crate::params;
 use crate::raft::connection::{Dialer, Identity, connect};
 use crate::raft::frames::Channel;
 use crate::raft::messages::Question;
 use crate::raft::network::Network;
-use crate::server::SchemaDesk;
+use crate::server::SchemaReporter;
+use quire_base::{DatabaseName, NodeId};
+use quire_client::params;
+use quire_client::{Client, Dial, Options, ReadLevel, Server, ServerStore, Stream};
+use quire_disk::Disk;
+use quire_schema::nodes::{self, NodeRow};
+use quire_schema::{
+    self, Cluster, Error, Extensions, FileSystem, Gate, Module, Notify, Registration, Replicated,
+    Signal, WaitOptions,
+};
 
-/// The application's updates are a module of this name.
+/// Name of the module with the application's updates.
 pub const MODULE: &str = "app";
 
-/// The file with the names of the API extensions, one on a line, beside the updates.
+/// File in `schema.dir` with the names of the API extensions, one on each line.
 pub const EXTENSIONS: &str = "extensions";
 
-/// How often the leader writes who is alive.
+/// Interval of the heartbeats that the leader writes to the table of nodes.
 const HEARTBEAT_EVERY: Duration = Duration::from_secs(4);
 
-/// A member that was silent for longer gets no heartbeat.
+/// Longest silence of a member that still gets a heartbeat.
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 
-/// Nobody counts as offline sooner, whatever the table `config` says: this long the heartbeat of a
-/// node that lives may take to be renewed, also where another leader comes in between.
+/// Shortest time until a node counts as offline, even if the table `config` has less. A heartbeat
+/// may be this late when the leader changes.
 const OFFLINE_MIN: Duration = Duration::from_secs(10);
 
-/// The replica's table of nodes is looked at no more often than this ...
+/// Shortest pause between two looks at the replica's table of nodes.
 const LOOK_MIN: Duration = Duration::from_millis(250);
 
-/// ... and, where nothing is applied, as often as this.
+/// Longest such pause, while nothing is applied.
 const LOOK_MAX: Duration = Duration::from_secs(5);
 
-/// A peer has this long to be told.
 const TELL_MAX: Duration = Duration::from_secs(2);
 
-/// What the directory `schema.dir` holds.
+/// Content of the directory `schema.dir`.
 pub struct Program {
     module: Module,
     extensions: Extensions,
 }
 
 impl Program {
-    /// Reads it; `None` where the node has no gate.
+    /// Reads `schema.dir`; `None` if the node has no gate.
     pub fn read(config: &Config) -> Result<Option<Program>, NodeError> {
         let Some(dir) = &config.schema.dir else { return Ok(None) };
         let wrong = |error: &Error| {
@@ -81,11 +78,11 @@ impl Program {
     }
 }
 
-/// Reads that file; none where it is not there.
+/// Reads the names of the API extensions; a missing file has none.
 ///
 /// # Errors
 ///
-/// It cannot be read, or a line is no name, or one is there twice.
+/// The file cannot be read, a line is not a valid name, or a name is there twice.
 pub fn read_extensions(path: &Path) -> Result<Extensions, Error> {
     let mut extensions = Extensions::new();
     let text = match std::fs::read_to_string(path) {
@@ -98,7 +95,6 @@ pub fn read_extensions(path: &Path) -> Result<Extensions, Error> {
     Ok(extensions)
 }
 
-/// What the gate is built from.
 pub struct Parts<'a> {
     pub config: &'a Config,
     pub program: Program,
@@ -109,23 +105,22 @@ pub struct Parts<'a> {
     pub disk: &'a Arc<dyn Disk>,
 }
 
-/// The gate of a running node.
 pub struct NodeGate {
     member: Arc<Member>,
     cluster: Cluster,
     client: Client,
     database: String,
     address: String,
-    /// The data directory: a patch file may be there.
+    /// Data directory, which may have a patch file.
     dir: PathBuf,
-    when_behind: cluster::WhenBehind,
-    /// Told when the table of nodes has changed on this replica.
+    when_behind: quire_schema::WhenBehind,
+    /// Notified when the table of nodes changes on this replica.
     signal: Arc<Signal>,
     failed: watch::Sender<Option<String>>,
 }
 
 impl NodeGate {
-    /// The gate, shut: from here on the member lets no clients in.
+    /// Builds the closed gate. From now on the member lets no clients in.
     pub fn new(parts: Parts<'_>) -> Result<Arc<NodeGate>, NodeError> {
         let Parts { config, program, member, network, dialer, identity, disk } = parts;
         let dial = PeerDial { dialer: dialer.clone(), identity: identity.clone() };
@@ -147,14 +142,14 @@ impl NodeGate {
             .registration(registration)
             .notify(Arc::new(Tell(network.clone())))
             .build();
-        // Names of modules and the like: known before anything is asked.
+        // Finds wrong names of modules before any other node is asked.
         let level = cluster.level().map_err(|e| NodeError::Configuration(e.to_string()))?;
         tracing::info!(
             node = member.id(),
             database,
             schema = level.schema,
             api_extensions = level.api_extensions,
-            "no client is let in before all nodes have this level"
+            "clients are refused until all nodes have this schema level"
         );
         let gate = NodeGate {
             member: member.clone(),
@@ -164,8 +159,8 @@ impl NodeGate {
             address,
             dir: config.data_dir.clone(),
             when_behind: match config.schema.when_behind {
-                WhenBehind::Wait => cluster::WhenBehind::Wait,
-                WhenBehind::Exit => cluster::WhenBehind::Exit,
+                WhenBehind::Wait => quire_schema::WhenBehind::Wait,
+                WhenBehind::Exit => quire_schema::WhenBehind::Exit,
             },
             signal: Arc::default(),
             failed: watch::Sender::new(None),
@@ -174,9 +169,9 @@ impl NodeGate {
         Ok(Arc::new(gate))
     }
 
-    /// What clients may be told of it.
-    pub fn desk(&self) -> Arc<SchemaDesk> {
-        Arc::new(SchemaDesk {
+    /// Handler for clients' requests about the schema gate.
+    pub fn desk(&self) -> Arc<SchemaReporter> {
+        Arc::new(SchemaReporter {
             node: self.member.id(),
             cluster: self.cluster.clone(),
             client: self.client.clone(),
@@ -186,24 +181,22 @@ impl NodeGate {
         })
     }
 
-    /// Where it stands.
     pub fn state(&self) -> watch::Receiver<Gate> {
         self.cluster.gate()
     }
 
-    /// Waits until the node must stop because of its gate, and says why.
+    /// Waits until the node must stop because of its gate, and returns the reason.
     pub async fn wait_failed(&self) -> String {
         let mut failed = self.failed.subscribe();
         let why = failed.wait_for(Option::is_some).await.map(|why| why.clone());
         why.ok().flatten().unwrap_or_default()
     }
 
-    /// A peer says that the schema was brought up to date.
+    /// Wakes the gate, because a peer says that the schema is up to date.
     pub fn note_upgraded(&self) {
         self.signal.notify();
     }
 
-    /// Starts what it does until the node stops.
     pub fn spawn(self: &Arc<NodeGate>) -> Vec<JoinHandle<()>> {
         let [passing, following, telling, keeping] = [(); 4].map(|()| self.clone());
         vec![
@@ -214,7 +207,7 @@ impl NodeGate {
         ]
     }
 
-    /// Passes the gate, whatever time that takes, and lets clients in.
+    /// Waits until the gate opens, and lets clients in.
     async fn pass(&self) {
         let passed = loop {
             self.wait_for_leader().await;
@@ -222,21 +215,21 @@ impl NodeGate {
             tokio::select! {
                 biased;
                 passed = self.try_to_pass() => break passed,
-                // A statement on a leader that only stands still would be waited for.
+                // A stalled leader would hold up a statement, so a new leader starts a new attempt.
                 () = self.wait_for_other_leader(leader) => {}
             }
         };
         let node = self.member.id();
         match passed {
             Ok(()) => {
-                self.member.let_in();
-                tracing::info!(node, "the schema gate is open: clients are let in");
+                self.member.admit_clients();
+                tracing::info!(node, "the schema gate is open: clients are accepted");
                 let why = self.wait_row_lost().await;
                 tracing::error!(node, "{why}");
                 self.failed.send_replace(Some(why));
             }
             Err(error) => {
-                tracing::error!(node, %error, "the schema gate stays shut");
+                tracing::error!(node, %error, "the schema gate stays closed");
                 self.failed.send_replace(Some(error.to_string()));
             }
         }
@@ -249,19 +242,19 @@ impl NodeGate {
                 self.cluster.wait_ready(&self.address, &self.dir, &*self.signal, &options).await;
             match passed {
                 Ok(()) => break,
-                // Of a member that was removed: the leader takes its row away. Or of one that has
-                // moved, too, and has not said so yet.
+                // The row may be that of a removed or moved member. The leader corrects it.
                 Err(error)
                     if matches!(error.root(), Error::AddressTaken(_) | Error::NameTaken(_)) =>
                 {
                     let node = self.member.id();
-                    tracing::info!(node, %error, "the schema gate waits for that row to go");
+                    tracing::info!(node, %error, "the schema gate waits until the leader removes \
+                                                  or corrects that row");
                     tokio::time::sleep(HEARTBEAT_EVERY).await;
                 }
                 Err(error) => return Err(error),
             }
         }
-        // It was decided at the leader; what is read here must be the new schema, too.
+        // The leader has the new schema. This replica must have it too.
         let level = self.cluster.level()?;
         while self.version_here().await != Some(level.schema) {
             tokio::time::sleep(LOOK_MIN).await;
@@ -269,7 +262,7 @@ impl NodeGate {
         Ok(())
     }
 
-    /// The version of the schema on this replica, which has caught up with the leader.
+    /// Reads the schema's version on this replica, after it has caught up with the leader.
     async fn version_here(&self) -> Option<u64> {
         const SQL: &str = "SELECT coalesce(max(version), 0) FROM schema";
         let here = self.client.at(&self.address).ok()?;
@@ -277,7 +270,7 @@ impl NodeGate {
         read.query_as::<(u64,)>(SQL, params![]).await.ok()?.first().map(|(version,)| *version)
     }
 
-    /// Waits until this node's row is gone, though it is a member: others may migrate past it.
+    /// Waits until this member has no row any more. Then other nodes may migrate without it.
     async fn wait_row_lost(&self) -> String {
         let id = self.member.id();
         loop {
@@ -286,29 +279,29 @@ impl NodeGate {
             let rows = self.nodes_here().await.filter(|_| belongs).unwrap_or_default();
             if !rows.is_empty() && rows.iter().all(|(node, ..)| node.cast_unsigned() != id) {
                 return format!(
-                    "node {id} has no row in nodes of database {} any more: others do not wait \
-                     for it; start it again, and it gets one",
+                    "node {id} has lost its row in the table nodes of database {}, so other nodes \
+                     do not wait for it: start it again to restore the row",
                     self.database
                 );
             }
         }
     }
 
-    /// Waits until this node knows another leader than that.
+    /// Waits until this node knows a leader other than `than`.
     async fn wait_for_other_leader(&self, than: Option<(NodeId, String)>) {
         let mut leadership = self.member.watch_leadership();
         let is_other = |now: &Leadership| now.leader.is_some() && now.leader != than;
         if leadership.wait_for(is_other).await.map(drop).is_err() {
-            // The member is gone, and this with it.
+            // The member is gone, and this task ends with it.
             std::future::pending().await
         }
     }
 
-    /// Until this node belongs to a cluster that has a leader nothing can be asked.
+    /// Waits until this node belongs to a cluster that has a leader. No query works before.
     async fn wait_for_leader(&self) {
         let id = self.member.id();
         let mut leadership = self.member.watch_leadership();
-        // The sender lives as long as the member.
+        // The sender exists as long as the member.
         let _ = leadership
             .wait_for(|now| {
                 now.leader.is_some() && now.members.iter().any(|member| member.id == id)
@@ -316,12 +309,12 @@ impl NodeGate {
             .await;
     }
 
-    /// Tells clients why they are not let in, as that changes.
+    /// Updates the reason that clients get while the gate is closed.
     async fn tell(&self) {
         let mut state = self.cluster.gate();
         loop {
             let gate = state.borrow_and_update().clone();
-            // Who passes lets clients in, later than this.
+            // `pass` lets clients in, a little later.
             if gate == Gate::Ready {
                 return;
             }
@@ -332,8 +325,7 @@ impl NodeGate {
         }
     }
 
-    /// Follows the table of nodes on this replica: what is applied here is looked at, so that no
-    /// change is missed, whoever made it.
+    /// Notifies the gate of every change in the table of nodes on this replica.
     async fn follow(&self) {
         let Ok(name) = DatabaseName::new(&self.database) else { return };
         self.wait_for_leader().await;
@@ -354,12 +346,11 @@ impl NodeGate {
                     store.wait_applied(version + 1, epoch).resolved().await;
                 }
             };
-            // Whatever became of it: it is looked at again.
+            // The loop looks again after every result.
             let _ = tokio::time::timeout(LOOK_MAX, next).await;
         }
     }
 
-    /// The rows of the nodes as this replica has them.
     async fn nodes_here(&self) -> Option<Vec<(i64, i64, i64, i64)>> {
         const SQL: &str = "SELECT id, schema, api_extensions, pending FROM nodes ORDER BY id";
         let here = self.client.at(&self.address).ok()?;
@@ -368,7 +359,7 @@ impl NodeGate {
         rows.ok()
     }
 
-    /// What the leader does for all: writes who is alive, and takes removed members' rows away.
+    /// Writes heartbeats and removes the rows of removed members, while this node leads.
     async fn keep_nodes(&self) {
         let mut every = tokio::time::interval(HEARTBEAT_EVERY);
         every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -382,7 +373,7 @@ impl NodeGate {
             let written = self
                 .cluster
                 .transaction(|mut tx| async move {
-                    // As it is now: a repetition may come much later.
+                    // Read inside the transaction, because a retry may come much later.
                     let (alive, members) = self.alive();
                     if self.member.leading_term().is_err() {
                         return Ok(Vec::new());
@@ -391,7 +382,10 @@ impl NodeGate {
                 })
                 .await;
             for id in written.iter().flatten() {
-                tracing::info!(node = id, "a member was removed: its row of the nodes is, too");
+                tracing::info!(
+                    node = id,
+                    "the row of a removed member was deleted from the table nodes"
+                );
             }
             if let Err(error) = written {
                 tracing::debug!(%error, "the heartbeats of the nodes were not written");
@@ -399,7 +393,7 @@ impl NodeGate {
         }
     }
 
-    /// The members that were heard lately; and all, with their addresses.
+    /// Returns the members that answered recently, and all members with their addresses.
     fn alive(&self) -> (BTreeSet<NodeId>, BTreeMap<NodeId, String>) {
         let own = self.member.id();
         let silences = self.member.core().silences();
@@ -414,21 +408,20 @@ impl NodeGate {
     }
 }
 
-/// The name of a node that registers itself.
 fn name_of(id: NodeId) -> String {
     format!("node-{id}")
 }
 
-/// Brings the rows of nodes that registered themselves to what the membership says. The removed.
+/// Corrects the rows of nodes that registered themselves. Returns the removed nodes.
 async fn keep_rows(
-    tx: &mut dyn cluster::Tx,
+    tx: &mut dyn quire_schema::Tx,
     alive: &BTreeSet<NodeId>,
     members: &BTreeMap<NodeId, String>,
     now: i64,
 ) -> Result<Vec<NodeId>, Error> {
     let mut rows = nodes::all(tx).await?;
     rows.extend(nodes::pending(tx).await?);
-    // A row of another name is its application's.
+    // A row with another name belongs to its application.
     rows.retain(|row| row.name == name_of(row.id));
     let (rows, gone): (Vec<NodeRow>, Vec<NodeRow>) =
         rows.into_iter().partition(|row| members.contains_key(&row.id));
@@ -437,7 +430,7 @@ async fn keep_rows(
     }
     let listed = |row: &NodeRow| members.get(&row.id).cloned().unwrap_or_default();
     let moved: Vec<&NodeRow> = rows.iter().filter(|row| row.address != listed(row)).collect();
-    // First out of each other's way: members may have traded addresses.
+    // Temporary addresses first, because members may have exchanged theirs.
     for row in &moved {
         nodes::update(tx, row.id, &row.name, &format!("moving:{}", row.id)).await?;
     }
@@ -450,7 +443,7 @@ async fn keep_rows(
     Ok(gone.into_iter().map(|row| row.id).collect())
 }
 
-/// The way to members' databases that lets a gate in where clients are not.
+/// Connects the gate to members' databases, even where clients are not let in.
 struct PeerDial {
     dialer: Arc<dyn Dialer>,
     identity: Arc<Identity>,
@@ -470,7 +463,7 @@ impl Dial for PeerDial {
     }
 }
 
-/// The addresses of the members, as this one knows them, and those that it was given.
+/// Addresses of the members that this node knows, and those from the configuration.
 struct Known {
     member: Weak<Member>,
     given: Vec<String>,
@@ -488,12 +481,12 @@ impl ServerStore for Known {
     }
 
     fn set(&self, _: Vec<Server>) -> BoxFuture<'_, io::Result<()>> {
-        // The membership itself knows.
+        // The list comes from the membership.
         Box::pin(std::future::ready(Ok(())))
     }
 }
 
-/// The data directory, whatever directory is asked for.
+/// File system that always opens the data directory.
 struct Here(Arc<dyn Disk>);
 
 impl FileSystem for Here {
@@ -502,7 +495,7 @@ impl FileSystem for Here {
     }
 }
 
-/// Tells the other members of a migration.
+/// Tells the other members about a migration.
 struct Tell(Network);
 
 impl Notify for Tell {

@@ -1,23 +1,21 @@
-//! The memory that this node may use: the smaller of the machine's and its control group's.
+//! Finds the memory that this node may use: the smaller of the machine's and its control group's.
 //!
-//! *Invariant*: what cannot be read or understood is no limit.
+//! *Invariant*: a limit that cannot be read or understood is ignored.
 
 use std::path::Path;
 
-use crate::base::limits;
+use quire_base::limits;
 
-/// Clients get this part of the machine's memory where the configuration names no limit.
+/// Divisor of the machine's memory that gives the clients' default limit.
 const CLIENTS_PART: u64 = 4;
 
-/// Default of `limits.memory`.
 pub fn default_memory_limit() -> u64 {
     let read = |path: &str| std::fs::read_to_string(path).ok();
     let bytes = memory_bytes(&read).map(|bytes| bytes / CLIENTS_PART);
     bytes.unwrap_or(limits::CLIENTS_MEMORY_BYTES_MAX).max(limits::CLIENTS_MEMORY_BYTES_MIN)
 }
 
-/// Bytes of memory that this process may use; `None` where the machine does not tell. `read` returns
-/// a file's text.
+/// Memory that this process may use, if the machine says so. `read` returns a file's text.
 fn memory_bytes(read: &dyn Fn(&str) -> Option<String>) -> Option<u64> {
     let machine = read("/proc/meminfo").and_then(|text| {
         let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
@@ -29,9 +27,8 @@ fn memory_bytes(read: &dyn Fn(&str) -> Option<String>) -> Option<u64> {
     machine.into_iter().chain(limits).min()
 }
 
-/// The memory limits of one line of `/proc/self/cgroup`, which is `ID:CONTROLLERS:PATH`: those of the
-/// group and of all groups around it. Version 2 names no controllers. A container may see its own
-/// group as the root, whatever the path says.
+/// Reads the limits of a control group and all groups around it. `line` is `ID:CONTROLLERS:PATH`
+/// from `/proc/self/cgroup`. Version 2 names no controllers. A container may see its group as root.
 fn group_limits(line: &str, read: &dyn Fn(&str) -> Option<String>) -> Vec<u64> {
     let mut parts = line.splitn(3, ':').skip(1);
     let (root, file) = match parts.next() {
@@ -42,7 +39,7 @@ fn group_limits(line: &str, read: &dyn Fn(&str) -> Option<String>) -> Vec<u64> {
         _ => return Vec::new(),
     };
     let path = parts.next().unwrap_or_default().trim_matches('/');
-    // Without a limit the file says "max", or a number that no machine has.
+    // Without a limit the file says "max", or a number that is larger than any machine's memory.
     let limit = |group: &Path| {
         let text = read(&format!("{root}/{}/{file}", group.display()))?;
         text.trim().parse().ok()
@@ -61,8 +58,7 @@ mod tests {
         })
     }
 
-    /// A container of 512 MB on a machine of 64 GB was killed: the node had taken the machine's
-    /// memory for its own.
+    /// In a container of 512 MB the node took its limit from the machine's 64 GB, and was killed.
     #[test]
     fn the_smallest_limit_counts() {
         let machine = ("/proc/meminfo", "MemTotal:        2097152 kB\nMemFree:  1 kB\n");

@@ -1,20 +1,15 @@
-//! One running node put together: its data directory, its log, its databases, consensus, the
-//! member and the doors. Applications embed it with [`Node::start`].
+//! Assembles a running node. Applications embed it with [`Node::start`]. It has its own threads
+//! ([`Threads`]), so that the node and the application do not wait for each other.
 //!
-//! A node runs on threads of its own ([`Threads`]), so that it and the application do not wait for
-//! each other. Only in a simulation, where nothing has a thread, it runs on the caller's.
+//! A start binds the address first, because an address in use must leave no trace. It locks the
+//! directory, recovers the log, and opens the databases at their last checkpoint. Consensus applies
+//! the rest of the log. Then the node accepts connections, founds or joins a cluster
+//! ([`belonging`]), and passes its schema gate ([`gate`]).
 //!
-//! The order of a start: bind the address (an address in use must leave no trace), lock the
-//! directory, recover the log (mended from peers where it is damaged), open the databases where
-//! their checkpoint left them, build consensus (which applies the rest of the log), start the
-//! member, run consensus, accept connections; then found a cluster or join one, if this node
-//! belongs to none ([`belonging`]), and pass the schema gate, if it has one ([`gate`]).
-//!
-//! *Invariant*: nothing is written before the configuration is found good and the address is
-//! bound; no connection is accepted before the state of before is applied. Dropped at any moment, a
-//! node, or the future that starts one, releases everything; a node never ends the process.
+//! *Invariant*: nothing is written before the configuration is valid and the address is bound. No
+//! connection is accepted before the earlier state is applied. A dropped node or start releases
+//! everything. A node never ends the process.
 
-mod belonging;
 mod calls;
 mod checkpoints;
 pub mod config;
@@ -22,9 +17,10 @@ mod ended;
 mod founding;
 mod gate;
 mod identity;
+mod log_repair;
 mod machine;
-mod mend;
 pub mod offline;
+mod registration;
 pub mod salvage;
 mod silence;
 
@@ -39,14 +35,8 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::base::threads::{self, Threads, enter_consensus};
-use crate::base::{Env, Executor, Memory, NodeEnd, limits};
-use crate::cluster::Gate;
-use crate::disk::{Disk, RealDisk};
-use crate::log::{Log, LogId};
 use crate::member::roles::Targets;
 use crate::member::{Member, MemberOptions, MemberParts, RoleOptions};
-use crate::pages::{Catalog, PagesError};
 use crate::raft::config::{Timeouts, raft_config, without_drift};
 use crate::raft::connection::{ConnectError, Dialer, Identity, connect};
 use crate::raft::frames::Channel;
@@ -57,53 +47,57 @@ use crate::raft::machine::{Machine, purge as purge_log};
 use crate::raft::network::Network;
 use crate::raft::peers::PeerHandler;
 use crate::raft::{Core, Raft};
-use crate::server::listen::{AnyDialer, Doors};
+use crate::server::listen::{AnyDialer, ConnectionContext};
 use crate::server::{self, Listener, Sockets};
 use crate::sqlite::TempSpace;
+use quire_base::threads::{self, Threads, enter_consensus};
+use quire_base::{Env, Executor, Memory, NodeEnd, limits};
+use quire_disk::{Disk, RealDisk};
+use quire_schema::Gate;
+use quire_store::log::{Log, LogId};
+use quire_store::pages::{Catalog, PagesError};
 
-use belonging::Belonging;
 use calls::Hooks;
 use founding::Founding;
 use gate::{NodeGate, Parts, Program};
 use identity::StoredIdentity;
+use registration::Belonging;
 
 pub use config::{Config, ConfigError};
 pub use founding::on_this_machine;
 pub use gate::{EXTENSIONS, MODULE, read_extensions};
 
-/// A graceful stop hands its vote to another member within this time.
+/// Time limit for the handover of the vote at a graceful stop.
 const LEAVE_MAX: Duration = Duration::from_secs(3);
 
-/// A start looks again after this time whether another node of this process has ended.
+/// Interval at which a start checks that another node of this process has ended.
 const RELEASE_LOOK: Duration = Duration::from_millis(5);
 
-/// Why a node did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    /// The configuration, the environment or the data directory does not fit.
+    /// The operator has to fix the configuration, the environment or the data directory.
     #[error("{0}")]
     Configuration(String),
-    /// Something failed.
     #[error("{0}")]
     Failed(String),
 }
 
 impl NodeError {
-    /// Whether the mend is with whoever started the node.
+    /// True when the operator has to fix the configuration.
     pub fn is_configuration(&self) -> bool {
         matches!(self, NodeError::Configuration(_))
     }
 }
 
-/// What to do with a node whose data directory cannot be mended.
-const ANEW: &str = "remove this member from the cluster, empty its data directory, and join it \
-                    anew under another id";
+/// Advice for a data directory that cannot be repaired.
+const REJOIN_ADVICE: &str = "remove this member from the cluster, empty its data directory, and \
+                             join the cluster again with another id";
 
-/// Why the databases of a data directory cannot be opened, and what to do.
+/// Explains why the databases of a data directory cannot be opened, and what to do.
 fn cannot_open(error: PagesError) -> NodeError {
     match error {
         PagesError::Damaged { .. } | PagesError::Directory(_) => {
-            NodeError::Configuration(format!("{error}: {ANEW}"))
+            NodeError::Configuration(format!("{error}: {REJOIN_ADVICE}"))
         }
         error => NodeError::Failed(error.to_string()),
     }
@@ -113,20 +107,15 @@ fn failed(what: &str) -> impl Fn(std::io::Error) -> NodeError {
     move |error| NodeError::Failed(format!("{what}: {error}"))
 }
 
-/// What a node runs on: the machine's own in [`Node::start`], a test's or an application's in
-/// [`Node::start_on`].
+/// Parts of the machine that a node uses. Tests and applications may pass their own.
 pub struct Surroundings {
-    /// Where connections come from, of clients and peers.
     pub listener: Listener,
-    /// The way to peers.
     pub dialer: Arc<dyn Dialer>,
-    /// The data directory.
     pub disk: Arc<dyn Disk>,
-    /// Clock, randomness and threads.
     pub env: Env,
 }
 
-/// A running node. Dropping it ends it at once; [`Node::stop`] is kinder to its clients.
+/// Running node. Dropping it ends it at once. [`Node::stop`] first answers its clients.
 pub struct Node {
     address: String,
     member: Arc<Member>,
@@ -138,11 +127,11 @@ pub struct Node {
     running: Running,
 }
 
-/// Ends what a node has running when it is dropped.
+/// Ends the node's threads and statements when it is dropped.
 struct Running {
-    /// None once the node has ended.
+    /// `None` once the node has ended.
     member: Option<Arc<Member>>,
-    /// None while the node starts, and in a simulation.
+    /// `None` while the node starts, and in a simulation.
     threads: Option<Threads>,
 }
 
@@ -166,7 +155,7 @@ impl Drop for Running {
         if member.env().executor == Executor::Inline {
             return;
         }
-        // A statement that runs would hold up the end of its thread.
+        // A running statement would delay the end of its thread.
         member.catalog().node_end().stop();
         match self.threads.take() {
             Some(mut threads) => threads.begin_end(move || member.release()),
@@ -176,8 +165,7 @@ impl Drop for Running {
 }
 
 impl Node {
-    /// Starts a node on the real machine, on threads of its own. It runs until it is stopped or
-    /// dropped.
+    /// Starts a node on its own threads. It runs until it is stopped or dropped.
     pub async fn start(config: Config) -> Result<Node, NodeError> {
         let wrong = |error: ConfigError| NodeError::Configuration(error.to_string());
         config.validate().map_err(wrong)?;
@@ -192,8 +180,8 @@ impl Node {
         .await
     }
 
-    /// Starts a node on surroundings of the caller's: on threads of its own, or on the caller's
-    /// runtime where the executor is [`Executor::Inline`].
+    /// Starts a node with the caller's surroundings: on its own threads, or on the caller's runtime
+    /// if the executor is [`Executor::Inline`].
     pub async fn start_on(config: Config, on: Surroundings) -> Result<Node, NodeError> {
         if on.env.executor == Executor::Inline {
             return Node::assemble(config, on, None).await;
@@ -205,8 +193,7 @@ impl Node {
         .await
     }
 
-    /// Puts a node together on the runtime that this is called from, which becomes that of
-    /// consensus. Clients are served on `clients`, if that is another one.
+    /// Assembles a node on the current runtime, which runs consensus. `clients` serves the clients.
     async fn assemble(
         config: Config,
         on: Surroundings,
@@ -217,14 +204,15 @@ impl Node {
         let known = StoredIdentity::load(&*disk)?;
         refuse_newer_formats(&*disk)?;
         let is_new = known.is_none();
-        if let Some(goes_on) = known.as_ref().and_then(|known| known.goes_on_at.as_ref()) {
+        if let Some(goes_on) = known.as_ref().and_then(|known| known.recovered_at.as_ref()) {
             return Err(NodeError::Configuration(ended::why(goes_on)));
         }
         let before = known.as_ref().map(|known| known.address.clone());
         let mut stored = identify(&config, known, &dialer, &env).await?;
         check_not_running(before, &stored, &dialer).await?;
         check_same_cluster(&config, &stored, &dialer).await?;
-        let log = mend::open_log(&mut listener, &disk, &config, &mut stored, &dialer, &env).await?;
+        let log =
+            log_repair::open_log(&mut listener, &disk, &config, &mut stored, &dialer, &env).await?;
         if is_new && !log.state().is_empty() {
             return Err(NodeError::Configuration(NO_IDENTITY.to_owned()));
         }
@@ -244,7 +232,7 @@ impl Node {
             first,
             last = log.state().last.map_or(0, |last| last.index),
             bytes = log.bytes_since(first),
-            "what the log has after the last checkpoint is applied again"
+            "applying the log entries after the last checkpoint again"
         );
         stored.store(&*disk).map_err(failed("node.toml"))?;
         let identity = Identity::new(stored.id, stored.cluster_id());
@@ -306,7 +294,7 @@ impl Node {
             env: env.clone(),
         });
         hooks.attach(&member, gate.as_ref(), &founding);
-        core.set_lacks(stored.lacks);
+        core.set_lacks(stored.entries_needed);
         let peers = Arc::new(PeerHandler {
             raft: Arc::new(core.raft().clone()),
             identity: identity.clone(),
@@ -317,7 +305,7 @@ impl Node {
         });
         core.raft().run();
         let (stopping, _) = watch::channel(false);
-        let doors = Doors {
+        let doors = ConnectionContext {
             member: member.clone(),
             peers,
             schema: gate.as_ref().map(|gate| gate.desk()),
@@ -342,7 +330,7 @@ impl Node {
             env.executor,
             stopping.subscribe(),
         )));
-        belonging::found(&config, &core, &hooks, &identity, &env).await?;
+        registration::found(&config, &core, &hooks, &identity, &env).await?;
         let telling = ended::tell(hooks.clone(), stored.id, dialer.clone(), stopping.subscribe());
         tasks.push(tokio::spawn(telling));
         let address = config.address.clone();
@@ -358,42 +346,41 @@ impl Node {
         };
         tasks.push(tokio::spawn(belonging.keep(stopping.subscribe())));
         {
-            // The gate is a client of the cluster, and reads files.
+            // The gate is a client and reads files, so it runs on the clients' runtime.
             let _clients = clients.as_ref().map(Handle::enter);
             tasks.extend(gate.iter().flat_map(NodeGate::spawn));
         }
         Ok(Node { address, member, disk, gate, stopping, serving, tasks, running })
     }
 
-    /// What the others are told of where it is.
+    /// Address that other nodes use for this node.
     pub fn address(&self) -> &str {
         &self.address
     }
 
-    /// The member's core, for an application that embeds the node.
+    /// Returns the member, for an application that embeds the node.
     pub fn member(&self) -> &Arc<Member> {
         &self.member
     }
 
-    /// Changes the byte budget of the data directory, or lifts it (`None`): the node behaves as on
-    /// a disk that has become fuller, or has room again.
+    /// Sets the size at which the data directory counts as a full disk; `None` for no limit.
     pub fn set_disk_budget(&self, bytes_max: Option<u64>) {
         self.disk.set_budget(bytes_max);
     }
 
-    /// Stops it: hands leadership and role over, answers whoever still asks, closes the doors, ends
-    /// consensus. When this returns, directory, port and threads are free again; but whoever holds
-    /// the member ([`Node::member`]) holds the directory.
+    /// Stops the node: hands over leadership and role, answers clients, closes connections, and
+    /// ends consensus. Then port and threads are free. The directory is free once no caller holds
+    /// the member ([`Node::member`]).
     pub async fn stop(self) {
         self.hand_over().await;
         self.stop_with_cluster().await;
     }
 
-    /// Stops it as one of a cluster whose nodes all stop: there is nobody to hand leadership to.
+    /// Stops the node together with all other nodes of the cluster, so without a successor.
     pub async fn stop_with_cluster(self) {
         let Node { member, disk, gate, stopping, serving, tasks, running, .. } = self;
         stopping.send_replace(true);
-        // Clients get their answers. An error: it ended by a panic, which was logged.
+        // Clients get their answers. An error means a panic, which was logged.
         let _ = serving.await;
         member.stop().await;
         for task in tasks {
@@ -403,23 +390,23 @@ impl Node {
         running.end().await;
     }
 
-    /// Hands leadership to another voter and the vote to another member, where there is one.
+    /// Hands leadership to another voter and the vote to another member, if there is one.
     async fn hand_over(&self) {
         let handed =
             tokio::time::timeout(limits::HANDOVER_AT_STOP_MAX, self.member.leave_leadership());
         let made_voter = handed.await.unwrap_or_else(|_| {
-            tracing::warn!("leadership was not taken over in time; stopping all the same");
+            tracing::warn!("no other node became leader in time; stopping without a handover");
             false
         });
         self.member.leave_role(made_voter, LEAVE_MAX).await;
     }
 
-    /// Where its schema gate stands; `None` where it has none.
+    /// State of the schema gate; `None` if the node has none.
     pub fn gate(&self) -> Option<watch::Receiver<Gate>> {
         self.gate.as_ref().map(|gate| gate.state())
     }
 
-    /// Waits until the node is to be stopped because it does not pass its schema gate, and says why.
+    /// Waits until the node must stop because of its schema gate, and returns the reason.
     pub async fn wait_gate_failed(&self) -> String {
         match &self.gate {
             Some(gate) => gate.wait_failed().await,
@@ -427,13 +414,13 @@ impl Node {
         }
     }
 
-    /// Waits until the node cannot go on, and says why.
+    /// Waits until a fatal error ends the node, and returns the reason.
     pub async fn wait_fatal(&self) -> String {
         self.member.wait_fatal().await
     }
 }
 
-/// Runs `start` on new threads, which the node keeps. Cancelled at any moment, it leaves nothing.
+/// Runs `start` on new threads, which the node keeps. A cancelled start leaves nothing behind.
 async fn on_own_threads<F>(start: impl FnOnce(Handle) -> F) -> Result<Node, NodeError>
 where
     F: Future<Output = Result<Node, NodeError>> + Send + 'static,
@@ -459,7 +446,7 @@ where
     }
 }
 
-/// Says on standard error why the node has ended, where the application keeps no log.
+/// Prints on standard error why the node has ended, if the application keeps no log.
 async fn tell_failure(end: NodeEnd) {
     let why = end.failure().await;
     if !tracing::dispatcher::has_been_set() {
@@ -467,10 +454,9 @@ async fn tell_failure(end: NodeEnd) {
     }
 }
 
-/// Binds the address and locks the directory. A node of this process that is ending may still hold
-/// them: it is waited for.
+/// Binds the address and locks the directory. Waits for a node of this process that is ending.
 async fn claim(config: &Config) -> Result<(Listener, Arc<dyn Disk>), NodeError> {
-    let deadline = Instant::now() + limits::RELEASE_MAX;
+    let deadline = Instant::now() + limits::PREVIOUS_NODE_END_MAX;
     loop {
         let wait = threads::is_any_ending() && Instant::now() < deadline;
         let claimed = match bind(config).await {
@@ -494,24 +480,23 @@ async fn bind(config: &Config) -> Result<Listener, NodeError> {
     })
 }
 
-/// A node that has a log has had a name.
-const NO_IDENTITY: &str = "the data directory has a log, but no node.toml, the file with the node's id and \
-                           cluster: restore that file from a copy; or empty the directory, and start the \
-                           node with its --id and --join ADDRESS: it comes back as a member that has lost its data";
+const NO_IDENTITY: &str = "the data directory has a log, but no node.toml, the file with the \
+                           node's id and cluster: restore that file from a backup; or empty the \
+                           directory, and start the node with its --id and --join ADDRESS: it then \
+                           copies its data from the other members";
 
-/// A node that belongs to no cluster must be told how to come to one.
-const NO_PURPOSE: &str = "the data directory is new: name the nodes of its cluster with --cluster A,B,C \
-                          (the same on each), or say --join ADDRESS to join one, --bootstrap to found one \
-                          alone, or --wait to be added to one";
+const NO_PURPOSE: &str = "the data directory is new: name the nodes of its cluster with --cluster \
+                          A,B,C (the same on each), or use --join ADDRESS to join one, --bootstrap \
+                          to found one alone, or --wait to be added to one";
 
-/// Whether an empty node knows how it comes to a cluster.
+/// True when the configuration says how an empty node gets into a cluster.
 fn has_purpose(config: &Config) -> bool {
     config.bootstrap || config.wait || !config.join.is_empty() || !config.cluster.is_empty()
 }
 
-/// The same configuration with the address that is left out where `cluster` names it.
+/// Takes the node's address from the list `cluster`, if the configuration does not set it.
 async fn at_own_address(config: Config) -> Result<Config, NodeError> {
-    // Names are looked up.
+    // Looking up names may block.
     let found = tokio::task::spawn_blocking(move || {
         let before = StoredIdentity::last_address(&config.data_dir);
         founding::own_address(&config, before).map(|address| Config { address, ..config })
@@ -526,7 +511,7 @@ fn open_directory(config: &Config) -> Result<Arc<dyn Disk>, NodeError> {
     }
     let disk = RealDisk::open(&config.data_dir).map_err(|error| match error.kind() {
         std::io::ErrorKind::WouldBlock => NodeError::Configuration(format!(
-            "data directory {path}: another node uses it: stop that one, or choose another with \
+            "data directory {path}: another node uses it: stop that node, or choose another with \
              --dir"
         )),
         _ => NodeError::Configuration(format!("data directory {path}: {error}")),
@@ -537,12 +522,12 @@ fn open_directory(config: &Config) -> Result<Arc<dyn Disk>, NodeError> {
     })
 }
 
-/// Files of a newer build are refused before anything is written beside them. (Those that do not
-/// say a format of their own have that of `node.toml`.)
+/// Refuses files of a newer build before anything is written. Files without a format number have
+/// the format of `node.toml`.
 fn refuse_newer_formats(disk: &dyn Disk) -> Result<(), NodeError> {
-    let newer = match crate::log::newer_format(disk).map_err(failed("the log"))? {
+    let newer = match quire_store::log::newer_format(disk).map_err(failed("the log"))? {
         Some(what) => Some(what),
-        None => crate::pages::newer_format(disk).map_err(failed("the databases"))?,
+        None => quire_store::pages::newer_format(disk).map_err(failed("the databases"))?,
     };
     match newer {
         Some(what) => Err(NodeError::Configuration(format!(
@@ -553,7 +538,7 @@ fn refuse_newer_formats(disk: &dyn Disk) -> Result<(), NodeError> {
     }
 }
 
-/// Who this node is, from its directory and its configuration.
+/// Finds this node's identity, from its directory and its configuration.
 async fn identify(
     config: &Config,
     known: Option<StoredIdentity>,
@@ -561,7 +546,7 @@ async fn identify(
     env: &Env,
 ) -> Result<StoredIdentity, NodeError> {
     let wrong = |what: String| Err(NodeError::Configuration(what));
-    // Until it belongs to a cluster, its number may turn out to be another one.
+    // The node's id may change until the node belongs to a cluster.
     let known = known.filter(|known| config.cluster.is_empty() || known.cluster.is_some());
     let Some(known) = known else {
         if !has_purpose(config) {
@@ -576,15 +561,15 @@ async fn identify(
             );
         }
         let listed = cluster.unwrap_or_else(|| founding::number_of(config));
-        // Below 2^53, which every language can read as a number; and nobody's before.
+        // Random, so that it is new. Below 2^53, which every language reads as a number.
         let new = || (env.random.next_u64() >> 11).max(1 << 32);
         let id = match config.id.or(listed) {
             Some(id) => id,
             None if config.bootstrap => 1,
             None => new(),
         };
-        // Where the node founds a cluster, that is taken back.
-        return Ok(StoredIdentity::new(id, &config.address).lacking());
+        // Founding a cluster clears `lacks`.
+        return Ok(StoredIdentity::new(id, &config.address).with_entries_needed());
     };
     match config.id {
         Some(id) if id != known.id => wrong(format!(
@@ -594,26 +579,30 @@ async fn identify(
         )),
         _ if config.address == known.address => Ok(known),
         _ if known.cluster.is_none() && config.known_addresses().is_empty() => wrong(format!(
-            "this node was started at {} and has met no cluster that it could tell of {}: say \
-             --join ADDRESS, or start it with --address {}",
+            "the address of this node has changed from {} to {}, but it knows no cluster to \
+             notify: name a member with --join ADDRESS, or start it with --address {}",
             known.address, config.address, known.address
         )),
         _ => {
-            tracing::info!(before = known.address, now = config.address, "this node has moved");
+            tracing::info!(
+                before = known.address,
+                now = config.address,
+                "this node has a new address"
+            );
             Ok(StoredIdentity { address: config.address.clone(), ..known })
         }
     }
 }
 
-/// Tells the log of a snapshot whose install was interrupted and finished at this start.
+/// Tells the log about an interrupted install of a snapshot, which this start has finished.
 fn finish_install(log: &Log, catalog: &Catalog) -> Result<(), NodeError> {
     let Some(last) = catalog.installed_at_start() else { return Ok(()) };
     purge_log(log, last).map_err(failed("the log"))?;
     catalog.forget_install().map_err(failed("incoming"))
 }
 
-/// A member started with addresses to join is no member of another cluster than theirs. Who does
-/// not answer within a moment is not waited for: members may be starting, too.
+/// Fails if an address in `join` or `cluster` belongs to another cluster. Waits only a moment for
+/// answers, because members may be starting too.
 async fn check_same_cluster(
     config: &Config,
     stored: &StoredIdentity,
@@ -644,58 +633,56 @@ async fn check_same_cluster(
     }
 }
 
-/// A node that starts at another address than `before` no longer runs there; or its data directory is a
-/// copy, and two processes would vote in one name.
+/// Fails if this node still runs at `before`: then the data directory is a copy.
 async fn check_not_running(
     before: Option<String>,
     stored: &StoredIdentity,
     dialer: &Arc<dyn Dialer>,
 ) -> Result<(), NodeError> {
     let Some(before) = before.filter(|before| *before != stored.address) else { return Ok(()) };
-    // A node admits nobody of its own number.
+    // A node refuses connections with its own id.
     let asker = Identity::new(stored.id ^ 1 << 63, stored.cluster_id());
     let asked = connect(dialer, &asker, stored.id, &before, Channel::Requests);
     match tokio::time::timeout(limits::JOIN_CHECK_MAX, asked).await {
         Ok(Ok(_)) => Err(NodeError::Configuration(format!(
-            "node {} runs at {before}, and this is a copy of its data directory: stop that one first, \
-             or, for another member, choose an empty directory and another --id",
+            "node {} still runs at {before}, and this is a copy of its data directory: stop that \
+             node first, or, for a new member, choose an empty directory and another --id",
             stored.id
         ))),
         _ => Ok(()),
     }
 }
 
-/// The log must begin where the checkpoint record ends, or before, and reach up to there; or
-/// somebody has removed part of it, or the record is that of an earlier time.
+/// Checks that the log begins no later than the checkpoint record ends, and reaches that point.
+/// Otherwise part of the log was removed, or the record is too old.
 fn check_log_reaches(log: &Log, catalog: &Catalog) -> Result<(), NodeError> {
     let state = log.state();
     let recorded = catalog.recorded().last.map(|last| last.index);
-    let mend = "part of the data directory is missing; restore it whole, or remove this member and \
-                join it anew";
+    let advice = "part of the data directory is missing: restore the whole directory from a \
+                  backup, or remove this member and join the cluster again";
     if let Some(purged) = state.purged.filter(|purged| recorded < Some(purged.index)) {
         let covers = recorded.map_or("nothing".to_owned(), |index| format!("entry {index}"));
         return Err(NodeError::Failed(format!(
-            "the log begins after entry {}, and the checkpoint record covers {covers}: {mend}",
+            "the log begins after entry {}, and the checkpoint record covers {covers}: {advice}",
             purged.index
         )));
     }
     match covered_beyond_log(log, catalog) {
         None => Ok(()),
         Some(covered) => Err(NodeError::Failed(format!(
-            "the log ends before entry {}, which the checkpoint covers: {mend}",
+            "the log ends before entry {}, which the checkpoint covers: {advice}",
             covered.index
         ))),
     }
 }
 
-/// The last entry that the checkpoint record covers, where the log ends before it.
+/// Returns the last entry that the checkpoint record covers, if the log ends before it.
 fn covered_beyond_log(log: &Log, catalog: &Catalog) -> Option<LogId> {
     let state = log.state();
     let last = state.last.max(state.purged).map(|last| last.index);
     catalog.recorded().last.filter(|covered| last < Some(covered.index))
 }
 
-/// The places for connections.
 fn sockets(config: &Config) -> Arc<Sockets> {
     let count = |setting: u32| usize::try_from(setting).unwrap_or(usize::MAX);
     let limits = &config.limits;
@@ -710,7 +697,6 @@ fn timeouts_of(config: &Config) -> Timeouts {
     }
 }
 
-/// The budget for what clients make the node hold.
 fn memory_limit(config: &Config) -> u64 {
     config.limits.memory.unwrap_or_else(machine::default_memory_limit)
 }

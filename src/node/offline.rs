@@ -1,67 +1,60 @@
-//! A data directory whose node does not run: what it holds, and how it becomes a cluster of its own
-//! when the quorum of the old one is lost for good.
+//! Reads a data directory while its node does not run, and recovers a cluster when the quorum is
+//! lost for good. [`Offline::take_over`] makes the node the only member of a cluster with a new id,
+//! so that old members are not admitted. The log keeps entries that may not be committed: some may
+//! be acknowledged writes.
 //!
-//! [`Offline::take_over`] makes its node the only member: a membership that nobody voted for is
-//! appended to the log, in a term above all that the node knows, and the cluster gets a new id, so
-//! that a member of the old one that turns up again is not admitted and leads nobody astray. What
-//! the log holds beyond what was known to be committed stays: an acknowledged write may be there.
-//!
-//! *Invariant*: [`Offline::open`] changes nothing; `take_over` changes something only after a copy
-//! of what it changes is durable, and a power cut on its way leaves a directory for which it can
-//! be asked again.
+//! *Invariant*: [`Offline::open`] changes nothing. `take_over` first makes a durable copy of
+//! everything that it changes. After a power cut it can be called again.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, mpsc};
 
-use crate::base::{DatabaseId, Executor, NodeId, Randomness};
-use crate::codec::Reader;
-use crate::disk::{self, Disk, RealDisk};
-use crate::log::{
-    self, Done, Entry, EntryKind, Log, LogError, LogId, LogOptions, LogState, Look, Vote,
-};
-use crate::pages::Catalog;
-use crate::pages::delta::DeltaHeader;
 use crate::raft::command::{Decoded, decode};
 use crate::raft::membership::Members;
+use quire_base::codec::Reader;
+use quire_base::{DatabaseId, Executor, NodeId, Randomness};
+use quire_disk::{self, Disk, RealDisk};
+use quire_store::log::{
+    self, Done, Entry, EntryKind, Log, LogError, LogId, LogOptions, LogState, ReadOnlyLog, Vote,
+};
+use quire_store::pages::{Catalog, DeltaHeader};
 
 use super::ended::old_member;
 use super::identity::StoredIdentity;
 use super::{NodeError, check_log_reaches, finish_install, silence};
 
-/// Copies of what a recovery changed are kept in directories of this name and a number.
+/// Beginning of the names of directories with copies from before a recovery.
 const KEPT: &str = "before-recovery";
 
-/// A data directory at rest.
 pub struct Offline {
     disk: Arc<dyn Disk>,
     stored: StoredIdentity,
     state: LogState,
-    /// Its last known membership.
+    /// Last known membership.
     pub members: Members,
-    /// The databases and their versions, all of the log applied.
+    /// Databases and their versions, after all entries of the log.
     pub databases: BTreeMap<String, u64>,
 }
 
 impl Offline {
-    /// Looks at the data directory at `path`. Fails if it is none, if its node runs, and where its
-    /// node would not start.
+    /// Reads the data directory at `path`. Fails if its node runs, or if the node could not start.
     pub fn open(path: &Path) -> Result<Offline, NodeError> {
         let disk = open_at_rest(path)?;
         Offline::look_at(disk).map_err(|error| wrong(path, &error))
     }
 
-    /// The same on a disk of the caller's.
+    /// Reads the data directory on `disk`.
     pub fn look_at(disk: Arc<dyn Disk>) -> Result<Offline, NodeError> {
         let stored = StoredIdentity::load(&*disk)?.unwrap_or(StoredIdentity::new(0, ""));
         if stored.cluster_id() == 0 {
             return Err(failed("it has never been a member of a cluster"));
         }
         let (recorded, described) = Catalog::recorded_on(&*disk).map_err(failed)?;
-        let look = Look::at(&*disk, recorded.last).map_err(|error| match error {
+        let look = ReadOnlyLog::at(&*disk, recorded.last).map_err(|error| match error {
             LogError::Damaged { segment, offset, .. } => failed(format!(
                 "segment {segment:016x} of its Raft log is damaged at byte {offset}: start its \
-                 node, which mends what it can prove, stop it, and ask again"
+                 node, which repairs the log if it can, stop the node, and run this command again"
             )),
             error => failed(error),
         })?;
@@ -86,33 +79,28 @@ impl Offline {
         Ok(Offline { disk, stored, state: look.state(), members, databases })
     }
 
-    /// The node's id.
     pub fn node(&self) -> NodeId {
         self.stored.id
     }
 
-    /// Its address.
     pub fn address(&self) -> &str {
         &self.stored.address
     }
 
-    /// Its cluster.
     pub fn cluster(&self) -> u64 {
         self.stored.cluster_id()
     }
 
-    /// The last entry of its log.
     pub fn last(&self) -> Option<LogId> {
         self.state.last
     }
 
-    /// The last entry that it knows to be committed.
+    /// Last entry that the node knows to be committed.
     pub fn committed(&self) -> Option<LogId> {
         self.state.committed
     }
 
-    /// Makes the node the only member of a cluster that goes on from here. Where the copy of what
-    /// this changed is kept.
+    /// Makes the node the only member of a new cluster. Returns the directory with the old files.
     pub fn take_over(self, random: &dyn Randomness) -> Result<String, NodeError> {
         let alone = Members::alone(self.stored.id, &self.stored.address);
         let payload = alone.encode().ok_or_else(|| failed("a membership without an address"))?;
@@ -121,25 +109,26 @@ impl Offline {
         let (cluster, own) = (stored.cluster_id(), stored.id);
         let others = members.addresses.iter().filter(|(id, _)| **id != own);
         stored.old_members.extend(others.map(|(_, address)| old_member(cluster, address)));
-        stored.goes_on_at = None;
-        log::end::forget(&*disk).map_err(failed)?;
+        stored.recovered_at = None;
+        log::forget_end(&*disk).map_err(failed)?;
         silence::forget_others(&*disk).map_err(failed)?;
         let (recorded, _) = Catalog::recorded_on(&*disk).map_err(failed)?;
         let options = LogOptions { covered: recorded.last, ..LogOptions::default() };
         let log = Log::open(disk.clone(), Executor::Inline, options).map_err(failed)?;
-        // As at a start: a snapshot that was being installed may be newer than the log.
+        // An interrupted install may have left a snapshot that is newer than the log.
         let catalog = Catalog::open(disk.clone()).map_err(failed)?;
         finish_install(&log, &catalog)?;
         check_log_reaches(&log, &catalog)?;
         let (id, cluster) = (stored.id, random.next_u64().max(1));
-        // First: without a quorum the old membership does nothing under the new id.
-        let stored = StoredIdentity { silent: false, lacks: None, ..stored.in_cluster(cluster) };
+        // The new id comes first: under it the old membership has no quorum.
+        let stored =
+            StoredIdentity { silent: false, entries_needed: None, ..stored.in_cluster(cluster) };
         stored.store(&*disk).map_err(failed)?;
         let LogState { vote, last, .. } = log.state();
         let term = vote.map_or(0, |vote| vote.term).max(last.map_or(0, |last| last.term)) + 1;
         let index = last.map_or(0, |last| last.index + 1);
         let entry = Entry { id: LogId { term, index }, kind: EntryKind::Membership, payload };
-        // As if it had led in that term: nobody else has.
+        // Recorded as if this node had led in that term. No other node has.
         durable(|done| log.save_vote(Vote { term, node: id, committed: true }, done))?;
         durable(|done| log.append(vec![entry], done))?;
         log.stop();
@@ -162,7 +151,7 @@ impl Offline {
         for path in paths {
             if disk.exists(&path)? {
                 let file = disk.create(&format!("{kept}/{path}"))?;
-                file.write_at(&disk::read_all(disk, &path)?, 0)?;
+                file.write_at(&quire_disk::read_all(disk, &path)?, 0)?;
                 file.sync()?;
             }
         }
@@ -177,10 +166,10 @@ fn wrong(path: &Path, what: impl std::fmt::Display) -> NodeError {
     NodeError::Configuration(format!("{}: {what}", path.display()))
 }
 
-/// Opens a data directory whose node does not run.
+/// Opens the data directory of a node that does not run.
 pub fn open_at_rest(path: &Path) -> Result<Arc<dyn Disk>, NodeError> {
     if !path.join("node.toml").is_file() {
-        return Err(wrong(path, "is no data directory (it has no node.toml)"));
+        return Err(wrong(path, "this is not a data directory: it has no node.toml"));
     }
     let disk = RealDisk::open(path).map_err(|error| match error.kind() {
         std::io::ErrorKind::WouldBlock => wrong(path, "its node runs: stop it first"),
@@ -189,16 +178,15 @@ pub fn open_at_rest(path: &Path) -> Result<Arc<dyn Disk>, NodeError> {
     Ok(disk)
 }
 
-/// The databases and their versions, as the log makes them.
+/// Databases and their versions, according to the log.
 #[derive(Default)]
 struct Versions {
     known: BTreeMap<DatabaseId, (String, u64)>,
-    /// The versions that parts of deltas will make, with their last ones.
+    /// Versions that deltas in parts make with their last part.
     staged: BTreeMap<DatabaseId, u64>,
 }
 
 impl Versions {
-    /// Takes in a command.
     fn note(&mut self, index: u64, command: &[u8]) {
         let header = |bytes| DeltaHeader::decode(&mut Reader::new(bytes)).ok();
         match decode(command) {
@@ -249,11 +237,11 @@ fn failed(error: impl ToString) -> NodeError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::{DatabaseName, SplitMix};
-    use crate::disk::FakeDisk;
     use crate::raft::command::create;
+    use quire_base::{DatabaseName, SplitMix};
+    use quire_fake_disk::FakeDisk;
 
-    /// Node 2 of a cluster of three, with a vote, a database and a tail that nobody committed.
+    /// Node 2 of a cluster of three. Its log has a vote, a database, and an end without a commit.
     fn survivor() -> FakeDisk {
         let disk = FakeDisk::new();
         let stored = StoredIdentity::new(2, "b:2").in_cluster(77);
@@ -299,11 +287,10 @@ mod tests {
         assert_eq!(after.databases, [("shop".to_owned(), 0)].into());
     }
 
-    /// At whichever call to the disk the power fails: all that the log held is there, and asking
-    /// again does it.
+    /// A power cut at any call to the disk keeps the whole log, and a second recovery works.
     #[test]
     fn a_power_cut_on_the_way_leaves_a_directory_to_be_asked_again() {
-        let disk = survivor().cut(crate::disk::Cut::Keep);
+        let disk = survivor().cut(quire_fake_disk::Cut::Keep);
         look(&disk).take_over(&SplitMix::new(5)).unwrap();
         let calls = disk.calls();
         for n in 0..=calls {

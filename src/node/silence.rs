@@ -1,8 +1,7 @@
-//! A node that may have forgotten what it promised goes on, and is silent ([`crate::raft::promises`]):
-//! how it notes that in its data directory, and the file in which it keeps what it remembers of others.
+//! Keeps a node silent that may have forgotten its promises ([`crate::raft::promises`]). Also keeps
+//! a file with the promises that this node remembers of other members.
 //!
-//! *Invariant*: `node.toml` says that a node is silent before anything is changed for which it has to
-//! be.
+//! *Invariant*: `node.toml` calls a node silent before anything changes that requires silence.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -10,23 +9,23 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use crate::base::{Executor, NodeId, limits};
-use crate::disk::{self, Disk};
-use crate::log::mend;
-use crate::pages::Catalog;
 use crate::raft::connection::Identity;
 use crate::raft::membership::Members;
+use quire_base::{Executor, NodeId, limits};
+use quire_disk::{self, Disk};
+use quire_store::log::repair;
+use quire_store::pages::Catalog;
 
 use super::identity::StoredIdentity;
-use super::{ANEW, Config, NodeError, cannot_open};
+use super::{Config, NodeError, REJOIN_ADVICE, cannot_open};
 
-/// What the voters have promised, as this node remembers it.
+/// File with the voters' promises that this node remembers.
 const PATH: &str = "promises";
 
-/// Who is a member, by the checkpoint record or a newer entry of the log that can be read.
+/// Reads the membership from the checkpoint record, or from a newer readable entry of the log.
 pub fn members(disk: &dyn Disk) -> Result<Members, NodeError> {
     let failed = |error: &dyn std::fmt::Display| NodeError::Failed(error.to_string());
-    let newest = mend::newest_membership(disk).map_err(|error| failed(&error))?;
+    let newest = repair::newest_membership(disk).map_err(|error| failed(&error))?;
     let (recorded, _) = Catalog::recorded_on(disk).map_err(cannot_open)?;
     let record = Members::of_record(recorded.membership.into());
     let (recorded, members) = record.map_err(|error| failed(&error))?;
@@ -36,13 +35,12 @@ pub fn members(disk: &dyn Disk) -> Result<Members, NodeError> {
     }
 }
 
-/// Whether this node was the only one that voted, as far as is known.
+/// True when this node was the only voter, as far as it knows.
 fn votes_alone(voters: &[BTreeSet<NodeId>], stored: &StoredIdentity) -> bool {
     !voters.is_empty() && voters.iter().flatten().all(|id| *id == stored.id)
 }
 
-/// An operator has decided that a silent node goes on without what it lost: that ends its silence, if no
-/// other node is known to vote.
+/// Ends the silence if the operator accepts the loss and no other node is known to vote.
 pub fn accept_loss(
     disk: &dyn Disk,
     stored: &mut StoredIdentity,
@@ -51,13 +49,13 @@ pub fn accept_loss(
     if !config.accept_loss || !stored.silent || !votes_alone(&members(disk)?.voters, stored) {
         return Ok(());
     }
-    tracing::warn!("this node goes on without what it lost (--accept-loss)");
-    *stored = StoredIdentity { silent: false, lacks: None, ..stored.clone() };
+    tracing::warn!("this node continues without the lost entries (--accept-loss)");
+    *stored = StoredIdentity { silent: false, entries_needed: None, ..stored.clone() };
     stored.store(disk).map_err(super::failed("node.toml"))
 }
 
-/// What this node promised is not known any more, for the reason `why`. It goes on silently, where
-/// there are others who can take its vote away.
+/// Makes the node silent, because its promises are lost for the reason `why`. Fails if no other
+/// member can remove its vote. With `--accept-loss` it also fails if only this node voted.
 pub fn fall_silent(
     disk: &dyn Disk,
     stored: &mut StoredIdentity,
@@ -68,43 +66,43 @@ pub fn fall_silent(
         return Ok(());
     }
     let Members { addresses, voters } = members(disk)?;
-    // Whoever is listed may vote since: the log that says so may be lost.
+    // A listed member may be a voter by now: the log entry that says so may be lost.
     let others = addresses.keys().any(|id| *id != stored.id);
-    // Before the first checkpoint only the log names the members. Then the configuration tells whether there
-    // are others.
+    // Before the first checkpoint only the log and the configuration name other nodes.
     let may_have_others = addresses.is_empty() && !config.known_addresses().is_empty();
     if !others && !may_have_others || config.accept_loss && votes_alone(&voters, stored) {
-        return Err(NodeError::Configuration(format!("{why}: {ANEW}")));
+        return Err(NodeError::Configuration(format!("{why}: {REJOIN_ADVICE}")));
     }
     let unless = match votes_alone(&voters, stored) {
         true => {
-            ". Where no other node votes, `quire serve --accept-loss` goes on without what is lost"
+            ". If no other node votes, `quire serve --accept-loss` starts the node without the \
+             lost entries"
         }
         false => "",
     };
     tracing::error!(
-        "{why}. This node neither votes nor acknowledges until the others have taken its vote away; \
-         then it gets what it lacks, and votes again{unless}"
+        "{why}. This node neither votes nor acknowledges entries until a leader has removed its \
+         vote. Then it catches up and can vote again{unless}"
     );
-    *stored = StoredIdentity { silent: true, ..stored.clone().lacking() };
+    *stored = StoredIdentity { silent: true, ..stored.clone().with_entries_needed() };
     stored.store(disk).map_err(super::failed("node.toml"))
 }
 
-/// Reads what was remembered before this start. A file that does not read is no loss but of memory.
+/// Reads the promises that this node remembered before this start. A damaged file is ignored.
 pub fn recall(disk: &dyn Disk, identity: &Identity) -> io::Result<()> {
     if !disk.exists(PATH)? {
         return Ok(());
     }
-    let content = disk::read_all(disk, PATH)?;
+    let content = quire_disk::read_all(disk, PATH)?;
     let (promises, sum) = content.split_at(content.len().saturating_sub(4));
     match sum == crc32c::crc32c(promises).to_le_bytes() {
         true => identity.promises().take_in(identity.node(), promises),
-        false => tracing::warn!("the file {PATH:?} is damaged: what it remembered is not used"),
+        false => tracing::warn!("the file {PATH:?} is damaged and ignored"),
     }
     Ok(())
 }
 
-/// Keeps the file up to date until the node stops.
+/// Keeps the file of promises up to date until the node stops.
 pub async fn remember(
     disk: Arc<dyn Disk>,
     identity: Arc<Identity>,
@@ -124,15 +122,15 @@ pub async fn remember(
         }
         let sum = crc32c::crc32c(&promises).to_le_bytes();
         let (content, on) = ([&promises[..], &sum].concat(), disk.clone());
-        // None: the node is stopping.
-        match executor.blocking(move || disk::replace(&*on, PATH, &content)).await {
-            Some(Err(error)) => tracing::warn!(%error, "cannot note what the voters promised"),
+        // `None` means that the node is stopping.
+        match executor.blocking(move || quire_disk::replace(&*on, PATH, &content)).await {
+            Some(Err(error)) => tracing::warn!(%error, "cannot store the voters' promises"),
             _ => written = Some(promises),
         }
     }
 }
 
-/// Nothing is remembered any more: the directory begins a cluster of its own.
+/// Removes the remembered promises, because the directory begins a new cluster.
 pub fn forget_others(disk: &dyn Disk) -> io::Result<()> {
     if disk.exists(PATH)? {
         disk.remove(PATH)?;
@@ -144,13 +142,13 @@ pub fn forget_others(disk: &dyn Disk) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::FakeDisk;
-    use crate::log::{Entry, EntryKind, Log, LogId, LogOptions};
+    use quire_fake_disk::FakeDisk;
+    use quire_store::log::{Entry, EntryKind, Log, LogId, LogOptions};
 
-    /// The log of a founder lost its end, and with it that the others vote by now. It said that it knew of no
-    /// other that votes, and ended; with `--accept-loss`, for which it asked, there would have been two leaders.
+    /// The log of a founder lost its end, which made other nodes voters. The founder knew of no
+    /// other voter then, and asked for `--accept-loss`. That would have led to two leaders.
     #[test]
-    fn whoever_is_listed_may_vote_by_now() {
+    fn a_listed_member_may_be_a_voter() {
         let fall_silent = |others: &[u64], accept_loss| {
             let disk = FakeDisk::new();
             let log = Log::open(Arc::new(disk.clone()), Executor::Inline, LogOptions::default());
@@ -167,11 +165,12 @@ mod tests {
         assert!(fall_silent(&[2, 3], false).unwrap());
         assert!(fall_silent(&[], false).unwrap_err().is_configuration());
         assert!(fall_silent(&[2], true).unwrap_err().is_configuration(), "an operator has decided");
-        // That may also come later.
+        // The operator can also decide that later.
         let disk = FakeDisk::new();
         let config = Config { accept_loss: true, ..Config::default() };
-        let mut stored = StoredIdentity { silent: true, ..StoredIdentity::new(1, "n:1").lacking() };
+        let mut stored =
+            StoredIdentity { silent: true, ..StoredIdentity::new(1, "n:1").with_entries_needed() };
         accept_loss(&disk, &mut stored, &config).unwrap();
-        assert!(stored.silent, "nobody knows who votes");
+        assert!(stored.silent, "the voters are unknown");
     }
 }

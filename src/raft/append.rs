@@ -1,20 +1,20 @@
-//! The sending side of replication to one peer: a connection on which append requests flow without
-//! waiting for the answers, which come back in order.
+//! Client for appends to one peer. It does not wait for answers, which arrive in order.
 //!
-//! openraft opens a *session* (a stream of requests in, a stream of answers out) whenever it has
-//! something to send, and drops it when it pleases: a heartbeat that takes longer than the
-//! heartbeat interval is dropped in the middle. The connection outlives its sessions; the answers
-//! to requests of a dropped session are skipped when they come. It is closed when the peer breaks
-//! the protocol, leaves the oldest request unanswered for too long, or when a dropped session has
-//! left much that nobody wants sent any more.
+//! openraft opens a *session* (a stream of requests and a stream of answers) when it has something
+//! to send. It may drop a session at any time, for example when a heartbeat takes too long. The
+//! connection stays open for the next session. Answers to requests of a dropped session are
+//! skipped.
 //!
-//! Sending a request again or late is harmless: each says what it stands on.
+//! The client closes the connection when the peer breaks the protocol or leaves the oldest request
+//! unanswered for too long. It also does so when a dropped session has left many unsent bytes.
 //!
-//! After each entry openraft has a request that only tells that the entry is committed. It *lingers*:
-//! under load the next entry tells that too, and half of all requests need not be sent.
+//! Sending a request again or late is harmless, because each request names the entry before it.
 //!
-//! *Invariant*: an answer is handed to the session that sent its request, in the order of the
-//! requests, or to nobody.
+//! After each entry openraft sends a request that only reports the commit. Such a request
+//! *lingers*: it waits for a moment. Under load the next entry reports the commit too, and half of
+//! all requests need not be sent.
+//!
+//! *Invariant*: only the session that sent a request gets the answer, in the order of the requests.
 
 use std::collections::VecDeque;
 use std::io;
@@ -34,45 +34,42 @@ use super::frames::{Channel, kind};
 use super::messages::{decode_appended, encode_append};
 use super::promises::Promise;
 use super::types::{AppendAnswer, AppendRequest, RaftLogId, TypeConfig, log_id, log_vote};
-use crate::base::{NodeId, limits};
+use quire_base::{NodeId, limits};
 
-/// What a dropped session may leave to be written.
+/// Unsent bytes that a dropped session may leave on an open connection.
 const LEFTOVER_BYTES_MAX: usize = 256 << 10;
 
-/// A queue longer than this that gets shorter is a sign of life of the peer; a shorter one goes to
-/// the system's own buffer whether or not anybody reads it.
+/// A longer queue that shrinks shows that the peer reads. A shorter one may only move into the
+/// system's buffer.
 const PROGRESS_BYTES_MIN: usize = 64 << 10;
 
-/// How long a request without entries waits for one that has some.
+/// Time that a request without entries waits for a request with entries.
 const LINGER: Duration = Duration::from_millis(5);
 
-/// What the answer to one append means to openraft.
+/// Answer to one append, as openraft expects it.
 pub type Answer = StreamAppendResult<TypeConfig>;
 
-/// A request that waits for its answer.
 struct Waiting {
     sequence: u64,
     sent: Instant,
     bytes: usize,
-    /// What it appended, from and to; none when its session is gone.
+    /// Log ids before and at the end of the appended entries; `None` after its session has ended.
     range: Option<(Option<RaftLogId>, Option<RaftLogId>)>,
-    /// How far the peer is when it has acknowledged this; nothing where there are no entries.
+    /// Promise of the peer when it acknowledges this request; `None` without entries.
     promise: Option<Promise>,
 }
 
-/// An open connection for appends.
 struct AppendLink {
     connection: Connection,
     waiting: VecDeque<Waiting>,
-    /// How many of the waiting belong to the session that runs.
+    /// Number of waiting requests that belong to the current session.
     live: usize,
-    /// The bytes of all that wait.
     waiting_bytes: usize,
     next_sequence: u64,
-    /// When the peer last gave a sign of life.
+    /// Time when the peer last answered or read data.
     heard: Instant,
     alarm: Pin<Box<Sleep>>,
-    /// A request without entries, and until when it lingers.
+    /// Request without entries, and the time when it is sent.
     lingering: Option<(AppendRequest, Instant)>,
     linger: Pin<Box<Sleep>>,
     room_bytes: Arc<AtomicU64>,
@@ -80,7 +77,6 @@ struct AppendLink {
     target: NodeId,
 }
 
-/// What happened on a link.
 enum Event {
     Frame(io::Result<Option<(u8, Bytes)>>),
     Request(Option<AppendRequest>),
@@ -108,20 +104,20 @@ impl AppendLink {
         }
     }
 
-    /// When the peer is taken for gone, if it stays silent.
+    /// Time at which a peer without a sign of life counts as lost.
     fn deadline(&self) -> Option<Instant> {
         let oldest = self.waiting.front()?;
         Some(oldest.sent.max(self.heard) + limits::PEER_SILENCE_MAX)
     }
 
-    /// Forgets the session before this one. False when the link is better closed.
+    /// Ends the previous session. `false` if the connection should be closed.
     fn begin_session(&mut self) -> bool {
         for waiting in &mut self.waiting {
             waiting.range = None;
         }
         self.live = 0;
         self.lingering = None;
-        // What came since is taken now: most of all, the end of a connection that broke idle.
+        // Reads the frames that have arrived. The connection may have broken while idle.
         while let Some(frame) = self.connection.reader.next().now_or_never() {
             if frame.and_then(|frame| self.answered(frame)).is_err() {
                 return false;
@@ -131,8 +127,8 @@ impl AppendLink {
             && self.deadline().is_none_or(|deadline| Instant::now() < deadline)
     }
 
-    /// Sends `request`, or keeps it for a moment. One that lingers is not sent any more: this one
-    /// says as much, and the answer to it counts for both.
+    /// Sends `request`, or lets it linger. It replaces a lingering request, because it reports the
+    /// same commit. Its answer counts for both.
     fn take(&mut self, request: AppendRequest) {
         self.lingering = None;
         if !request.entries.is_empty() {
@@ -140,7 +136,7 @@ impl AppendLink {
         }
         let until = Instant::now() + LINGER;
         self.lingering = Some((request, until));
-        // Set once for many requests: it costs system calls.
+        // The timer is set once for many requests, because each setting costs system calls.
         if self.linger.is_elapsed() {
             self.linger.as_mut().reset(until);
         }
@@ -162,7 +158,7 @@ impl AppendLink {
         self.connection.writer.push(frame);
     }
 
-    /// Takes an answer off the connection; none when it was nobody's any more.
+    /// Reads an answer. `None` if its session has ended.
     fn answered(&mut self, frame: Option<(u8, Bytes)>) -> io::Result<Option<Answer>> {
         let (sequence, room_bytes, answer) = match frame {
             Some((kind::APPENDED, body)) => decode_appended(body)?,
@@ -186,13 +182,13 @@ impl AppendLink {
         let Some((prev, last)) = waiting.range else { return Ok(None) };
         self.live -= 1;
         if prev.is_none() && matches!(answer, AppendAnswer::Conflict) {
-            return Err(invalid("conflict with the empty log"));
+            return Err(invalid("the peer reports a conflict with an empty log"));
         }
         Ok(Some(answer.into_stream_result(prev, last)))
     }
 
-    /// Sends what `input` has and returns the next answer of this session; `None` when the input
-    /// has ended and all of it is answered.
+    /// Sends the requests of `input` and returns the next answer of this session. `None` when the
+    /// input has ended and all its requests are answered.
     async fn next_answer<S>(&mut self, input: &mut Option<S>) -> io::Result<Option<Answer>>
     where
         S: Stream<Item = AppendRequest> + Unpin,
@@ -234,8 +230,9 @@ impl AppendLink {
         }
     }
 
-    /// Waits for whatever comes first: an answer, a request (while there is room, and before
-    /// anything is written, so that requests share a system call), room to write, the alarm.
+    /// Waits for the first event: an answer, a request, room to write, or the alarm. It accepts a
+    /// request only while there is room. Requests come before writes, so that several share a
+    /// system call.
     async fn event<S>(&mut self, input: &mut Option<S>) -> Event
     where
         S: Stream<Item = AppendRequest> + Unpin,
@@ -272,23 +269,20 @@ fn invalid(what: &'static str) -> io::Error {
 
 enum State {
     Closed,
-    /// A task of its own, since sessions may be shorter than a dial takes.
+    /// A separate task, because a session may end before the connection is open.
     Dialing(JoinHandle<Result<Connection, ConnectError>>),
     Open(Box<AppendLink>),
 }
 
-/// Why a session failed.
 #[derive(Debug, thiserror::Error)]
 pub enum AppendError {
-    /// There is no connection.
     #[error(transparent)]
     Connect(#[from] ConnectError),
-    /// The connection broke.
-    #[error("connection to the peer broke: {0}")]
+    #[error("the connection to the peer broke: {0}")]
     Broken(#[from] io::Error),
 }
 
-/// The append connection to one peer, opened when it is needed.
+/// Append connection to one peer, opened when it is needed.
 pub struct AppendClient {
     dialer: Arc<dyn Dialer>,
     identity: Arc<Identity>,
@@ -299,7 +293,7 @@ pub struct AppendClient {
 }
 
 impl AppendClient {
-    /// A client of the node `target` at `address`; `room_bytes` takes what it says of its disk.
+    /// Creates a client of node `target`. `room_bytes` receives the peer's free space.
     pub fn new(
         dialer: Arc<dyn Dialer>,
         identity: Arc<Identity>,
@@ -311,8 +305,7 @@ impl AppendClient {
         AppendClient { dialer, identity, target, address, room_bytes, state: State::Closed }
     }
 
-    /// Opens a session. Its stream ends with the input, or after the first error or answer that
-    /// is not a success.
+    /// Opens a session. Its stream ends with the input, or after the first error or refused append.
     pub async fn session<'s, S>(
         &'s mut self,
         input: S,
@@ -338,7 +331,7 @@ impl AppendClient {
 
     async fn open(&mut self) -> Result<(), ConnectError> {
         if let Err(silent) = self.identity.promises().check(self.identity.node()) {
-            // A leader that forgot must lead no longer than its lease.
+            // A leader that forgot a promise must not lead longer than its lease.
             self.state = State::Closed;
             let (address, reason) = (self.address.get(), silent.to_string());
             return Err(ConnectError::Refused { address, reason });

@@ -1,12 +1,11 @@
-//! The asking side of the request channel to one peer: votes, leader transfers, and the calls of
-//! the layers above. Many tasks share one connection; answers come in any order, by id.
+//! Client for requests to one peer: votes, leader transfers, and calls of higher layers. Many tasks
+//! share one connection. Answers come in any order, by id.
 //!
-//! A task of its own holds the connection and opens it when there is something to ask. It makes
-//! one attempt: when that fails, whatever waits is told so, and the next request is the next
-//! attempt.
+//! One task owns the connection and opens it when there is a request. It makes one attempt. If that
+//! fails, all waiting requests fail, and the next request is the next attempt.
 //!
-//! *Invariant*: each request gets one answer or one error, and after an error whose fate is unknown
-//! the peer may or may not have acted on it.
+//! *Invariant*: each request gets one answer or one error. After an error with unknown outcome the
+//! peer may have executed the request.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,27 +19,23 @@ use tokio::time::Instant;
 use super::connection::{ConnectError, Connection, Dialer, Identity, PeerAddress, connect};
 use super::frames::{Channel, kind};
 use super::messages::{Question, Refusal, Request, decode_answer, encode_request};
-use crate::base::{Fate, limits};
+use quire_base::{Fate, limits};
 
-/// Why there is no answer.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// The peer was not reached: certainly nothing was done.
+    /// The peer was not reached, so it has done nothing.
     #[error("{0}")]
     Unreachable(Arc<ConnectError>),
-    /// The peer said no.
     #[error("refused: {0}")]
     Refused(Refusal),
-    /// The connection broke while the answer was awaited.
-    #[error("connection lost")]
+    /// The connection broke before the answer arrived.
+    #[error("the connection broke before the answer arrived")]
     Lost,
-    /// No answer came in time.
-    #[error("no answer in time")]
+    #[error("the answer did not arrive in time")]
     Late,
 }
 
 impl CallError {
-    /// What to do about it.
     pub fn fate(&self) -> Fate {
         match self {
             CallError::Unreachable(_) => Fate::RetryElsewhere,
@@ -62,21 +57,20 @@ struct Waiting {
 
 impl Waiting {
     fn tell(self, result: Result<Bytes, CallError>) {
-        // The asker may have given up; then nobody wants to know.
+        // The caller may have stopped waiting.
         let _ = self.tell.send(result);
     }
 }
 
-/// The request connection to one peer, opened when it is needed. Clones share it; it ends with
-/// the last of them.
+/// Request connection to one peer, opened when it is needed. It ends with the last clone.
 #[derive(Clone)]
 pub struct CallClient {
     asked: mpsc::Sender<Asked>,
 }
 
 impl CallClient {
-    /// A client of the node `target` (0: whoever is there) at `address`. Must be called on the
-    /// asynchronous runtime.
+    /// Creates a client of node `target` at `address`. With 0 any node may answer. Must be called
+    /// on the asynchronous runtime.
     pub fn new(
         dialer: Arc<dyn Dialer>,
         identity: Arc<Identity>,
@@ -98,7 +92,6 @@ impl CallClient {
         CallClient { asked }
     }
 
-    /// Asks, and waits for the answer no longer than `limit`.
     pub async fn ask(&self, request: Request, limit: Duration) -> Result<Bytes, CallError> {
         let deadline = Instant::now() + limit;
         let (tell, told) = oneshot::channel();
@@ -113,8 +106,8 @@ impl CallClient {
         tokio::time::timeout_at(deadline, answer).await.unwrap_or(Err(CallError::Late))
     }
 
-    /// The same for a question whose answer may take long: whoever answers nothing else meanwhile, as
-    /// a machine that was switched off, is not waited for.
+    /// Sends a request that may take long. It also fails when the peer stops answering other
+    /// requests, like a machine that was switched off.
     pub async fn ask_patiently(
         &self,
         request: Request,
@@ -123,7 +116,7 @@ impl CallClient {
         let is_gone = async {
             loop {
                 tokio::time::sleep(limits::PEER_SILENCE_MAX).await;
-                let there = Request::of(Question::There, Bytes::new());
+                let there = Request::of(Question::Ping, Bytes::new());
                 match self.ask(there, limits::PEER_SILENCE_MAX).await {
                     Ok(_) | Err(CallError::Refused(_)) => {}
                     Err(error) => return error,
@@ -138,7 +131,7 @@ impl CallClient {
     }
 }
 
-/// Tells everybody who waits that the peer was not reached.
+/// Fails all waiting requests, because the peer was not reached.
 fn fail(error: &Arc<ConnectError>, first: Asked, questions: &mut mpsc::Receiver<Asked>) {
     let mut next = Some(first);
     while let Some(asked) = next {
@@ -147,11 +140,11 @@ fn fail(error: &Arc<ConnectError>, first: Asked, questions: &mut mpsc::Receiver<
     }
 }
 
-/// Asks over a connection until it breaks or nobody can ask any more.
+/// Sends requests over a connection until it breaks or all clients are dropped.
 async fn ask(connection: Connection, first: Asked, questions: &mut mpsc::Receiver<Asked>) {
     let mut waiting = BTreeMap::new();
     if let Err(error) = exchange(connection, first, questions, &mut waiting).await {
-        tracing::debug!(%error, "request connection to a peer ended");
+        tracing::debug!(%error, "the connection for requests to a peer ended");
     }
     for (_, answer) in waiting {
         let answer: Waiting = answer;

@@ -1,14 +1,14 @@
-//! Changes of the membership: who is a member, in which role, at which address. One at a time, on
-//! the leader; each is finished in a task of its own, whoever asked for it. A member that is to
-//! vote is caught up before that, in nobody's way.
+//! Changes of the membership: members, roles and addresses. They run on the leader, one at a time.
+//! Each runs to its end in a separate task, even if the caller stops waiting. A member catches up
+//! before it gets a vote, and does not block other changes meanwhile.
 //!
-//! openraft knows voters and learners. Stand-bys and spares are learners both; which of the two
-//! one is stands beside its address. A change of the voters goes through a joint membership, and a
-//! leader that finds one left by its predecessor ends it first.
+//! openraft knows voters and learners. Stand-bys and spares are both learners, and their role is
+//! stored with their address. A change of the voters uses a joint membership. A new leader first
+//! ends a joint membership that the previous leader left.
 //!
-//! Who should have which role is decided elsewhere.
+//! Other modules decide which member should have which role.
 //!
-//! *Invariant*: there is always a voter, and nobody becomes one who has not caught up.
+//! *Invariant*: there is always a voter, and a member gets a vote only after it has caught up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -23,73 +23,66 @@ use tokio::time::Instant;
 use super::core::Core;
 use super::messages::Refusal;
 use super::types::{Peer, TypeConfig, leading_term};
-use crate::base::planted::{Bug, planted};
-use crate::base::{Fate, MemberInfo, NodeId, Role, address, limits};
+use quire_base::planted::{Bug, planted};
+use quire_base::{Fate, MemberInfo, NodeId, Role, address, limits};
 
-/// A change that is not committed in this time may or may not be.
+/// After this time the outcome of an uncommitted change is unknown.
 const COMMIT_MAX: Duration = Duration::from_secs(30);
 
-/// Who may wait for the change before waits this long.
+/// Longest wait for the previous change.
 const TURN_MAX: Duration = Duration::from_secs(30);
 
-/// A member that is being caught up and says nothing this long is given up for now.
+/// The leader stops catching up a member that does not answer for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
-/// A round of catching up that takes less is the last: the next one would as well.
+/// A shorter round of catching up is the last one, because the next would be short too.
 const ROUND_MAX: Duration = Duration::from_millis(200);
 
-/// Rounds of catching up: beyond it the member is too slow to vote.
+/// After this many rounds the member is too slow to vote.
 const ROUNDS_MAX: usize = 100;
 
-/// How often a member's progress is looked at.
+/// Interval between two looks at a member's progress.
 const LOOK: Duration = Duration::from_millis(10);
 
-/// A voter that is there answers within this time.
+/// A running voter answers within this time.
 const ANSWERS_MAX: Duration = Duration::from_secs(2);
 
-/// Why the membership was not changed. The texts are dqlite's where it has one.
+/// Reason why the membership was not changed. The texts are dqlite's where dqlite has one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeFailure {
-    /// Another node leads.
     #[error("not leader")]
     NotLeader,
-    /// Leadership was lost on the way: the change may be made or not.
+    /// Leadership was lost during the change. The change may still be committed.
     #[error("server has lost leadership")]
     LeadershipLost,
-    /// There is another change on its way.
     #[error("a configuration change is already in progress")]
     InProgress,
-    /// The member has that role.
+    /// The member already has that role.
     #[error("server role is not valid")]
     RoleNotValid,
-    /// No such member, to an assignment of a role.
+    /// A role was assigned to an unknown member.
     #[error("Resource not found")]
     NotFound,
-    /// No such member, or none that this can be done to.
+    /// The member is unknown, or this change does not apply to it.
     #[error("server ID is not valid")]
     IdNotValid,
-    /// A member has that id.
     #[error("server ID already in use")]
     IdInUse,
-    /// A member has that address.
     #[error("server address already in use")]
     AddressInUse,
-    /// There would be no voter.
+    /// The change would leave no voter.
     #[error("node {0} is the only voter: make another one a voter first")]
     LastVoter(NodeId),
-    /// The other node did not take over leadership.
     #[error("leadership transfer failed")]
     TransferFailed,
-    /// It does not answer, or too slowly.
-    #[error("node {0} was not caught up and keeps its role: {1}")]
+    #[error("node {0} has not caught up and keeps its role: {1}")]
     NotCaughtUp(NodeId, &'static str),
-    /// Anything else; nothing was changed.
+    /// Any other reason. Nothing was changed.
     #[error("{0}")]
     Refused(String),
 }
 
 impl ChangeFailure {
-    /// What the leader refused with.
     pub fn told(refusal: Refusal) -> ChangeFailure {
         match refusal.fate {
             Fate::RetryElsewhere => ChangeFailure::NotLeader,
@@ -99,12 +92,11 @@ impl ChangeFailure {
         }
     }
 
-    /// Whether the same may be done a moment later.
-    pub fn passes(&self) -> bool {
+    /// True when a retry may succeed a moment later.
+    pub fn is_temporary(&self) -> bool {
         self.fate() != Fate::Reject
     }
 
-    /// What to do about it.
     pub fn fate(&self) -> Fate {
         match self {
             ChangeFailure::NotLeader => Fate::RetryElsewhere,
@@ -118,17 +110,17 @@ impl ChangeFailure {
 type Change = ChangeMembers<NodeId, Peer>;
 type Changed = Result<(), ChangeFailure>;
 
-/// Whether a change waits for the one before it.
+/// Reaction of a change to another one that is still running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Turn {
-    /// No: it is refused then.
+    /// The change is refused.
     Now,
-    /// For a while.
+    /// The change waits for a while.
     Wait,
 }
 
 impl Core {
-    /// Adds a member, as a spare.
+    /// Adds a member as a spare.
     pub async fn add(&self, id: NodeId, address: &str, turn: Turn) -> Changed {
         let address = address.to_owned();
         self.in_turn(turn, move |core| async move {
@@ -142,8 +134,8 @@ impl Core {
         .await
     }
 
-    /// Gives a member another role; one that is to vote is caught up first, while other changes
-    /// may be made.
+    /// Gives a member another role. A member catches up before it gets a vote, and other changes
+    /// may run meanwhile.
     pub async fn assign(&self, id: NodeId, role: Role, turn: Turn) -> Changed {
         if role == Role::Voter {
             self.leading()?;
@@ -154,7 +146,7 @@ impl Core {
             let member = core.member_without(role, id)?;
             let only = BTreeSet::from([id]);
             if role == Role::Voter {
-                // It waited for its turn, and a little was written meanwhile.
+                // The leader may have written a few entries while this change waited.
                 core.catch_up_to(id, core.leading()?, core.progress().0, SILENCE_MAX).await?;
                 return core.change(Change::AddVoterIds(only), true).await;
             }
@@ -170,8 +162,8 @@ impl Core {
         .await
     }
 
-    /// Has `new` vote instead of `old`, which becomes a spare: in one change of the voters, so that no
-    /// write is on fewer disks, or needs more members, meanwhile.
+    /// Gives `new` a vote and makes the voter `old` a spare. Both happen in one change of the
+    /// voters. So no write is on fewer disks, or needs more members, meanwhile.
     pub async fn swap(&self, old: NodeId, new: NodeId, turn: Turn) -> Changed {
         self.leading()?;
         self.member_without(Role::Voter, new)?;
@@ -190,7 +182,6 @@ impl Core {
         .await
     }
 
-    /// Removes a member.
     pub async fn remove(&self, id: NodeId, turn: Turn) -> Changed {
         self.in_turn(turn, move |core| async move {
             let member = core.member(id).ok_or(ChangeFailure::IdNotValid)?;
@@ -205,9 +196,9 @@ impl Core {
         .await
     }
 
-    /// Takes the vote of a member that may have forgotten what it acknowledged: it becomes a spare. Also
-    /// for one that had no vote there is a new entry, so that nobody takes it for caught up by what it
-    /// acknowledged before.
+    /// Removes the vote of a member that may have forgotten its acknowledgements, and makes it a
+    /// spare. Also writes a new entry if the member had no vote. Otherwise its old acknowledgements
+    /// could make it look caught up.
     pub async fn take_vote(&self, id: NodeId, address: &str) -> Changed {
         let peer = Peer::spare(address);
         self.in_turn(Turn::Wait, move |core| async move {
@@ -226,8 +217,8 @@ impl Core {
         .await
     }
 
-    /// Writes down where a member is now. Whoever asks for it knows that the member is there, also
-    /// where the address is another one's still: members may have swapped theirs.
+    /// Stores the current address of a member. The caller knows that the member is there. The
+    /// address may still belong to another member, because members may have swapped addresses.
     pub async fn set_address(&self, id: NodeId, address: &str) -> Changed {
         let address = address.to_owned();
         self.in_turn(Turn::Wait, move |core| async move {
@@ -241,7 +232,7 @@ impl Core {
         .await
     }
 
-    /// Ends a change of the voters that a leader before this one began, if there is one.
+    /// Ends a change of the voters that a previous leader began.
     pub async fn finish_change(&self) -> Changed {
         if !self.is_joint() {
             return Ok(());
@@ -249,8 +240,7 @@ impl Core {
         self.in_turn(Turn::Now, |_| async { Ok(()) }).await
     }
 
-    /// How many entries each other member is behind this leader; one that has answered nothing
-    /// yet is not in it.
+    /// Number of entries that each other member lacks. Contains only members that have answered.
     pub fn lags(&self) -> BTreeMap<NodeId, u64> {
         let metrics = self.metrics.borrow_watched();
         let last = metrics.last_log_index.map_or(0, |index| index + 1);
@@ -262,13 +252,13 @@ impl Core {
             .collect()
     }
 
-    /// Waits until the member `id` has all that this leader has, or this node does not lead any more.
+    /// Waits until member `id` has all entries of this leader, or until this node does not lead.
     pub async fn wait_level(&self, id: NodeId) {
         let mut metrics = self.metrics.clone();
         while self.lags().get(&id).is_some_and(|lag| *lag > 0) && metrics.changed().await.is_ok() {}
     }
 
-    /// Runs one change when no other one is on its way, to its end.
+    /// Runs one change to its end, after the previous one.
     async fn in_turn<F>(&self, turn: Turn, change: impl FnOnce(Core) -> F) -> Changed
     where
         F: Future<Output = Changed> + Send + 'static,
@@ -276,7 +266,7 @@ impl Core {
         let alone = self.take_turn(turn).await?;
         let core = self.clone();
         let change = change(core.clone());
-        // Who asked may go away; half a change must not be left for that.
+        // The caller may stop waiting, but must not leave half a change.
         let task = self.runtime.spawn(async move {
             let _alone = alone;
             if core.is_joint() {
@@ -300,7 +290,6 @@ impl Core {
         }
     }
 
-    /// The term that this node leads.
     fn leading(&self) -> Result<u64, ChangeFailure> {
         leading_term(&self.metrics.borrow_watched()).ok_or(ChangeFailure::NotLeader)
     }
@@ -309,7 +298,7 @@ impl Core {
         self.view().members.into_iter().find(|member| member.id == id)
     }
 
-    /// A member that is to get a role which it must not have yet.
+    /// Returns the member `id`. Fails if it already has `role`.
     fn member_without(&self, role: Role, id: NodeId) -> Result<MemberInfo, ChangeFailure> {
         let member = self.member(id).ok_or(ChangeFailure::NotFound)?;
         match member.role == role {
@@ -318,7 +307,7 @@ impl Core {
         }
     }
 
-    /// Whether a change of the voters is on its way.
+    /// True while a change of the voters is unfinished.
     pub fn is_joint(&self) -> bool {
         let server = self.server.borrow_watched();
         server.membership_config.membership().get_joint_config().len() > 1
@@ -341,8 +330,8 @@ impl Core {
         }
     }
 
-    /// Without `id` the voters must still have a majority that answers: a change that takes the
-    /// last one away can never be committed, nor taken back.
+    /// Checks that a majority of the voters answers without `id`. Otherwise the change could never
+    /// be committed or undone.
     async fn check_rest_answers(&self, id: NodeId) -> Changed {
         if planted(Bug::MajorityUnchecked) {
             return Ok(());
@@ -351,7 +340,7 @@ impl Core {
         loop {
             self.leading()?;
             let silences = self.silences();
-            // To something that was sent since: who was there a moment ago may be gone.
+            // Counts only answers to newer messages, because a voter may have stopped a moment ago.
             let answers = |member: &MemberInfo| {
                 let silence = silences.get(&member.id).copied().flatten();
                 let heard = silence.is_some_and(|silence| silence < began.elapsed());
@@ -367,8 +356,8 @@ impl Core {
                 let silent: Vec<String> =
                     silent.iter().map(|member| member.id.to_string()).collect();
                 return Err(ChangeFailure::Refused(format!(
-                    "without node {id} too few voters answer (silent: node {}), and no change could be \
-                     committed any more: start them, or remove those that are gone first",
+                    "without node {id}, the voters that answer are no majority (no answer from \
+                     node {}): start these nodes, or remove them first",
                     silent.join(", ")
                 )));
             }
@@ -399,7 +388,7 @@ impl Core {
         }
     }
 
-    /// Waits until a member has about all that this leader has.
+    /// Waits until a member has almost all entries of this leader.
     async fn catch_up(&self, id: NodeId) -> Changed {
         let term = self.leading()?;
         for _ in 0..ROUNDS_MAX {
@@ -410,11 +399,10 @@ impl Core {
                 return Ok(());
             }
         }
-        Err(ChangeFailure::NotCaughtUp(id, "it is too slow for what is written"))
+        Err(ChangeFailure::NotCaughtUp(id, "new entries arrive faster than it receives them"))
     }
 
-    /// Waits until a member has the entry `target`; no longer than `stall_max` while it gets
-    /// nothing new at all.
+    /// Waits until a member has the entry `target`. Fails after `stall_max` without a new entry.
     async fn catch_up_to(
         &self,
         id: NodeId,
@@ -441,8 +429,8 @@ impl Core {
             if moved.elapsed() > stall_max {
                 return Err(ChangeFailure::NotCaughtUp(
                     id,
-                    "it answers, and has got nothing new for too long: its log says whether it \
-                     is still receiving a snapshot, or has no room for one; try again then",
+                    "it answers, but has received no new entry for too long. Its log says if it is \
+                     receiving a snapshot, or if its disk is full. Try again afterwards",
                 ));
             }
             let silence = self.silences().get(&id).copied().flatten();
@@ -453,7 +441,7 @@ impl Core {
         }
     }
 
-    /// The last entry that a member is known to have.
+    /// Index of the last entry that a member is known to have.
     fn matched(&self, id: NodeId) -> Option<u64> {
         let metrics = self.metrics.borrow_watched();
         metrics.replication.as_ref()?.get(&id)?.as_ref().map(|matched| matched.index)

@@ -1,14 +1,13 @@
-//! The commands of the replicated state machine, in bytes: some deltas, a part of a large one,
-//! the end of an unfinished one, or a new database.
+//! Encoding of the state machine's commands. A command applies deltas, stores a part of a large
+//! delta, discards an unfinished delta, or creates a database.
 //!
-//! *Invariant*: decoding is total and copies no delta.
+//! *Invariant*: decoding never panics and copies no delta.
 
 use bytes::Bytes;
 
-use crate::base::{DatabaseId, DatabaseName, DeltaId};
-use crate::codec::{Malformed, Reader, put_bytes_u32};
-use crate::pages::Part;
-use crate::pages::page::is_page_size;
+use quire_base::codec::{Malformed, Reader, put_bytes_u32};
+use quire_base::{DatabaseId, DatabaseName, DeltaId};
+use quire_store::pages::{Part, is_page_size};
 
 use super::types::Command;
 
@@ -17,38 +16,31 @@ const CREATE: u8 = 2;
 const PART: u8 = 3;
 const DISCARD: u8 = 4;
 
-/// Bytes that a delta costs in a command beyond its own.
+/// Bytes that a command adds to each delta.
 pub const DELTA_OVERHEAD_BYTES: usize = 4;
 
-/// A decoded command.
 #[derive(Debug)]
 pub enum Decoded<'a> {
-    /// Deltas, each of some database, to be applied in this order.
+    /// Deltas of any databases, to apply in this order.
     Deltas(Vec<&'a [u8]>),
-    /// A database is created, with pages of this size.
     Create {
-        /// Its name.
         name: DatabaseName,
-        /// Bytes in a page.
         page_size: usize,
     },
-    /// A part of a delta that is too large for an entry.
+    /// A part of a delta that is too large for one entry.
     Part(Part<'a>),
-    /// The parts of this delta so far are of no use: the others will not come.
+    /// Discards the parts of this delta, because the others will not come.
     Discard {
-        /// Which database.
         database: DatabaseId,
-        /// The delta's id.
         id: DeltaId,
     },
 }
 
-/// A command that carries deltas.
 pub fn deltas(deltas: &[Bytes]) -> Command {
     let bytes: usize = deltas.iter().map(|delta| delta.len() + DELTA_OVERHEAD_BYTES).sum();
     let mut out = Vec::with_capacity(bytes + 5);
     out.push(DELTAS);
-    // The run-ahead window bounds their number, and an entry's bound their bytes.
+    // The run-ahead window bounds their number, and the limit of an entry bounds their bytes.
     out.extend_from_slice(&u32::try_from(deltas.len()).unwrap_or(u32::MAX).to_le_bytes());
     for delta in deltas {
         let fits = put_bytes_u32(&mut out, delta);
@@ -57,7 +49,6 @@ pub fn deltas(deltas: &[Bytes]) -> Command {
     Command(out.into())
 }
 
-/// A command that creates a database.
 pub fn create(name: &DatabaseName, page_size: usize) -> Command {
     let mut out = vec![CREATE];
     let fits = put_bytes_u32(&mut out, name.as_str().as_bytes());
@@ -66,7 +57,6 @@ pub fn create(name: &DatabaseName, page_size: usize) -> Command {
     Command(out.into())
 }
 
-/// A command that carries a part of a delta.
 pub fn part(part: &Part<'_>) -> Command {
     let mut out = Vec::with_capacity(part.bytes.len() + 34);
     out.push(PART);
@@ -78,7 +68,6 @@ pub fn part(part: &Part<'_>) -> Command {
     Command(out.into())
 }
 
-/// A command that discards the parts of a delta whose others will not come.
 pub fn discard(database: DatabaseId, id: DeltaId) -> Command {
     let mut out = vec![DISCARD];
     put_delta(database, id, &mut out);
@@ -95,12 +84,11 @@ fn read_delta(reader: &mut Reader<'_>) -> Result<(DatabaseId, DeltaId), Malforme
     Ok((reader.u64()?, DeltaId { term: reader.u64()?, sequence: reader.u64()? }))
 }
 
-/// Whether this build knows that kind of command.
+/// True when this build knows that kind of command.
 pub fn is_known(bytes: &[u8]) -> bool {
     matches!(bytes.first(), Some(&(DELTAS | CREATE | PART | DISCARD)))
 }
 
-/// Reads a command.
 pub fn decode(bytes: &[u8]) -> Result<Decoded<'_>, Malformed> {
     let mut reader = Reader::new(bytes);
     let decoded = match reader.u8()? {
@@ -133,7 +121,7 @@ pub fn decode(bytes: &[u8]) -> Result<Decoded<'_>, Malformed> {
             Decoded::Discard { database, id }
         }
         _ => {
-            return Err(Malformed { offset: 0, what: "a kind of command that this version knows" });
+            return Err(Malformed { offset: 0, what: "a command of a known kind" });
         }
     };
     reader.finish()?;
@@ -164,7 +152,7 @@ mod tests {
         assert!(matches!(decode(&bytes), Ok(Decoded::Discard { database: 7, id: of }) if of == id));
     }
 
-    /// The bytes that docs/format.md draws.
+    /// The expected bytes are those of docs/format.md.
     #[test]
     fn the_bytes_are_the_drawn_ones() {
         let Command(bytes) = deltas(&[Bytes::from_static(b"one"), Bytes::from_static(b"four")]);

@@ -1,46 +1,52 @@
-//! openraft's settings: the ones that safety needs, the ones that fit our log, and the timing.
+//! openraft's settings and timing.
 //!
 //! # Timing, as openraft computes it
 //!
 //! With `h` the heartbeat interval, `[min, max)` the election timeout and a tick every `h * 13/64`:
 //!
-//! - The *lease* is `max`, for both sides. A follower renews it whenever a request of the leader
-//!   *arrives*. The leader's own runs from the *sending* of the newest request that a quorum has
-//!   acknowledged, and an acknowledgement, even of a heartbeat, is given only when all that was
-//!   appended before it is on the follower's disk. Without it the leader refuses writes
-//!   (`LeaseExpired`) but stays leader and goes on by itself when acknowledgements come back.
-//! - A follower campaigns when `lease + timeout` have passed since the last request arrived, the
-//!   timeout drawn anew from `[min, max)` for each campaign: after at least `max + min`, at most
-//!   `2 * max` and a tick. A campaign is a pre-vote, then a vote: two round trips and one fsync
-//!   at each end; then the new leader's first entry has to be committed.
-//! - A campaign that fails (split, or refused by a lease) is repeated after another drawn timeout.
-//!   One that is refused because its log is shorter waits `2 * max` more, which gives the other
-//!   follower its turn; so does a restarted node for the time of its guard ([`super::lease`]).
+//! - The *lease* lasts `max`, on leader and followers. A follower renews it when a request of the
+//!   leader *arrives*. The leader's lease runs from the *sending* of the newest request that a
+//!   quorum has acknowledged.
+//! - A follower acknowledges a request, even a heartbeat, only after all earlier appends are on its
+//!   disk.
+//! - A leader without a lease refuses writes (`LeaseExpired`) but stays leader. It accepts writes
+//!   again when acknowledgements arrive.
+//! - A follower campaigns when `lease + timeout` have passed since the leader's last request. It
+//!   draws the timeout from `[min, max)` for each campaign. So it waits at least `max + min`, and
+//!   at most `2 * max` and a tick.
+//! - A campaign is a pre-vote, then a vote: two round trips and one fsync at each end. Then the new
+//!   leader's first entry has to be committed.
+//! - A campaign fails if the votes split or a lease refuses it. The node repeats it after another
+//!   timeout.
+//! - A node with a shorter log than the others waits `2 * max` more, so that another follower
+//!   campaigns first. A restarted node waits until its guard ends ([`super::lease`]).
 //!
-//! So writes come back after the leader is killed within `2 * max` plus a few round trips, and
-//! within `3 * max` where the first campaign fails: 0.9 s and 1.4 s by default, inside the 3 s
-//! that the node promises. In the middle it is `max`, the sooner of two timeouts, and what votes
-//! and clients take: less than the 1 s that is promised. `max` above 0.5 s would break that promise;
-//! `max` much below breaks leases on machines whose disks stall. Measured on two cores with ten
-//! other busy processes, over 30 kills each: 1.5 s with timeouts of 400 to 800 ms, 0.96 s with 250
-//! to 500, 0.88 s with these; and with these a minute of full load had no election.
+//! After the leader is killed, writes resume within `2 * max` plus a few round trips. If the first
+//! campaign fails, they resume within `3 * max`. By default this is 0.9 s and 1.4 s, and the node
+//! promises 3 s. The median is `max`, the shorter of two timeouts, and the time for votes and
+//! clients. It must stay below the promised 1 s, so `max` must not exceed 0.5 s. A much smaller
+//! `max` breaks leases on machines with slow disks.
 //!
-//! *Invariant*: nobody else builds an openraft configuration.
+//! Measured medians of 30 kills each, on two cores with ten other busy processes:
+//!
+//! - timeouts of 400 to 800 ms: 1.5 s
+//! - timeouts of 250 to 500 ms: 0.96 s
+//! - the defaults: 0.88 s, and no election in a minute of full load
+//!
+//! *Invariant*: only this module builds an openraft configuration.
 
 use std::time::Duration;
 
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
-use crate::base::planted::{Bug, planted};
+use quire_base::planted::{Bug, planted};
 
-/// The intervals of heartbeats and elections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
-    /// The leader sends a heartbeat this often.
+    /// Interval of the leader's heartbeats.
     pub heartbeat: Duration,
-    /// The shortest election timeout.
     pub election_min: Duration,
-    /// The (excluded) longest election timeout, which is also the lease.
+    /// Longest election timeout (excluded). The lease is equally long.
     pub election_max: Duration,
 }
 
@@ -54,33 +60,32 @@ impl Default for Timeouts {
     }
 }
 
-/// Clocks of two nodes may differ in speed by one part in this many; a lease is waited out with
-/// that much more.
+/// Assumed largest difference in speed between the clocks of two nodes: one part in this many.
 const CLOCK_DRIFT_PARTS: u32 = 10;
 
-/// How long a leader may rely on a lease that was granted for so long.
+/// Time for which a leader may rely on a granted `lease`.
 pub fn without_drift(lease: Duration) -> Duration {
     lease - lease / CLOCK_DRIFT_PARTS
 }
 
 impl Timeouts {
-    /// The leader's lease, as granted by each follower.
+    /// Lease that each follower grants the leader.
     pub fn lease(&self) -> Duration {
         self.election_max
     }
 
-    /// How long a node that forgot its leases waits, drift included.
+    /// Waiting time of a node that forgot its leases, drift included.
     pub fn lease_guard(&self) -> Duration {
         self.lease() + self.lease() / CLOCK_DRIFT_PARTS
     }
 
-    /// From the last message of a killed leader to the second campaign at the latest.
+    /// Longest time from the last message of a killed leader to the second campaign.
     pub fn failover_max(&self) -> Duration {
         self.lease() + 2 * self.election_max + self.heartbeat * 13 / 64
     }
 }
 
-/// openraft's configuration. Fails where the intervals make no sense together.
+/// Builds openraft's configuration. Fails if the intervals contradict each other.
 pub fn raft_config(timeouts: &Timeouts) -> Result<Config, ConfigError> {
     Config {
         cluster_name: "quire".to_owned(),
@@ -88,34 +93,33 @@ pub fn raft_config(timeouts: &Timeouts) -> Result<Config, ConfigError> {
         election_timeout_min: millis(timeouts.election_min),
         election_timeout_max: millis(timeouts.election_max),
 
-        // Safety. A restored leader goes on in its old term with its old first entry, and answers
-        // linearizable reads from before writes that were acknowledged.
+        // Safety: a restored leader would continue in its old term with its old first entry. Its
+        // linearizable reads could then miss acknowledged writes.
         enable_leader_restore: Some(planted(Bug::LeaderRestored)),
-        // A node that comes back from a partition must not raise the term of a healthy cluster.
+        // Without a pre-vote, a node back from a partition raises the term of a healthy cluster.
         enable_pre_vote: Some(true),
-        // A follower whose very last record is damaged cannot tell it from one that was cut off,
-        // and starts without an entry that it may have acknowledged. That copy is lost either
-        // way; the leader has to send it again. Refusing gives nothing: openraft's leader would
-        // not send that follower anything any more, and with debug assertions it panics, until
-        // the next leader, which remembers nothing, sends it all the same.
+        // A follower cannot tell a damaged last record from one that was cut off. So it may start
+        // without an entry that it acknowledged. The leader has to send that entry again in any
+        // case. A refusal would only stop replication to this follower until the next leader. With
+        // debug assertions openraft's leader would panic.
         allow_log_reversion: Some(true),
-        // What a snapshot covers is the durable checkpoint, built when there is one; and the log
-        // is purged by bytes, by us: the policy of openraft counts entries. With this much to be
-        // kept it never purges by itself.
+        // A snapshot covers the durable checkpoint and is built when there is one. This node purges
+        // the log by bytes, but openraft's policy counts entries. With this value openraft never
+        // purges by itself.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
 
-        // A leader without a quorum stays silent about it. The probe would make it stop its
-        // heartbeats and force an election even where both followers merely waited for their
-        // disks; what it helps against needs a cluster of an even number of nodes.
+        // After the loss of a quorum the probe would stop heartbeats and force an election. It
+        // would do so even if both followers only wait for their disks. The probe helps only
+        // clusters with an even number of nodes.
         quorum_loss_probe_interval: None,
 
-        // One request carries what one read of the log gives, which is bounded by bytes.
+        // One request carries the entries of one read of the log, which is bounded by bytes.
         max_payload_entries: 4096,
         max_append_entries: Some(4096),
         // Replication reads from the log's cache while the append is being synced.
         broadcast_submitted_on_append: Some(true),
-        // Apply never waits, but it may be slow for a moment; a full channel stops heartbeats.
+        // Apply may be slow for a moment. A full channel would stop heartbeats.
         state_machine_channel_size: Some(16_384),
         ..Config::default()
     }
@@ -145,8 +149,8 @@ mod tests {
         assert!(left >= Duration::from_millis(500), "{left:?} left for votes and the first entry");
     }
 
-    /// The lease, the sooner of the two followers' timeouts on an average, and what is left for a
-    /// tick, votes, the first entry and the client that looks for the leader.
+    /// A typical failover takes the lease and the shorter timeout of two followers. The rest must
+    /// suffice for a tick, votes, the first entry and the client's search for the leader.
     #[test]
     fn in_the_middle_they_come_back_within_a_second() {
         let timeouts = Timeouts::default();

@@ -1,12 +1,11 @@
-//! A connection between nodes: reading frames off a stream and writing queued frames to it, and
-//! opening one (dial, preamble, hello).
+//! Connections between nodes: opens them, reads frames and writes queued frames.
 //!
-//! Reading and writing may be cut off at any await and taken up again: what has been read so far
-//! and what is still to be written are in [`Connection`], not in a future. So one task can wait
-//! for "a frame came, or there is room to write, or there is something new to send".
+//! Reading and writing can be cancelled at any await and continued later. The partial state is in
+//! [`Connection`], not in a future. So one task can wait for a frame, for room to write and for new
+//! data at the same time.
 //!
-//! *Invariant*: frames leave in the order in which they were queued, and no body is handed out
-//! that does not match its checksum.
+//! *Invariant*: frames leave in the order in which they were queued. Every returned body matches
+//! its checksum.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -29,19 +28,17 @@ use super::frames::{
     Standing, VERSION, kind,
 };
 use super::promises::Promises;
-use crate::base::{MemberInfo, NodeId, address, limits};
+use quire_base::{MemberInfo, NodeId, address, limits};
 
-/// A stream of bytes to or from another node: TCP, TLS over it, or a test's pipe.
+/// Byte stream to another node: TCP, TLS over TCP, or a pipe in a test.
 pub trait PeerStream: AsyncRead + AsyncWrite + Send + Sync + Unpin + Any {}
 impl<S: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static> PeerStream for S {}
 
-/// Opens streams to other nodes.
 pub trait Dialer: Send + Sync + 'static {
-    /// Connects to `address` (`host:port`). The caller limits the time it may take.
+    /// Connects to `address` (`host:port`). The caller sets the time limit.
     fn dial(&self, address: String) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>>;
 }
 
-/// Dials plain TCP, without delay of small writes and with keep-alive.
 pub struct TcpDialer;
 
 impl Dialer for TcpDialer {
@@ -54,8 +51,8 @@ impl Dialer for TcpDialer {
     }
 }
 
-/// Sets up a TCP connection of a node: no delay of small writes, and an end when the other machine
-/// has vanished.
+/// Sets up a TCP connection of a node. Small writes leave at once. The connection ends when the
+/// other machine vanishes.
 pub fn prepare_tcp(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let silence_ms = u32::try_from(limits::TCP_SILENCE_MAX.as_millis()).unwrap_or(u32::MAX);
@@ -66,18 +63,15 @@ pub fn prepare_tcp(stream: &TcpStream) -> io::Result<()> {
     Ok(())
 }
 
-/// Where a peer is: shared by all that dial it, and changed when the peer moves. Whatever is dialed
-/// next goes to the new place.
+/// Address of a peer, shared by all its clients. A new address applies to the next connection.
 #[derive(Clone)]
 pub struct PeerAddress(Arc<Mutex<String>>);
 
 impl PeerAddress {
-    /// Where the peer is now.
     pub fn get(&self) -> String {
         self.0.lock().clone()
     }
 
-    /// The peer has moved.
     pub fn set(&self, address: &str) {
         address.clone_into(&mut self.0.lock());
     }
@@ -89,28 +83,28 @@ impl From<String> for PeerAddress {
     }
 }
 
-/// Who this node is, to its peers, and who they are to it. The cluster is learned once, when it
+/// Identity of this node, and its knowledge of the members. The cluster is set once, when the node
 /// joins one.
 pub struct Identity {
     node: u64,
     cluster: AtomicU64,
     members: Mutex<Members>,
     promises: Promises,
-    /// After it has heard a leader, this node gives nobody else its vote for so long.
+    /// Lease that this node grants a leader, in milliseconds.
     lease_ms: AtomicU32,
 }
 
 #[derive(Default)]
 struct Members {
     standings: BTreeMap<NodeId, Standing>,
-    /// Why those of them refuse connections that do: it is said once.
+    /// Last refusal by each member, so that a repeated reason is logged once.
     refusals: BTreeMap<NodeId, String>,
-    /// Their leases, in milliseconds; 0 for one that does not say.
+    /// Leases in milliseconds; 0 for a member that reports none.
     leases: BTreeMap<NodeId, u32>,
 }
 
 impl Identity {
-    /// This node's id, and its cluster (0: none yet).
+    /// Creates the identity of `node`. `cluster` is 0 before the node joins one.
     pub fn new(node: u64, cluster: u64) -> Arc<Identity> {
         let cluster = AtomicU64::new(cluster);
         let (members, promises) = (Mutex::default(), Promises::default());
@@ -119,17 +113,15 @@ impl Identity {
         Arc::new(identity)
     }
 
-    /// Tells others this lease from now on.
     pub fn set_lease(&self, lease: Duration) {
         self.lease_ms.store(u32::try_from(lease.as_millis()).unwrap_or(0), Ordering::Relaxed);
     }
 
-    /// The lease that others are told.
     pub fn lease_ms(&self) -> u32 {
         self.lease_ms.load(Ordering::Relaxed)
     }
 
-    /// The shortest lease of the other voters; `None` where one of them has not told its own.
+    /// Shortest lease of the other voters; `None` if one of them has not reported its lease.
     pub fn shortest_lease(&self) -> Option<Duration> {
         let members = self.members.lock();
         let voters = members.standings.iter().filter(|(_, standing)| **standing == Standing::Votes);
@@ -142,28 +134,26 @@ impl Identity {
         shortest.map(|ms| Duration::from_millis(u64::from(ms)))
     }
 
-    /// This node's id.
     pub fn node(&self) -> u64 {
         self.node
     }
 
-    /// The cluster; 0 while there is none.
+    /// Cluster of this node; 0 before it joins one.
     pub fn cluster(&self) -> u64 {
         self.cluster.load(Ordering::Acquire)
     }
 
-    /// What it remembers of the members, and they of it.
     pub fn promises(&self) -> &Promises {
         &self.promises
     }
 
-    /// Joins `cluster`, for good. False when this node belongs to another one.
+    /// Joins `cluster` permanently. `false` if this node belongs to another cluster.
     pub fn join(&self, cluster: u64) -> bool {
         let joined = self.cluster.compare_exchange(0, cluster, Ordering::AcqRel, Ordering::Acquire);
         joined.is_ok() || joined == Err(cluster)
     }
 
-    /// Takes over what the membership says of the members.
+    /// Takes over the members and their roles from the membership.
     pub fn learn(&self, members: &[MemberInfo]) {
         let standing = |member: &MemberInfo| match member.votes() {
             true => Standing::Votes,
@@ -181,7 +171,7 @@ impl Identity {
         self.members.lock().standings.get(&node).copied().unwrap_or(Standing::Unknown)
     }
 
-    /// A member has answered a hello; what it refuses for another reason than before is logged.
+    /// Records a member's answer to a hello. Logs a refusal if its reason is new.
     fn note_answer(&self, node: NodeId, address: &str, refusal: Option<&str>) {
         let mut known = self.members.lock();
         let Some(reason) = refusal else {
@@ -191,18 +181,16 @@ impl Identity {
         let new = known.refusals.get(&node).is_none_or(|before| before != reason);
         if new && reason != NOT_LISTED && known.standings.contains_key(&node) {
             known.refusals.insert(node, reason.to_owned());
-            tracing::warn!(node, address, reason, "a member refuses connections of this node");
+            tracing::warn!(node, address, reason, "a member refuses connections from this node");
         }
     }
 }
 
-/// Bytes read from a stream at a time, when no larger body is under way.
+/// Bytes per read, except for the rest of a larger body.
 const READ_BYTES: usize = 64 << 10;
 
-/// Slices handed to one write.
 const WRITE_SLICES: usize = 64;
 
-/// The reading half.
 pub struct FrameReader {
     stream: ReadHalf<Box<dyn PeerStream>>,
     buffer: BytesMut,
@@ -211,8 +199,8 @@ pub struct FrameReader {
 }
 
 impl FrameReader {
-    /// The next frame's kind and body; `None` when the other side closed between two frames.
-    /// May be cut off at any await.
+    /// Returns the next frame's kind and body; `None` if the peer closed the stream between two
+    /// frames. Can be cancelled at any await.
     pub async fn next(&mut self) -> io::Result<Option<(u8, Bytes)>> {
         loop {
             if let Some(frame) = self.take()? {
@@ -238,8 +226,8 @@ impl FrameReader {
         }
     }
 
-    /// A frame from what has been read, if it is whole. A body gets an allocation of its own, so
-    /// that an entry which is kept does not keep its neighbours' frames.
+    /// Returns a frame if it was read completely. Each body has its own allocation, so that a kept
+    /// entry does not keep other frames in memory.
     fn take(&mut self) -> io::Result<Option<(u8, Bytes)>> {
         if self.partial.is_none() {
             let Some(header) = self.buffer.first_chunk::<HEADER_BYTES>() else { return Ok(None) };
@@ -261,7 +249,6 @@ impl FrameReader {
     }
 }
 
-/// The writing half, with the frames that wait for it.
 pub struct FrameWriter {
     stream: WriteHalf<Box<dyn PeerStream>>,
     queue: FrameQueue,
@@ -269,24 +256,22 @@ pub struct FrameWriter {
 }
 
 impl FrameWriter {
-    /// Queues a frame.
     pub fn push(&mut self, frame: Frame) {
         self.queue.push(frame);
         self.unflushed = true;
     }
 
-    /// Bytes that wait to be written.
     pub fn queued_bytes(&self) -> usize {
         self.queue.remaining()
     }
 
-    /// Whether [`FrameWriter::write_some`] has anything to do.
+    /// True when [`FrameWriter::write_some`] has anything to do.
     pub fn pending(&self) -> bool {
         self.unflushed
     }
 
-    /// Writes as many queued frames as one system call takes, or flushes behind the last of them.
-    /// May be cut off at any await. With nothing pending it never returns.
+    /// Writes queued frames with one system call, or flushes after the last one. Never returns if
+    /// nothing is pending. Can be cancelled at any await.
     pub async fn write_some(&mut self) -> io::Result<()> {
         if self.queue.has_remaining() {
             let written = {
@@ -308,7 +293,6 @@ impl FrameWriter {
         }
     }
 
-    /// Writes everything that is queued.
     pub async fn write_all(&mut self) -> io::Result<()> {
         while self.pending() {
             self.write_some().await?;
@@ -317,17 +301,13 @@ impl FrameWriter {
     }
 }
 
-/// Both halves.
 pub struct Connection {
-    /// What comes.
     pub reader: FrameReader,
-    /// What goes.
     pub writer: FrameWriter,
 }
 
 impl Connection {
-    /// A connection over `stream`, behind the preamble. Until it is admitted only short frames
-    /// are read.
+    /// Wraps `stream` after the preamble. Accepts only short frames until [`Connection::admit`].
     pub fn new(stream: Box<dyn PeerStream>) -> Connection {
         let (read, write) = tokio::io::split(stream);
         let reader = FrameReader {
@@ -340,66 +320,50 @@ impl Connection {
         Connection { reader, writer }
     }
 
-    /// The other side is known: frames of full size are read from here on.
+    /// Accepts frames of full size from now on, because the peer is known.
     pub fn admit(&mut self) {
         self.admit_up_to(limits::PEER_FRAME_BYTES_MAX);
     }
 
-    /// The other side is known: bodies of up to `body_bytes_max` are read from here on.
+    /// Accepts bodies of up to `body_bytes_max` from now on, because the peer is known.
     pub fn admit_up_to(&mut self, body_bytes_max: usize) {
         self.reader.body_bytes_max = body_bytes_max;
     }
 
-    /// The next frame; an end of the stream is an error here.
+    /// Returns the next frame. An end of the stream is an error.
     pub async fn expect(&mut self) -> io::Result<(u8, Bytes)> {
         self.reader.next().await?.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
     }
 
-    /// The stream itself, for another protocol behind the hello.
+    /// Returns the stream, for another protocol after the hello.
     pub fn into_stream(self) -> io::Result<Box<dyn PeerStream>> {
         let Connection { reader, writer } = self;
         if !reader.buffer.is_empty() || reader.partial.is_some() || writer.pending() {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "bytes behind the hello"));
+            let what = "unexpected bytes after the hello";
+            return Err(io::Error::new(io::ErrorKind::InvalidData, what));
         }
         Ok(reader.stream.unsplit(writer.stream))
     }
 
-    /// Writes a frame, and all that was queued before it.
+    /// Writes a frame and all frames queued before it.
     pub async fn send(&mut self, frame: Frame) -> io::Result<()> {
         self.writer.push(frame);
         self.writer.write_all().await
     }
 }
 
-/// Why there is no connection.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
-    /// The address could not be reached, or not in time.
     #[error("cannot reach {address}: {error}")]
-    Unreachable {
-        /// Where.
-        address: String,
-        /// What the system said.
-        error: io::Error,
-    },
-    /// The node at that address belongs to another cluster.
+    Unreachable { address: String, error: io::Error },
     #[error("{address} belongs to another cluster")]
-    WrongCluster {
-        /// Where.
-        address: String,
-    },
-    /// The node at that address said no.
+    WrongCluster { address: String },
     #[error("{address} refused: {reason}")]
-    Refused {
-        /// Where.
-        address: String,
-        /// What it said.
-        reason: String,
-    },
+    Refused { address: String, reason: String },
 }
 
-/// Opens a connection to the node `to` (0: whoever is there) at `address`, within
-/// [`limits::PEER_CONNECT_TIMEOUT`]. One attempt: when to try again is the caller's affair.
+/// Connects to node `to` at `address`, within [`limits::PEER_CONNECT_TIMEOUT`]. With 0 any node may
+/// answer. Makes one attempt: the caller decides about retries.
 pub fn connect(
     dialer: &Arc<dyn Dialer>,
     identity: &Arc<Identity>,
@@ -430,7 +394,7 @@ pub fn connect(
             Ok((connection, Admission::Admitted { cluster, node, promise, lease_ms })) => {
                 let ours = identity.cluster();
                 if to != 0 && node != to {
-                    let reason = format!("node {node} answered, not node {to}");
+                    let reason = format!("expected node {to}, but node {node} answered");
                     return Err(ConnectError::Refused { address, reason });
                 }
                 if cluster != 0 && ours != 0 && cluster != ours {
@@ -438,7 +402,7 @@ pub fn connect(
                 }
                 identity.note_answer(to, &address, None);
                 identity.members.lock().leases.insert(node, lease_ms);
-                // It may ask, all the same; whoever asks for a vote looks again.
+                // A silent node may still connect. It checks its silence before it asks for a vote.
                 let _ = identity.promises.hear(identity.node(), promise);
                 Ok(connection)
             }
@@ -454,41 +418,39 @@ pub fn connect(
     }
 }
 
-/// What a node says to those of another cluster.
 const WRONG_CLUSTER: &str = "wrong cluster: this node belongs to another one";
 
-/// What a node without a cluster says to a member that would have it join without knowing yet
-/// whether it votes there, and a founder that has not begun its log. It passes: the one or the other is
-/// about to take up its membership.
+/// Temporary refusal, until the membership is known. A node without a cluster sends it to a member
+/// that does not know its role. A founder sends it before it has begun its log.
 pub const NOT_LISTED: &str =
     "this node belongs to no cluster yet, or is not listed as a member yet";
 
-/// What a voter says that comes back without its data: it caught up before it was let vote, so what
-/// it acknowledged and voted is lost.
+/// Refusal by a voter that returns without its data. It had caught up before it got its vote. So it
+/// has lost acknowledgements and votes.
 pub fn lost_its_data(node: NodeId) -> String {
     format!(
-        "node {node} has voted in this cluster, and its data directory is empty: it is let in when \
-         its vote has been taken away"
+        "node {node} has voted in this cluster, but its data directory is empty: it can join again \
+         when the leader has removed its vote"
     )
 }
 
-/// Whether a node that says this `hello` may come in, and to which channel; or why not.
+/// Returns the channel for the sender of `hello`, or the reason why it is refused.
 pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, String> {
     let ours = identity.cluster();
     if hello.version != VERSION {
-        return Err(format!("protocol version {} is not {VERSION}", hello.version));
+        return Err(format!("unknown protocol version {}, expected {VERSION}", hello.version));
     }
-    // First: in another cluster other nodes have the same ids.
+    // This check comes first, because other clusters use the same node ids.
     if hello.cluster != 0 && ours != 0 && hello.cluster != ours {
         return Err(WRONG_CLUSTER.to_owned());
     }
     let Some(channel) = hello.channel() else {
         return Err(format!("unknown channel {}", hello.channel));
     };
-    // A member's gate asks the leader, which may be the member itself.
+    // A member's schema gate asks the leader, which may be the member itself.
     let asks_itself = channel == Channel::Client;
     if hello.from == 0 || (hello.from == identity.node() && !asks_itself) {
-        return Err(format!("this is node {} itself", identity.node()));
+        return Err(format!("node {} cannot connect to itself", identity.node()));
     }
     if hello.to != identity.node() && hello.to != 0 {
         return Err(format!("this is node {}, not node {}", identity.node(), hello.to));
@@ -503,7 +465,8 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, String> {
         }
     };
     if !known {
-        return Err("only members append, send snapshots or use a client's channel".to_owned());
+        let why = "only members may append entries, send snapshots or use the clients' channel";
+        return Err(why.to_owned());
     }
     let appends = matches!(channel, Channel::Append | Channel::Snapshot);
     if let Err(silent) = identity.promises.hear(identity.node(), hello.promise)
@@ -511,7 +474,7 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, String> {
     {
         return Err(silent.to_string());
     }
-    // A new member is caught up, and so in the cluster durably, before it is made a voter.
+    // A new member stores its cluster durably before it becomes a voter.
     match hello.standing {
         Standing::Votes if ours == 0 => Err(lost_its_data(identity.node())),
         Standing::Unknown if ours == 0 && channel != Channel::Requests => {
@@ -521,11 +484,10 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, String> {
     }
 }
 
-/// The hello with which a connection began.
 pub async fn read_hello(connection: &mut Connection) -> io::Result<Hello> {
     match connection.expect().await? {
         (kind::HELLO, body) => Ok(Hello::decode(body)?),
-        _ => Err(io::Error::new(io::ErrorKind::InvalidData, "no hello")),
+        _ => Err(io::Error::new(io::ErrorKind::InvalidData, "the first frame is not a hello")),
     }
 }
 
@@ -534,7 +496,7 @@ mod tests {
     use super::super::frames::FrameBuilder;
     use super::super::promises::Promise;
     use super::*;
-    use crate::base::Role;
+    use quire_base::Role;
 
     fn hello(cluster: u64, from: u64, to: u64, channel: u8) -> Hello {
         let (standing, promise) = (Standing::DoesNotVote, Promise::default());
@@ -573,11 +535,11 @@ mod tests {
         assert!(joining.join(77) && joining.join(77) && !joining.join(78));
         assert!(admit(&joining, &hello(78, 1, 4, 1)).is_err());
         let voter = Hello { standing: Standing::Votes, ..hello(77, 1, 4, 2) };
-        assert_eq!(admit(&joining, &voter), Ok(Channel::Requests), "it was promoted meanwhile");
+        assert_eq!(admit(&joining, &voter), Ok(Channel::Requests), "the node votes by now");
     }
 
-    /// One node's election timeout was raised to some seconds, as a first step. It led, and answered
-    /// from its lease for so long; the others had elected another leader after half a second.
+    /// An operator raised one node's election timeout to some seconds. As leader that node answered
+    /// reads from its lease for so long. The others had elected another leader after half a second.
     #[test]
     fn the_shortest_lease_of_the_voters_counts() {
         let identity = Identity::new(1, 77);
@@ -586,16 +548,16 @@ mod tests {
         identity.learn(&[1, 2, 3].map(|id| member(id, Role::Voter)));
         let told = |node, ms| identity.members.lock().leases.insert(node, ms);
         told(2, 450);
-        assert_eq!(identity.shortest_lease(), None, "node 3 has said nothing");
+        assert_eq!(identity.shortest_lease(), None, "the lease of node 3 is unknown");
         told(3, 0);
-        assert_eq!(identity.shortest_lease(), None, "node 3 is of an earlier build");
+        assert_eq!(identity.shortest_lease(), None, "an earlier build reports no lease");
         told(3, 300);
         assert_eq!(identity.shortest_lease(), Some(Duration::from_millis(300)));
         identity.learn(&[member(1, Role::Voter), member(2, Role::Voter), member(3, Role::Spare)]);
         assert_eq!(identity.shortest_lease(), Some(Duration::from_millis(450)));
     }
 
-    /// A frame arrives whole although the reader was cut off again and again.
+    /// A frame arrives complete although the read is cancelled many times.
     #[tokio::test]
     async fn reading_may_be_cut_off_anywhere() {
         let (here, there) = tokio::io::duplex(1000);
@@ -625,8 +587,8 @@ mod tests {
         assert!(theirs.reader.next().await.unwrap().is_none());
     }
 
-    /// The system probed an idle connection after two hours: a machine that had lost its power kept
-    /// its sockets until then.
+    /// The system probed an idle connection only after two hours. Until then the sockets to a
+    /// machine without power stayed open.
     #[tokio::test]
     async fn a_machine_that_vanishes_is_noticed() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

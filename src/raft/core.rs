@@ -1,7 +1,7 @@
-//! The running consensus core as the rest of the node sees it: append in a term, ask for a read
-//! index, know who leads, change the membership.
+//! Interface of the running consensus core for the rest of the node. It appends commands in a term,
+//! gets read indexes, reports the leader and changes the membership.
 //!
-//! *Invariant*: `NotAppended` is said only of a command that is in no log.
+//! *Invariant*: `NotAppended` is returned only for a command that is in no log.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,9 +20,9 @@ use openraft::{Instant as _, ServerState};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
-use crate::base::{MemberInfo, NodeId, Role, limits};
-use crate::log::LogId;
-use crate::pages::Store;
+use quire_base::{MemberInfo, NodeId, Role, limits};
+use quire_store::log::LogId;
+use quire_store::pages::Store;
 
 use super::machine::Machine;
 use super::types::{
@@ -30,31 +30,27 @@ use super::types::{
     leading_term, log_id,
 };
 
-/// One wait for recovery.
 const RECOVERY_WAIT: Duration = Duration::from_secs(5);
 
-/// Leadership goes to a voter that was heard within this time, if there is one.
+/// A voter that answered within this time is preferred as successor.
 const SUCCESSOR_SILENCE_MAX: Duration = Duration::from_secs(1);
 
-/// openraft's core over our state machine.
 pub type Raft = RaftOf<Machine>;
 
-/// Why a command was not seen to be applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WriteFailure {
-    /// This node does not lead in that term (any more); the command is in no log.
+    /// This node does not lead in that term. The command is in no log.
     #[error("not leader")]
     NotAppended,
-    /// It may be in a log; whether it is or will be committed is not known.
+    /// The command may be in a log. It may still be committed.
     #[error("leadership lost")]
     Unknown,
 }
 
-/// A command on its way: queued for the log, not yet applied.
 pub struct Written(OneshotReceiverOf<TypeConfig, WriteResult>);
 
 impl Written {
-    /// Waits until it is applied here; what became of its parts.
+    /// Waits until the command is applied here. Returns the outcomes of its parts.
     pub async fn applied(self) -> Result<Vec<Outcome>, WriteFailure> {
         match self.0.await {
             Ok(Ok(response)) => Ok(response.data.outcomes),
@@ -64,25 +60,21 @@ impl Written {
     }
 }
 
-/// Who leads, as the core last said.
+/// Last known state of the core.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CoreView {
-    /// The term that this node is in.
     pub term: u64,
-    /// The leader it knows, with its address.
     pub leader: Option<(NodeId, String)>,
-    /// Whether that is this node, with a vote that a quorum granted.
+    /// True when this node leads with a vote that a quorum granted.
     pub leads: bool,
-    /// Who is a member.
     pub members: Vec<MemberInfo>,
-    /// Index of the last entry applied here.
+    /// Index of the last entry applied on this node.
     pub applied: Option<u64>,
-    /// What ended the core, if something did.
     pub fatal: Option<String>,
 }
 
-/// Whether this node leads. openraft's own `as_leader` goes by the saved vote alone, and so names
-/// a leader that was restarted as leader still.
+/// True when this node leads. openraft's own `as_leader` uses only the saved vote, so it still
+/// names a restarted leader.
 fn leads(server: &ServerMetrics) -> bool {
     let ours = server.vote.committed && server.vote.leader_id.voted_for == server.id;
     ours && server.state == ServerState::Leader
@@ -92,7 +84,6 @@ fn age_of(acked: &SerdeInstantOf<TypeConfig>) -> Duration {
     acked.into_inner().elapsed()
 }
 
-/// The members that a membership names.
 pub(super) fn members_of(membership: &Membership) -> Vec<MemberInfo> {
     let voters: BTreeSet<NodeId> = membership.voter_ids().collect();
     let role = |id: &NodeId, peer: &Peer| if voters.contains(id) { Role::Voter } else { peer.role };
@@ -104,50 +95,49 @@ pub(super) fn members_of(membership: &Membership) -> Vec<MemberInfo> {
     membership.nodes().map(member).collect()
 }
 
-/// The core.
 #[derive(Clone)]
 pub struct Core {
     pub(super) id: NodeId,
     pub(super) raft: Raft,
     pub(super) metrics: WatchReceiverOf<TypeConfig, Metrics>,
-    /// Changes with who leads and who is a member, not with every entry.
+    /// Changes only with the leader or the membership, not with every entry.
     pub(super) server: WatchReceiverOf<TypeConfig, ServerMetrics>,
-    /// One change of the membership at a time.
+    /// Allows one change of the membership at a time.
     pub(super) changes: Arc<tokio::sync::Mutex<()>>,
-    /// Changes run here to their end, whoever asked.
+    /// Runs changes of the membership to their end, even if the caller stops waiting.
     pub(super) runtime: Handle,
-    against: Arc<Mutex<Against>>,
+    against: Arc<Mutex<CampaignBlocks>>,
 }
 
-/// What speaks against this node as a leader.
+/// Reasons why this node must not campaign.
 #[derive(Default)]
-struct Against {
-    /// It has stepped back, for another is better.
+struct CampaignBlocks {
+    /// Set while another node should lead.
     steps_back: bool,
-    /// It does not have yet what the others had when it was let in: this many entries.
+    /// Entries that the cluster had when it let this node in. Set until this node has them.
     lacks: Option<u64>,
 }
 
 impl Core {
-    /// Wraps a core that was built on the runtime that this is called from.
+    /// Wraps `raft`. Must be called on the runtime that `raft` was built on.
     pub fn new(id: NodeId, raft: Raft) -> Core {
         let (metrics, server) = (raft.metrics(), raft.server_metrics());
         let (changes, against) = (Arc::default(), Arc::default());
         Core { id, raft, metrics, server, changes, runtime: Handle::current(), against }
     }
 
-    /// openraft's own handle, for the peers' doors.
+    /// openraft's own handle, which answers the requests of peers.
     pub fn raft(&self) -> &Raft {
         &self.raft
     }
 
-    /// Queues a command for the log, if this node leads in `term`. Returns when queued, so that
-    /// one caller's commands are appended in the order of its calls.
+    /// Queues a command for the log if this node leads in `term`. Returns once the command is
+    /// queued, so commands are appended in the order of the calls.
     ///
-    /// openraft appends nothing while the lease has run out, and what it refuses is lost with all
-    /// that was executed on top. A quorum that is merely slow, with its disks behind, is waited for.
+    /// openraft refuses appends after the lease has run out. A refused command is lost, together
+    /// with all transactions executed on top of it. So this call waits for a slow quorum.
     pub async fn write(&self, command: Command, term: u64) -> Result<Written, WriteFailure> {
-        if self.lease_runs_out(term) {
+        if self.lease_needs_renewal(term) {
             self.wait_for_lease(term).await;
         }
         let (responder, completed) = ProgressResponder::complete_only();
@@ -157,9 +147,9 @@ impl Core {
         }
     }
 
-    /// Whether this node leads in `term` by a lease of which half is over. (Heartbeats renew it
-    /// several times in that while.)
-    fn lease_runs_out(&self, term: u64) -> bool {
+    /// True when this node leads in `term` and more than half of its lease has passed. Heartbeats
+    /// renew the lease several times in that period.
+    fn lease_needs_renewal(&self, term: u64) -> bool {
         let metrics = self.metrics.borrow_watched();
         let lease = Duration::from_millis(self.raft.config().election_timeout_max);
         let mut voters = metrics.membership_config.membership().voter_ids();
@@ -170,18 +160,18 @@ impl Core {
             && acked.is_some_and(|at| age_of(at) > lease / 2)
     }
 
-    /// Waits until a quorum has renewed the lease, or another leader is likely.
+    /// Waits until a quorum renews the lease, or until another leader is likely.
     async fn wait_for_lease(&self, term: u64) {
         let renewed = async {
             let mut metrics = self.metrics.clone();
-            while self.lease_runs_out(term) && metrics.changed().await.is_ok() {}
+            while self.lease_needs_renewal(term) && metrics.changed().await.is_ok() {}
         };
-        // What is written after that is refused, which says for certain that it is in no log.
+        // After this limit openraft refuses the command, so the command is certainly in no log.
         let _ = tokio::time::timeout(limits::QUORUM_WAIT_MAX, renewed).await;
     }
 
-    /// Confirms by a round to a quorum, begun now, that this node leads; then waits until
-    /// everything that was committed before is applied here. The index that was waited for.
+    /// Confirms with a new quorum round that this node leads. Then waits until all earlier commits
+    /// are applied here. Returns the index that it waited for.
     pub async fn read_index(&self) -> Result<u64, WriteFailure> {
         let round = LinearizerOption::from(ReadPolicy::ReadIndex)
             .with_wait_timeout(limits::QUORUM_WAIT_MAX);
@@ -192,8 +182,8 @@ impl Core {
         Ok(state.read_log_id().index())
     }
 
-    /// How long ago a quorum last confirmed this node as the leader of `term`; `None` when it
-    /// does not lead in it.
+    /// Time since a quorum last confirmed this node as the leader of `term`. `None` if this node
+    /// does not lead in `term`.
     pub fn quorum_age(&self, term: u64) -> Option<Duration> {
         let metrics = self.metrics.borrow_watched();
         let leads = leading_term(&metrics) == Some(term);
@@ -201,8 +191,8 @@ impl Core {
         leads.then(|| acked.into_inner().elapsed())
     }
 
-    /// The voters that have acknowledged something of this node's within `age`; none where it does
-    /// not lead.
+    /// Other voters that acknowledged a message of this leader within `age`. Empty if this node
+    /// does not lead.
     pub fn heard_lately(&self, age: Duration) -> Vec<NodeId> {
         let metrics = self.metrics.borrow_watched();
         let Some(heartbeat) = &metrics.heartbeat else { return Vec::new() };
@@ -215,13 +205,12 @@ impl Core {
             .collect()
     }
 
-    /// Whether that is this node.
     pub fn is_self(&self, id: NodeId) -> bool {
         id == self.id
     }
 
-    /// How long ago each other member last answered this node as the leader; `None` for one that
-    /// never did. Nothing where this node does not lead.
+    /// Time since each other member last answered this leader; `None` for a member that never did.
+    /// Empty if this node does not lead.
     pub fn silences(&self) -> BTreeMap<NodeId, Option<Duration>> {
         let metrics = self.metrics.borrow_watched();
         let Some(heartbeat) = &metrics.heartbeat else { return BTreeMap::new() };
@@ -233,13 +222,11 @@ impl Core {
             .collect()
     }
 
-    /// Waits until somebody else leads, the term changes, or the membership. `false` when the core
-    /// has ended.
+    /// Waits until the leader, the term or the membership changes. `false` when the core has ended.
     pub async fn changed(&mut self) -> bool {
         self.server.changed().await.is_ok()
     }
 
-    /// What the core says now.
     pub fn view(&self) -> CoreView {
         let (applied, fatal) = {
             let metrics = self.metrics.borrow_watched();
@@ -263,25 +250,24 @@ impl Core {
         }
     }
 
-    /// Index of the last entry applied here.
     pub fn applied_index(&self) -> Option<u64> {
         self.metrics.borrow_watched().last_applied.as_ref().map(|id| id.index)
     }
 
-    /// The last entry of the log and the last one applied.
+    /// Index of the last log entry, and id of the last applied entry.
     pub fn progress(&self) -> (Option<u64>, Option<LogId>) {
         let metrics = self.metrics.borrow_watched();
         (metrics.last_log_index, metrics.last_applied.as_ref().map(log_id))
     }
 
-    /// Waits until `index` is applied here.
+    /// Waits until `index` is applied here. `false` if that takes longer than `limit`.
     pub async fn wait_applied(&self, index: u64, limit: Duration) -> bool {
         let wait = self.raft.wait(Some(limit));
         wait.applied_index_at_least(Some(index), "a read waits for its index").await.is_ok()
     }
 
-    /// Waits a while for everything that was applied before the last stop to be applied again.
-    /// Whether it is; `None` when the core has ended, and will apply nothing any more.
+    /// Waits until everything applied before the last stop is applied again. `false` when the time
+    /// limit is over, `None` when the core has ended.
     pub async fn recovered(&self) -> Option<bool> {
         match self.raft.wait_for_recovery(Some(RECOVERY_WAIT)).await {
             Ok(_) => Some(true),
@@ -290,9 +276,9 @@ impl Core {
         }
     }
 
-    /// Begins the log with these voters, this node among them. Fine when there is a log already.
-    /// Several may do so, if they are told the same members.
-    pub async fn found(&self, members: &BTreeMap<NodeId, String>) -> Result<(), String> {
+    /// Begins the log with these voters, including this node. Does nothing if there is a log
+    /// already. Several nodes may call it, with the same members.
+    pub async fn begin_cluster(&self, members: &BTreeMap<NodeId, String>) -> Result<(), String> {
         if self.raft.is_initialized().await.map_err(|error| error.to_string())? {
             return Ok(());
         }
@@ -301,19 +287,18 @@ impl Core {
         self.raft.initialize(members).await.map_err(|error| error.to_string())
     }
 
-    /// Asks the core to look at the durable checkpoint record.
+    /// Makes the core read the durable checkpoint record.
     pub async fn note_checkpoint(&self) {
         let _ = self.raft.trigger().snapshot().await;
     }
 
-    /// Lets the log forget entries up to `index`.
+    /// Allows the log to purge entries up to `index`.
     pub async fn purge(&self, index: u64) {
         let _ = self.raft.trigger().purge_log(index).await;
     }
 
-    /// The other voters, the best successor first: those that answer before those that do not, then
-    /// those whose logs reach furthest, as far as this node as the leader knows. None where it does
-    /// not lead.
+    /// Other voters, the best successor first. Voters that answer come first, then longer logs.
+    /// Empty if this node does not lead.
     pub fn successors(&self) -> Vec<NodeId> {
         let silences = self.silences();
         let answers = |id: &NodeId| {
@@ -332,19 +317,19 @@ impl Core {
         others.into_iter().map(|(_, _, id)| id).collect()
     }
 
-    /// Whether this node is to campaign. (It votes all the same.)
+    /// Allows or forbids campaigns of this node. The node votes in both cases.
     pub fn set_candidate(&self, candidate: bool) {
         self.weigh(|against| against.steps_back = !candidate);
     }
 
-    /// The others had this many `entries` when this node was let in. Until its own log has them, the newest
-    /// list of members that it knows may be an old one in which it is the only voter. So it does not ask for
-    /// votes before.
+    /// Forbids campaigns until the log of this node has this many `entries`. The cluster had them
+    /// when it let this node in. Until then the newest known membership may be an old one. This
+    /// node may be the only voter in it.
     pub fn set_lacks(&self, entries: Option<u64>) {
         self.weigh(|against| against.lacks = entries);
         let Some(entries) = entries else { return };
         let core = self.clone();
-        // Ends with the core.
+        // The task ends with the core.
         self.runtime.spawn(async move {
             let last = Some(entries.saturating_sub(1));
             let wait = core.raft.wait(None);
@@ -354,34 +339,32 @@ impl Core {
         });
     }
 
-    fn weigh(&self, change: impl FnOnce(&mut Against)) {
+    fn weigh(&self, change: impl FnOnce(&mut CampaignBlocks)) {
         let mut against = self.against.lock();
         change(&mut against);
         self.raft.runtime_config().elect(!against.steps_back && against.lacks.is_none());
     }
 
-    /// Lets a repaired copy follow the log to where the other databases are, and serve again.
+    /// Applies the rest of the log to a repaired copy, and serves the copy again.
     pub async fn readmit(&self, store: Arc<Store>) -> io::Result<()> {
         let stopped = |error: openraft::errors::Fatal<TypeConfig>| io::Error::other(error);
         let machine = self.raft.with_state_machine(|machine| {
             let machine = machine.clone();
             Box::pin(async move { machine })
         });
-        // Most of the way while other entries are being applied, the rest while none is.
-        machine.await.map_err(stopped)?.follow_aside(store.clone(), false).await?;
+        // Most entries are caught up while other entries are applied, the rest while none is.
+        machine.await.map_err(stopped)?.catch_up_blocking(store.clone(), false).await?;
         let last_step = self.raft.with_state_machine(move |machine| {
             let machine = machine.clone();
-            Box::pin(async move { machine.follow_aside(store, true).await })
+            Box::pin(async move { machine.catch_up_blocking(store, true).await })
         });
         last_step.await.map_err(stopped)?
     }
 
-    /// Hands leadership to another voter.
     pub async fn transfer(&self, to: NodeId) {
         let _ = self.raft.trigger().transfer_leader(to).await;
     }
 
-    /// Ends the core.
     pub async fn stop(&self) {
         let _ = self.raft.shutdown().await;
     }

@@ -1,12 +1,12 @@
-//! Frames between nodes, as values: the header, the hello with which a connection begins, and the
-//! queue in which frames wait to be written. Drawn in docs/format.md, "Peer frames".
+//! Encoding of frames between nodes: the header, the hello that begins a connection, and the queue
+//! of frames to write. Drawn in docs/format.md, "Peer frames".
 //!
-//! A frame is a header of 9 bytes (length of the body, kind, CRC32C of kind and body) and a body.
-//! What bodies say is in [`super::messages`]; reading and writing sockets is in
-//! [`super::connection`].
+//! A frame is a header of 9 bytes and a body. The header holds the body's length, the kind, and the
+//! CRC32C of kind and body. [`super::messages`] encodes bodies. [`super::connection`] reads and
+//! writes sockets.
 //!
-//! *Invariant*: this module does no I/O, arbitrary bytes never make it panic, and a body is never
-//! believed before its checksum.
+//! *Invariant*: this module does no I/O, and arbitrary bytes never make it panic. A body is used
+//! only after its checksum was verified.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -15,85 +15,76 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::fields::{Malformed, Reader, put_text};
 use super::promises::Promise;
-use crate::base::limits;
+use quire_base::limits;
 
-/// The first bytes of a connection between nodes, by which the listener tells it from clients.
+/// First bytes of a connection between nodes. The listener distinguishes it from clients by them.
 pub const PREAMBLE: [u8; 8] = *b"QUIREPR1";
 
-/// The version of everything that comes after the preamble.
+/// Version of the protocol after the preamble.
 pub const VERSION: u32 = 1;
 
-/// A header's length.
 pub const HEADER_BYTES: usize = 9;
 
-/// A hello and its answer are at most this long: nobody is known yet.
+/// Longest hello and longest answer to it. They are short because the peer is not known yet.
 pub const HELLO_BYTES_MAX: usize = 1024;
 
-/// What kind of frame.
 pub mod kind {
-    /// The connecting node says who it is.
+    /// Identifies the connecting node.
     pub const HELLO: u8 = 1;
-    /// The answer: come in.
+    /// Accepts the connection.
     pub const ADMITTED: u8 = 2;
-    /// The answer: no, and why.
+    /// Refuses the connection, with a reason.
     pub const REFUSED: u8 = 3;
-    /// Append entries.
     pub const APPEND: u8 = 16;
-    /// The answer to an append.
     pub const APPENDED: u8 = 17;
-    /// A request with an id.
+    /// Request with an id.
     pub const REQUEST: u8 = 32;
-    /// The answer to a request with that id.
     pub const ANSWER: u8 = 33;
-    /// A snapshot is offered.
+    /// Offer of a snapshot.
     pub const OFFER: u8 = 48;
-    /// Hashes of some of its pages.
+    /// Hashes of some pages of the snapshot.
     pub const HASHES: u8 = 49;
-    /// Which of these pages the receiver lacks.
+    /// Pages of a block that the receiver lacks.
     pub const MISSING: u8 = 50;
-    /// Pages.
     pub const PAGES: u8 = 51;
-    /// The pages were taken.
+    /// The receiver has stored a chunk of pages.
     pub const TAKEN: u8 = 52;
-    /// There are no more pages.
+    /// All missing pages are sent.
     pub const END: u8 = 53;
-    /// The snapshot was installed.
+    /// The receiver has installed the snapshot.
     pub const INSTALLED: u8 = 54;
-    /// The transfer failed, and why.
+    /// The transfer failed, with a reason.
     pub const FAILED: u8 = 55;
     /// One database of the offered snapshot.
     pub const DATABASE: u8 = 56;
-    /// The receiver is at work.
+    /// The receiver is still working.
     pub const ALIVE: u8 = 57;
 }
 
-/// What a connection is for.
+/// Purpose of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Channel {
     /// Appends and heartbeats: answered in order, many in flight.
     Append = 1,
-    /// Votes, transfers and calls: answered in any order, by id.
+    /// Votes, leader transfers and calls: answered in any order, by id.
     Requests = 2,
     /// One snapshot at a time.
     Snapshot = 3,
-    /// What clients speak, for what a member itself asks of a database (its schema gate): a member
-    /// that lets no clients in yet serves it.
+    /// Client protocol, for requests that a member itself makes to a database (its schema gate). A
+    /// member serves them even before it lets clients in.
     Client = 4,
 }
 
-/// A header, read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// The body's length in bytes.
     pub body_bytes: usize,
-    /// What kind of frame.
     pub kind: u8,
     crc: u32,
 }
 
 impl Header {
-    /// Reads a header; a body longer than `body_bytes_max` is refused here.
+    /// Reads a header. Fails if the body is longer than `body_bytes_max`.
     pub fn parse(bytes: &[u8; HEADER_BYTES], body_bytes_max: usize) -> Result<Header, Malformed> {
         let mut fields = &bytes[..];
         let body_bytes = fields.get_u32_le() as usize;
@@ -104,7 +95,7 @@ impl Header {
         Ok(Header { body_bytes, kind, crc: fields.get_u32_le() })
     }
 
-    /// Whether `body` is what the header announced.
+    /// Fails unless `body` has the length and the checksum of the header.
     pub fn check(&self, body: &[u8]) -> Result<(), Malformed> {
         let crc = crc32c::crc32c_append(crc32c::crc32c(&[self.kind]), body);
         if body.len() == self.body_bytes && crc == self.crc {
@@ -115,10 +106,10 @@ impl Header {
     }
 }
 
-/// Payloads of at least this many bytes are queued as they are, smaller ones are copied.
+/// Payloads of at least this many bytes are queued without a copy.
 const SHARE_BYTES_MIN: usize = 2048;
 
-/// A frame being put together. Fixed fields are written to [`FrameBuilder::fields`].
+/// Unfinished frame. Fixed fields are written to [`FrameBuilder::fields`].
 pub struct FrameBuilder {
     kind: u8,
     parts: Vec<BytesMut>,
@@ -126,21 +117,21 @@ pub struct FrameBuilder {
 }
 
 impl FrameBuilder {
-    /// A frame of that kind; `capacity` bytes of fields are expected.
+    /// Begins a frame. `capacity`: expected bytes of its fields.
     pub fn new(kind: u8, capacity: usize) -> FrameBuilder {
         let mut first = BytesMut::with_capacity(HEADER_BYTES + capacity);
         first.put_bytes(0, HEADER_BYTES);
         FrameBuilder { kind, parts: vec![first], shared: Vec::new() }
     }
 
-    /// Where the next fields go.
+    /// Buffer for the next fields.
     pub fn fields(&mut self) -> &mut BytesMut {
-        // There is always at least the part that begins with the header.
+        // The first part holds the header and always exists.
         let last = self.parts.len() - 1;
         &mut self.parts[last]
     }
 
-    /// Adds a payload, without copying it where it is large.
+    /// Adds a payload. A large one is not copied.
     pub fn payload(&mut self, payload: &Bytes) {
         if payload.len() < SHARE_BYTES_MIN {
             self.fields().put_slice(payload);
@@ -150,14 +141,12 @@ impl FrameBuilder {
         }
     }
 
-    /// The body's length so far.
     pub fn body_bytes(&self) -> usize {
         let parts: usize = self.parts.iter().map(BytesMut::len).sum();
         let shared: usize = self.shared.iter().map(Bytes::len).sum();
         parts + shared - HEADER_BYTES
     }
 
-    /// Fills in the header.
     pub fn finish(mut self) -> Frame {
         let body_bytes = self.body_bytes();
         debug_assert!(body_bytes <= limits::PEER_FRAME_BYTES_MAX);
@@ -184,25 +173,23 @@ impl FrameBuilder {
     }
 }
 
-/// A frame ready to be written.
 #[derive(Clone, Debug)]
 pub struct Frame {
     slices: Vec<Bytes>,
 }
 
 impl Frame {
-    /// The length, header included.
+    /// Length, including the header.
     pub fn bytes(&self) -> usize {
         self.slices.iter().map(Bytes::len).sum()
     }
 
-    /// Header and body in one run of bytes.
     pub fn to_bytes(&self) -> Vec<u8> {
         self.slices.concat()
     }
 }
 
-/// Frames waiting to be written: a `bytes::Buf` that hands out many of them at once.
+/// Frames that wait to be written. Its `bytes::Buf` returns slices of many frames at once.
 #[derive(Debug, Default)]
 pub struct FrameQueue {
     slices: VecDeque<Bytes>,
@@ -210,7 +197,6 @@ pub struct FrameQueue {
 }
 
 impl FrameQueue {
-    /// Puts a frame behind the others.
     pub fn push(&mut self, frame: Frame) {
         for slice in frame.slices {
             if !slice.is_empty() {
@@ -254,34 +240,31 @@ impl Buf for FrameQueue {
     }
 }
 
-/// What the receiver of a hello is in its sender's membership.
+/// Role of the receiver of a hello, in the sender's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Standing {
-    /// The sender does not know, or does not say.
+    /// The sender does not know the receiver, or does not say.
     Unknown = 0,
-    /// A voter.
     Votes = 1,
-    /// A member that does not vote.
     DoesNotVote = 2,
 }
 
-/// Who connects, to whom, for what.
+/// First frame of a connection, from the connecting node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
-    /// The version that the connecting node speaks.
+    /// Protocol version of the sender.
     pub version: u32,
-    /// Its cluster; 0 while it has not joined one.
+    /// Cluster of the sender; 0 before it joins one.
     pub cluster: u64,
-    /// Its id.
     pub from: u64,
-    /// The id that it expects here; 0 when it knows an address only.
+    /// Expected id of the receiver; 0 if the sender knows only an address.
     pub to: u64,
-    /// What the connection is for, as [`Channel`].
+    /// Purpose of the connection, as a [`Channel`].
     pub channel: u8,
-    /// What the receiver is to the sender.
+    /// Role of the receiver, as the sender knows it.
     pub standing: Standing,
-    /// How far the receiver was, as the sender remembers it.
+    /// Promise of the receiver, as the sender remembers it.
     pub promise: Promise,
 }
 
@@ -296,7 +279,6 @@ impl Standing {
 }
 
 impl Hello {
-    /// As a frame.
     pub fn encode(&self) -> Frame {
         let mut frame = FrameBuilder::new(kind::HELLO, 64);
         let fields = frame.fields();
@@ -310,8 +292,8 @@ impl Hello {
         frame.finish()
     }
 
-    /// From a frame's body. Bytes beyond what this version knows are skipped, so that a later
-    /// version is told that it is later; earlier builds did not send the standing, or the promise.
+    /// Reads the body of a frame. Ignores unknown extra bytes, so that a node of a later version
+    /// gets an answer about its version. Earlier builds send no standing and no promise.
     pub fn decode(body: Bytes) -> Result<Hello, Malformed> {
         let mut reader = Reader::new(body);
         Ok(Hello {
@@ -328,7 +310,7 @@ impl Hello {
         })
     }
 
-    /// The channel, where it is one that this version knows.
+    /// Channel of the connection; `None` if this version does not know it.
     pub fn channel(&self) -> Option<Channel> {
         match self.channel {
             1 => Some(Channel::Append),
@@ -340,30 +322,24 @@ impl Hello {
     }
 }
 
-/// The answer to a hello.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Admission {
-    /// The connection stands.
     Admitted {
-        /// The cluster of the node that was called; 0 while it has not joined one.
+        /// Cluster of the answering node; 0 before it joins one.
         cluster: u64,
-        /// Its id.
         node: u64,
-        /// How far the calling node was, as this one remembers it.
+        /// Promise of the connecting node, as the answering node remembers it.
         promise: Promise,
-        /// After it has heard a leader, this node gives nobody else its vote for so many
-        /// milliseconds; 0 where it does not say.
+        /// Lease that the answering node grants a leader, in milliseconds; 0 if not known.
         lease_ms: u32,
     },
-    /// It does not.
     Refused {
-        /// Why, for a person to read.
+        /// Reason, as text for the operator.
         reason: String,
     },
 }
 
 impl Admission {
-    /// As a frame.
     pub fn encode(&self) -> Frame {
         match self {
             Admission::Admitted { cluster, node, promise, lease_ms } => {
@@ -382,14 +358,13 @@ impl Admission {
         }
     }
 
-    /// From a frame's kind and body.
     pub fn decode(frame_kind: u8, body: Bytes) -> Result<Admission, Malformed> {
         let mut reader = Reader::new(body);
         match frame_kind {
             kind::ADMITTED => {
                 let cluster = reader.u64("admission's cluster")?;
                 let node = reader.u64("admission's node")?;
-                // Earlier builds send neither.
+                // Earlier builds send neither promise nor lease.
                 let mut rest = reader.rest();
                 let promise = Promise::take(&mut rest);
                 let lease_ms = rest.try_get_u32_le().unwrap_or_default();
@@ -432,7 +407,7 @@ mod tests {
             assert_eq!(frame_kind, kind::HELLO);
             assert_eq!(Hello::decode(body.clone()).unwrap(), hello);
             assert_eq!(hello.channel(), Some(Channel::Append));
-            // As builds before the promise sent it, and those before the standing.
+            // Earlier builds sent no promise, and builds before them no standing.
             let bytes = body.len() - Promise::BYTES;
             let before = Hello { promise: Promise::default(), ..hello };
             assert_eq!(Hello::decode(body.slice(..bytes)).unwrap(), before);
@@ -448,7 +423,7 @@ mod tests {
         }
     }
 
-    /// The golden bytes of docs/format.md.
+    /// The expected bytes are those of docs/format.md.
     #[test]
     fn the_bytes_are_the_drawn_ones() {
         let hello = Hello {

@@ -1,9 +1,9 @@
-//! Holds on the log: while a snapshot is on its way to a follower, and for a while after, the
-//! entries behind it are kept, else the follower would need another snapshot at once.
+//! Holds on the log. While a follower receives a snapshot, and for some time after, a hold keeps
+//! the entries after the snapshot. Otherwise the follower would need another snapshot at once.
 //!
-//! A hold is a wish: whoever purges bounds the bytes that it honours.
+//! The code that purges the log limits the bytes that holds can keep.
 //!
-//! *Invariant*: a hold that was dropped ends by itself.
+//! *Invariant*: a dropped hold ends by itself.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::base::{Clock, limits};
+use quire_base::{Clock, limits};
 
 /// All holds of a node. Clones share them.
 #[derive(Clone)]
@@ -23,7 +23,7 @@ pub struct PurgeHolds {
 #[derive(Default)]
 struct Held {
     count: u64,
-    /// By number: the index held, and the end of the hold once it was dropped.
+    /// Holds by number: the held index, and the end of a dropped hold.
     holds: BTreeMap<u64, (u64, Option<Duration>)>,
 }
 
@@ -34,12 +34,11 @@ pub struct PurgeHold {
 }
 
 impl PurgeHolds {
-    /// None yet.
     pub fn new(clock: Arc<dyn Clock>) -> PurgeHolds {
         PurgeHolds { clock, held: Arc::default() }
     }
 
-    /// Asks that the entries after `index` be kept.
+    /// Keeps the entries after `index`.
     pub fn hold(&self, index: u64) -> PurgeHold {
         let mut held = self.held.lock();
         held.count += 1;
@@ -48,7 +47,7 @@ impl PurgeHolds {
         PurgeHold { holds: self.clone(), number }
     }
 
-    /// The last index that may be purged as far as holds go; `None` when there is no hold.
+    /// Last index that the holds allow to purge; `None` without a hold.
     pub fn lowest(&self) -> Option<u64> {
         let now = self.clock.monotonic();
         let mut held = self.held.lock();

@@ -1,39 +1,43 @@
-//! The guard of forgotten leases. A follower that hears from the leader grants it a lease, in
-//! memory: for that long it helps nobody else to become leader, and the leader answers lease reads
-//! on the strength of it. A restarted node has forgotten what it granted, and openraft lets it
-//! vote and campaign at once. So for the length of a lease after its start, drift included, a
-//! node answers no vote, pre-vote or leader transfer, and *asks* for no vote either: its own vote
-//! for itself would count as much as one given to another.
+//! Guard of forgotten leases. A follower that hears from the leader grants it a lease, in memory.
+//! For that time the follower helps no other node to become leader. The leader relies on this when
+//! it answers lease reads.
 //!
-//! A node that has neither log nor vote has granted nothing, and is not held up. A cluster of a
-//! single voter asks nobody, and is not held up either.
+//! A restarted node has forgotten its leases, but openraft lets it vote and campaign at once. So it
+//! takes no part in elections for the length of a lease, drift included. It answers no vote,
+//! pre-vote or leader transfer. It also *asks* for no vote, because its vote for itself counts too.
 //!
-//! *Invariant*: whether a lease may be outstanding is decided here only; both directions of
-//! [`super::network`] and [`super::peers`] ask before they pass a vote on.
+//! A node without log and vote has granted no lease, so it does not wait. The only voter of a
+//! cluster needs no other vote, so it does not wait either.
+//!
+//! *Invariant*: only this module decides if a lease may be outstanding. [`super::network`] and
+//! [`super::peers`] ask it before they pass on a vote.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::config::Timeouts;
-use crate::base::Clock;
-use crate::base::planted::{Bug, planted};
+use quire_base::Clock;
+use quire_base::planted::{Bug, planted};
 
-/// Whether this node may take part in elections yet.
+/// Keeps a restarted node out of elections for the length of a lease.
 pub struct LeaseGuard {
     clock: Arc<dyn Clock>,
     until: Duration,
 }
 
-/// Not yet.
+/// Error: this node restarted recently and must not vote yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("restarted a moment ago: takes no part in elections for another {} ms", left.as_millis())]
-pub struct Guarded {
-    /// How much longer.
+#[error(
+    "this node restarted a moment ago: it takes no part in elections for another {} ms",
+    left.as_millis()
+)]
+pub struct LeaseOutstanding {
+    /// Remaining time.
     pub left: Duration,
 }
 
 impl LeaseGuard {
-    /// The guard of a node that starts now. `uninitialised`: it has neither log nor vote.
+    /// Begins the guard at the start of a node. `uninitialised`: the node has neither log nor vote.
     pub fn at_start(clock: Arc<dyn Clock>, timeouts: &Timeouts, uninitialised: bool) -> LeaseGuard {
         let free = uninitialised || planted(Bug::LeaseForgotten);
         let wait = if free { Duration::ZERO } else { timeouts.lease_guard() };
@@ -42,9 +46,9 @@ impl LeaseGuard {
     }
 
     /// Fails while a forgotten lease may be outstanding.
-    pub fn check(&self) -> Result<(), Guarded> {
+    pub fn check(&self) -> Result<(), LeaseOutstanding> {
         match self.until.checked_sub(self.clock.monotonic()) {
-            Some(left) if !left.is_zero() => Err(Guarded { left }),
+            Some(left) if !left.is_zero() => Err(LeaseOutstanding { left }),
             _ => Ok(()),
         }
     }
@@ -72,7 +76,7 @@ mod tests {
         let clock = Arc::new(Hand(AtomicU64::new(5_000)));
         let timeouts = Timeouts::default();
         let guard = LeaseGuard::at_start(clock.clone(), &timeouts, false);
-        assert_eq!(guard.check(), Err(Guarded { left: Duration::from_millis(495) }));
+        assert_eq!(guard.check(), Err(LeaseOutstanding { left: Duration::from_millis(495) }));
         clock.0.store(5_494, Ordering::SeqCst);
         assert!(guard.check().is_err());
         clock.0.store(5_495, Ordering::SeqCst);

@@ -1,16 +1,15 @@
-//! openraft's log storage over [`crate::log::Log`], which keeps every promise that openraft asks
-//! for: this module only translates, pages and waits.
+//! openraft's log storage over [`quire_store::log::Log`]. The log keeps every promise that openraft
+//! asks for. This module only converts types, reads in pages and waits.
 //!
-//! An append returns at once, its entries readable; openraft hears of it when it is durable. A
-//! vote and a truncation are awaited until they are durable, for openraft does not go on without
-//! them. A purge and the committed index are noted, and never waited for: while openraft waits, it
-//! hears no heartbeat, and a slow disk would cost the cluster its leader.
+//! An append returns at once, and its entries are readable. openraft is notified when they are
+//! durable. A vote and a truncation return when they are durable, because openraft relies on that.
+//! A purge and the committed index are noted without waiting. While openraft waits, it hears no
+//! heartbeat, and a slow disk would cost the cluster its leader.
 //!
-//! Reads are bounded by bytes, and go to a thread of their own where the entries are not in
-//! memory.
+//! Reads are bounded by bytes. Entries that are not in memory are read on another thread.
 //!
-//! *Invariant*: no system call on a file is made on the asynchronous runtime, and no read holds
-//! more than one page of entries beyond what it was asked to return at once.
+//! *Invariant*: no system call on a file is made on the asynchronous runtime. A read holds at most
+//! one page of entries besides the result that it returns at once.
 
 use std::fmt::Debug;
 use std::io;
@@ -29,8 +28,8 @@ use super::types::{
     RaftEntry, RaftLeaderId, RaftLogId, RaftVote, TypeConfig, log_entry, log_id, log_vote,
     raft_entry, raft_log_id, raft_vote,
 };
-use crate::base::{Executor, limits};
-use crate::log::{Done, Log, LogId};
+use quire_base::{Executor, limits};
+use quire_store::log::{Done, Log, LogId};
 
 /// The log as openraft uses it. Clones share the log.
 #[derive(Clone)]
@@ -40,12 +39,11 @@ pub struct LogStore {
 }
 
 impl LogStore {
-    /// A store over `log`, with `executor` for reads that go to the disk.
     pub fn new(log: Log, executor: Executor) -> LogStore {
         LogStore { log, executor }
     }
 
-    /// Some of the entries from `from` on, before `to`: at least one, if there is one.
+    /// Reads some of the entries from `from` on, before `to`. Returns at least one if there is one.
     async fn page(&self, from: u64, to: u64) -> io::Result<Vec<RaftEntry>> {
         let bytes_max = limits::LOG_READ_BYTES_MAX;
         let entries = match self.log.read_cached(from, to, bytes_max) {
@@ -59,7 +57,7 @@ impl LogStore {
         entries.into_iter().map(raft_entry).collect()
     }
 
-    /// The part of `range` that the log has: first index, and the one after the last.
+    /// Part of `range` that the log has: first index, and index after the last.
     fn clamp(&self, range: &impl RangeBounds<u64>) -> (u64, u64) {
         let state = self.log.state();
         let from = match range.start_bound() {
@@ -70,8 +68,7 @@ impl LogStore {
         let to = end_of(range);
         let first = match state.purged {
             Some(purged) => purged.index + 1,
-            // A cluster's log begins at 0; one that was filled otherwise (the storage test-suite
-            // does so) begins at 1.
+            // A cluster's log begins at 0. The log of the storage test suite begins at 1.
             None => {
                 let zero = self.log.read_cached(0, 1, 0);
                 u64::from(zero.is_some_and(|entries| entries.is_empty()))
@@ -80,14 +77,14 @@ impl LogStore {
         (from.max(first), to.min(state.last.map_or(0, |id| id.index + 1)))
     }
 
-    /// Calls the log and waits until it is durable.
+    /// Makes a call to the log and waits until its effect is durable.
     async fn durable(&self, call: impl FnOnce(&Log, Done)) -> io::Result<()> {
         let (tell, told) = oneshot::channel();
         call(&self.log, Box::new(move |result| drop(tell.send(result))));
         told.await.unwrap_or_else(|_| Err(io::Error::other("the log has stopped")))
     }
 
-    /// The error to give when `leader` is not the leader that the last vote is for.
+    /// Fails unless the last vote is for `leader`.
     fn check_leader(&self, leader: &RaftLeaderId) -> Result<(), LeaderChanged<TypeConfig>> {
         let vote = self.log.state().vote.map(raft_vote);
         match vote {
@@ -97,7 +94,6 @@ impl LogStore {
     }
 }
 
-/// The index after the last of a range.
 fn end_of(range: &impl RangeBounds<u64>) -> u64 {
     match range.end_bound() {
         Bound::Included(index) => index.saturating_add(1),
@@ -106,7 +102,6 @@ fn end_of(range: &impl RangeBounds<u64>) -> u64 {
     }
 }
 
-/// Where a stream of entries stands.
 struct Cursor {
     store: LogStore,
     page: std::vec::IntoIter<RaftEntry>,
@@ -120,8 +115,8 @@ impl Cursor {
         Cursor { store: store.clone(), page: Vec::new().into_iter(), next, end }
     }
 
-    /// The next entry; none at the end of the range, or of the log where that comes first.
-    /// `leader`: it must still lead, before and after entries are read from the log.
+    /// Returns the next entry; `None` at the end of the range or of the log. With `leader`, that
+    /// node must still lead before and after entries are read from the log.
     async fn advance(
         &mut self,
         leader: Option<&RaftLeaderId>,
@@ -174,8 +169,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
             let mut cursor = cursor?;
             match cursor.advance(None).await {
                 Ok(Some(entry)) => Some((Ok(entry), Some(cursor))),
-                // What is missing was committed; here it was refused, for the log has failed. The
-                // range must not count as applied.
+                // The missing entries were committed, but the failed log refused them. The range
+                // must not count as applied.
                 Ok(None) if cursor.next < end => Some((Err(cursor.store.log.ended()?), None)),
                 Ok(None) => None,
                 Err(LeaderBoundedStreamError::IoError(error)) => Some((Err(error), None)),
@@ -214,7 +209,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 }
 
-/// Tells openraft what came of an append; an error, if the log dropped it in a panic.
+/// Reports the result of an append to openraft. Reports an error if the log dropped it in a panic.
 struct Flushed(Option<IOFlushed<TypeConfig>>);
 
 impl Flushed {
@@ -283,16 +278,16 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if index(last_kept) < index(state.committed) {
             let dropped = index(last_kept).map_or(0, |kept| kept + 1);
             return Err(io::Error::other(format!(
-                "the leader has lost entry {dropped}, which was committed, and would have this node \
-                 drop it, too. This may be the only copy: keep this data directory, and look at that of \
-                 the leader"
+                "the leader has lost entry {dropped}, which was committed. This node stops to keep \
+                 its copy, which may be the only one: back up this data directory, and check the \
+                 leader's"
             )));
         }
         self.durable(|log, done| log.truncate_after(last_kept, done)).await
     }
 
-    /// A wrong purge is refused at once. If a crash undoes one, the log keeps entries that nobody
-    /// needs. If the log fails, the next append says so.
+    /// Refuses a wrong purge at once. A crash may undo a purge, and then the log keeps unneeded
+    /// entries. After a failure of the log the next append returns the error.
     async fn purge(&mut self, upto: RaftLogId) -> io::Result<()> {
         let (tell, mut told) = oneshot::channel();
         self.log.purge(log_id(&upto), Box::new(move |result| drop(tell.send(result))));

@@ -1,20 +1,19 @@
-//! The state machine: what a committed entry does to the databases of this node.
+//! State machine: applies committed entries to the databases of this node.
 //!
-//! It decides nothing. It never asks whether this node leads, never waits for a session, and
-//! evaluates nothing that another replica could see differently: the fence of
-//! [`Store::apply`](crate::pages::Store::apply) looks at replicated facts only.
+//! It never checks if this node leads and never waits for a session. Every replica decides the
+//! same: the fence of [`Store::apply`](quire_store::pages::Store::apply) uses replicated facts
+//! only.
 //!
-//! openraft calls it on the consensus thread, which never waits for a page. So an entry is applied
-//! there only if it holds small deltas that this node made itself; every other one goes to the
-//! *apply* worker.
+//! openraft calls it on the consensus thread, which never waits for a page. That thread applies
+//! only entries with small deltas that this node made itself. The *apply* worker applies the
+//! others.
 //!
-//! *Invariant*: an entry is applied wholly or, as far as anybody can see, not yet; the same
-//! entries in the same order leave the same bytes on every node.
+//! *Invariant*: other code sees an entry applied wholly or not at all. The same entries in the same
+//! order leave the same bytes on every node.
 
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 
 use bytes::Bytes;
 use futures::{FutureExt as _, Stream, StreamExt as _, TryStreamExt as _};
@@ -23,15 +22,14 @@ use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::Notify;
 
-use crate::base::planted::{Bug, planted};
-use crate::base::{Executor, MemberInfo, Worker, limits};
-use crate::codec::Reader;
-use crate::log::{self, Log, LogId};
-use crate::pages::catalog::Applied as AppliedState;
-use crate::pages::delta::DeltaHeader;
-use crate::pages::incoming::Ready;
-use crate::pages::store::{ApplyOutcome, Place};
-use crate::pages::{Catalog, PagesError, Part, Store};
+use quire_base::codec::Reader;
+use quire_base::planted::{Bug, planted};
+use quire_base::{Executor, MemberInfo, Worker, limits};
+use quire_store::log::{self, Log, LogId};
+use quire_store::pages::Applied as AppliedState;
+use quire_store::pages::{
+    ApplyOutcome, Catalog, DeltaHeader, PagesError, Part, Place, Ready, Store,
+};
 
 use super::command::{Decoded, decode};
 use super::core::members_of;
@@ -45,10 +43,9 @@ use super::types::{
 };
 use super::view::ViewSource;
 
-/// So many entries go to the apply worker at a time, if they are there already.
+/// Most entries that go to the apply worker at a time.
 const BATCH_MAX: usize = 64;
 
-/// The state machine of one node.
 #[derive(Clone)]
 pub struct Machine {
     catalog: Arc<Catalog>,
@@ -56,17 +53,17 @@ pub struct Machine {
     holds: PurgeHolds,
     executor: Executor,
     worker: Worker,
-    /// Told when a delta from elsewhere has closed a write slot of this node.
+    /// Notified when a delta of another node has closed a write slot of this node.
     disturbed: Arc<Notify>,
     views: Arc<AtomicBool>,
 }
 
 impl Machine {
-    /// Over the databases of `catalog`, whose entries are in `log`.
+    /// Creates the state machine over the databases of `catalog`. Their entries are in `log`.
     ///
     /// # Errors
     ///
-    /// The apply worker gets no thread.
+    /// Fails if the apply worker gets no thread.
     pub fn new(
         catalog: Arc<Catalog>,
         log: Log,
@@ -78,19 +75,19 @@ impl Machine {
         Ok(Machine { catalog, log, holds, executor, worker, disturbed, views })
     }
 
-    /// The apply worker: whatever takes the locks that apply takes runs there too, in its turn.
+    /// Apply worker. Other work that takes the locks of apply runs there too.
     pub fn worker(&self) -> &Worker {
         &self.worker
     }
 
-    /// Consensus is built: from now on a snapshot is a view of what is applied. (While it is being
-    /// built, openraft asks for what would survive a restart.)
+    /// Makes snapshots views of the applied state, once consensus is built. Before that, openraft
+    /// asks for the state that would survive a restart.
     pub fn open_views(&self) {
         self.views.store(true, Ordering::Release);
     }
 
-    /// A pinned view of everything, or only the record where a database is damaged here: a damaged
-    /// replica sends nothing, and openraft, told so by the network, asks again.
+    /// Returns a pinned view of all databases, or only the record if a database is damaged here. A
+    /// damaged replica sends nothing. openraft gets an error from the network and asks again.
     fn current_snapshot(&self) -> io::Result<Option<Snapshot>> {
         let recorded = self.catalog.recorded();
         let record = |state: &AppliedState| {
@@ -103,7 +100,8 @@ impl Machine {
         let view = match self.catalog.view(None) {
             Ok(view) => view,
             Err(error) => {
-                tracing::warn!(%error, "this node cannot send a snapshot now");
+                tracing::warn!(%error,
+                    "cannot read the databases for a snapshot; it will be tried again");
                 return record(&self.catalog.applied().clone());
             }
         };
@@ -113,15 +111,14 @@ impl Machine {
         Ok(Some(Snapshot { meta, snapshot: SnapshotHandle::Source(Arc::new(source)) }))
     }
 
-    /// Puts a received snapshot in place. Blocks.
+    /// Installs a received snapshot. Blocks.
     fn install(&self, ready: Ready) -> io::Result<()> {
         let log = &self.log;
         self.catalog.install(ready, |last| purge(log, last)).map_err(io_error)?;
         Ok(())
     }
 
-    /// Applies to `store`, and to no other database, what the log holds of it beyond its place, up
-    /// to what is applied here. Blocks.
+    /// Applies log entries to `store` only, up to the last entry applied here. Blocks.
     fn catch_up(&self, store: &Arc<Store>) -> io::Result<()> {
         if planted(Bug::RepairedTooEarly) {
             return Ok(());
@@ -142,8 +139,8 @@ impl Machine {
                 next = entry.id.index + 1;
                 store.discard_stage_before(entry.id.term);
                 if entry.kind == log::EntryKind::Command {
-                    // The record stays where it is while a database is behind: before any part
-                    // that is still to be gathered.
+                    // The checkpoint record does not move while a database is behind. So it is
+                    // before any part that is still to be gathered.
                     let before = self.catalog.recorded();
                     catch_up_command(store, &entry.payload, entry.id.index, &before)?;
                 }
@@ -152,18 +149,18 @@ impl Machine {
         Ok(())
     }
 
-    /// The last step of a repair, when nothing else is being applied: what is left to catch up,
-    /// and then `store` is served again. Blocks.
+    /// Last step of a repair, while nothing else is applied. Applies the remaining entries, and
+    /// then `store` is served again. Blocks.
     fn readmit(&self, store: &Arc<Store>) -> io::Result<()> {
         self.catch_up(store)?;
-        store.heal();
+        store.finish_catching_up();
         self.disturbed.notify_one();
         Ok(())
     }
 
-    /// As [`Machine::catch_up`] or, where nothing else is being applied, [`Machine::readmit`], on a
-    /// thread that may block.
-    pub async fn follow_aside(&self, store: Arc<Store>, last_step: bool) -> io::Result<()> {
+    /// Catches up `store`, on a thread that may block. With `last_step` the store is served again
+    /// afterwards, and nothing else may be applied meanwhile.
+    pub async fn catch_up_blocking(&self, store: Arc<Store>, last_step: bool) -> io::Result<()> {
         let machine = self.clone();
         let follow = move || {
             if last_step { machine.readmit(&store) } else { machine.catch_up(&store) }
@@ -173,7 +170,7 @@ impl Machine {
     }
 
     /// Applies an entry of small deltas that this node made itself, if that needs no waiting.
-    /// `None`: nothing has happened.
+    /// `None` if it has done nothing.
     fn apply_at_once(&self, entry: &RaftEntry) -> Option<Applied> {
         let EntryPayload::Normal(command) = &entry.payload else { return None };
         let id = log_id(&entry.log_id());
@@ -194,10 +191,10 @@ impl Machine {
         Some(Applied { outcomes: vec![Outcome::Applied; headers.len()] })
     }
 
-    /// Applies the entries one after the other, and tells each result. Blocks.
+    /// Applies the entries in order and reports each result. Blocks.
     fn apply_all(&self, entries: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
         for (entry, responder) in entries {
-            if self.catalog.node_end().has_come() {
+            if self.catalog.node_end().has_ended() {
                 return Err(io::Error::other("this node has ended"));
             }
             let applied = self.apply_entry(&entry).inspect_err(|error| {
@@ -230,8 +227,8 @@ impl Machine {
         Ok(Applied { outcomes })
     }
 
-    /// The first entry of a new term ends what was executed ahead in an older one, and deltas of
-    /// which only some parts came.
+    /// Rewinds all databases at the first entry of a new term. Also discards deltas of older terms
+    /// that have only some of their parts.
     fn end_other_terms(&self, applied: &AppliedState, id: LogId) {
         if applied.last.is_none_or(|last| last.term < id.term) {
             self.catalog.discard_stages_before(id.term);
@@ -284,7 +281,7 @@ impl Machine {
         let header = DeltaHeader::decode(&mut Reader::new(bytes)).map_err(io::Error::other)?;
         let Some(store) = self.catalog.by_id(header.database) else { return Ok(Outcome::Missing) };
         if place <= store.place() && !planted(Bug::AppliedTwice) {
-            // A replay meets what the base holds already: it is not looked at.
+            // In a replay the base may already hold this delta.
             return Ok(Outcome::Applied);
         }
         self.applied_to(&store, || store.apply(&header, bytes, place))
@@ -322,14 +319,14 @@ fn outcome_of(applied: Result<ApplyOutcome, PagesError>) -> io::Result<Outcome> 
         Ok(ApplyOutcome::Applied) => Ok(Outcome::Applied),
         Ok(ApplyOutcome::Staged) => Ok(Outcome::Staged),
         Ok(ApplyOutcome::Refused) => Ok(Outcome::Refused),
-        // What a damaged replica finds out about itself is nobody else's business: the log
-        // goes on, and the store answers for nothing any more.
+        // Damage here does not concern other replicas. The log continues, and the store stops
+        // answering.
         Ok(ApplyOutcome::Skipped) | Err(PagesError::Damaged { .. }) => Ok(Outcome::Applied),
         Err(error) => Err(io_error(error)),
     }
 }
 
-/// Applies to `store` what a command holds of it.
+/// Applies the deltas of `store` in a command.
 fn catch_up_command(
     store: &Arc<Store>,
     bytes: &[u8],
@@ -359,8 +356,7 @@ fn catch_up_command(
     Ok(())
 }
 
-/// Applies an entry of a log that is not opened, as far as that goes: a database that turns out to be
-/// damaged stays behind.
+/// Applies an entry of a log that is not open. A damaged database stays behind.
 pub fn replay(catalog: &Catalog, entry: &log::Entry) -> io::Result<()> {
     let (index, before) = (entry.id.index, catalog.recorded());
     if entry.kind != log::EntryKind::Command {
@@ -381,8 +377,8 @@ pub fn replay(catalog: &Catalog, entry: &log::Entry) -> io::Result<()> {
     Ok(())
 }
 
-/// Purges the log up to `last`, which a durable checkpoint record covers, and waits until that is
-/// durable.
+/// Purges the log up to `last` and waits until that is durable. A durable checkpoint record must
+/// cover `last`.
 pub fn purge(log: &Log, last: LogId) -> io::Result<()> {
     log.set_purge_limit(Some(last.index));
     let (tell, told) = mpsc::sync_channel(1);
@@ -398,7 +394,7 @@ pub(super) fn io_error(error: PagesError) -> io::Error {
     }
 }
 
-/// The membership of the checkpoint record; nothing is that of a node without a log.
+/// Reads the membership of the checkpoint record. Empty bytes mean a node without a log.
 fn stored_membership(bytes: &[u8]) -> io::Result<StoredMembership> {
     if bytes.is_empty() {
         return Ok(StoredMembership::default());
@@ -407,14 +403,13 @@ fn stored_membership(bytes: &[u8]) -> io::Result<StoredMembership> {
     Ok(read_stored_membership(&mut reader)?)
 }
 
-/// Who is a member, as far as it is applied here.
 pub fn applied_members(catalog: &Catalog) -> Vec<MemberInfo> {
     let bytes = catalog.applied().membership.clone();
-    // What was applied could be read.
+    // The applied membership was readable when it was applied.
     stored_membership(&bytes).map(|stored| members_of(stored.membership())).unwrap_or_default()
 }
 
-/// What the state machine has applied once the snapshot of `meta` is installed.
+/// Applied state after the install of the snapshot `meta`.
 pub(super) fn applied_of(meta: &SnapshotMeta) -> AppliedState {
     let mut membership = Vec::new();
     put_stored_membership(&mut membership, &meta.last_membership);
@@ -441,7 +436,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        // A batch may have taken the last one already.
+        // A batch may have reached the end of the stream.
         let mut entries = entries.fuse();
         while let Some((entry, responder)) = entries.try_next().await? {
             if let Some(applied) = self.apply_at_once(&entry) {
@@ -461,7 +456,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
             }
             let machine = self.clone();
             let applied = self.worker.run(move || machine.apply_all(batch)).await;
-            let panicked = || io::Error::other("apply has panicked or the node is stopping");
+            let panicked =
+                || io::Error::other("applying an entry panicked, or the node is stopping");
             applied.ok_or_else(panicked)??;
         }
         Ok(())
@@ -477,15 +473,18 @@ impl RaftStateMachine<TypeConfig> for Machine {
         snapshot: SnapshotHandle,
     ) -> Result<(), io::Error> {
         let SnapshotHandle::Ready(ReadySnapshot(token)) = snapshot else {
-            return Err(io::Error::other("a snapshot that was not received"));
+            return Err(io::Error::other(
+                "cannot install a snapshot that was not received: this is a bug",
+            ));
         };
-        let wrong = |_| io::Error::other("a snapshot that was received by somebody else");
+        let wrong =
+            |_| io::Error::other("cannot install a snapshot of an unknown type: this is a bug");
         let ready: Box<Ready> = token.downcast().map_err(wrong)?;
         let machine = self.clone();
         let installed = self.executor.blocking(move || machine.install(*ready)).await;
         installed.unwrap_or_else(|| Err(io::Error::other("the node is stopping")))?;
         let index = meta.last_log_id.as_ref().map(|id| id.index);
-        tracing::info!(index, "the snapshot is installed; this node goes on from there");
+        tracing::info!(index, "the snapshot is installed; the entries after it follow");
         Ok(())
     }
 
@@ -499,8 +498,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
 impl RaftSnapshotBuilder<TypeConfig> for Machine {
     type SnapshotData = SnapshotHandle;
 
-    /// Moves no data: it names what the durable checkpoint record covers, for openraft purges the
-    /// log up to what this answers.
+    /// Moves no data. Names the last entry that the durable checkpoint record covers, because
+    /// openraft purges the log up to it.
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         let meta = meta_of(&self.catalog.recorded())?;
         Ok(Snapshot { meta, snapshot: SnapshotHandle::Record })

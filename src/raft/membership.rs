@@ -1,10 +1,8 @@
-//! The membership in bytes: the payload of a membership entry of the log, and a part of what a
-//! snapshot says of itself. Drawn in docs/format.md, "Membership".
+//! Encoding of the membership, for log entries and for the description of a snapshot. Drawn in
+//! docs/format.md, "Membership". Other modules decide about members and their roles.
 //!
-//! Who may be a member, and what its roles are, is decided elsewhere.
-//!
-//! *Invariant*: equal memberships have equal bytes (sets are written in ascending order, and any
-//! other order is refused), and every voter has an address.
+//! *Invariant*: equal memberships have equal bytes, because sets are written in ascending order.
+//! Any other order is refused. Every voter has an address.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,26 +10,24 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::fields::{Malformed, Reader, put_log_id_option, put_text};
 use super::types::{Membership, Peer, StoredMembership, log_id, raft_log_id};
-use crate::base::{NodeId, Role};
-use crate::log::LogId;
+use quire_base::{NodeId, Role};
+use quire_store::log::LogId;
 
-/// The layout written by this build.
+/// Layout that this build writes.
 const LAYOUT: u8 = 2;
 
-/// The one before, without roles: whoever does not vote is a spare.
+/// Previous layout, without roles. A member that does not vote is a spare.
 const LAYOUT_WITHOUT_ROLES: u8 = 1;
 
 const STANDBY: u8 = 1;
 const SPARE: u8 = 2;
 
-/// A membership as the payload of its entry.
 pub fn encode_membership(membership: &Membership) -> Bytes {
     let mut out = BytesMut::with_capacity(256);
     put_membership(&mut out, membership);
     out.freeze()
 }
 
-/// The membership in an entry's payload.
 pub fn decode_membership(bytes: Bytes) -> Result<Membership, Malformed> {
     let mut reader = Reader::new(bytes);
     let membership = read_membership(&mut reader)?;
@@ -39,36 +35,33 @@ pub fn decode_membership(bytes: Bytes) -> Result<Membership, Malformed> {
     Ok(membership)
 }
 
-/// Writes a membership with the place of its entry.
+/// Writes a membership with the log id of its entry.
 pub fn put_stored_membership(out: &mut impl BufMut, stored: &StoredMembership) {
     put_log_id_option(out, stored.log_id().as_ref().map(log_id));
     put_membership(out, stored.membership());
 }
 
-/// Reads what [`put_stored_membership`] wrote.
 pub fn read_stored_membership(reader: &mut Reader) -> Result<StoredMembership, Malformed> {
     let id = reader.log_id_option("membership log id")?;
     let membership = read_membership(reader)?;
     Ok(StoredMembership::new(id.map(raft_log_id), membership))
 }
 
-/// Who the members are, for those who have no consensus to ask.
+/// Addresses and voters, for code that runs without consensus.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Members {
-    /// Where each of them is.
     pub addresses: BTreeMap<NodeId, String>,
-    /// The voters: of one configuration, or of two while the membership changes.
+    /// Voters of one configuration, or of two while the membership changes.
     pub voters: Vec<BTreeSet<NodeId>>,
 }
 
 impl Members {
-    /// By the payload of a membership's entry.
     pub fn of_entry(payload: Bytes) -> Result<Members, Malformed> {
         decode_membership(payload).map(|membership| Members::of(&membership))
     }
 
-    /// By what [`put_stored_membership`] wrote, with the place of its entry; nothing is that of a
-    /// node without a log.
+    /// Reads the output of [`put_stored_membership`]. Returns the log id of the entry too. Empty
+    /// bytes mean a node without a log.
     pub fn of_record(bytes: Bytes) -> Result<(Option<LogId>, Members), Malformed> {
         if bytes.is_empty() {
             return Ok((None, Members::default()));
@@ -77,13 +70,13 @@ impl Members {
         Ok((stored.log_id().as_ref().map(log_id), Members::of(stored.membership())))
     }
 
-    /// A single one, which votes.
+    /// Creates a membership with one member, which votes.
     pub fn alone(id: NodeId, address: &str) -> Members {
         let addresses = BTreeMap::from([(id, address.to_owned())]);
         Members { addresses, voters: vec![BTreeSet::from([id])] }
     }
 
-    /// The payload of their entry; none where a voter has no address.
+    /// Encodes the payload of a membership entry. `None` if a voter has no address.
     pub fn encode(&self) -> Option<Bytes> {
         let peer = |(id, address): (&NodeId, &String)| (*id, Peer::spare(address));
         let nodes: BTreeMap<_, _> = self.addresses.iter().map(peer).collect();
@@ -91,7 +84,7 @@ impl Members {
         Some(encode_membership(&membership))
     }
 
-    /// Whether these can decide anything: a majority of each configuration.
+    /// True when the members `of` are a majority of each configuration.
     pub fn is_quorum(&self, of: &BTreeSet<NodeId>) -> bool {
         let majority =
             |voters: &BTreeSet<NodeId>| 2 * voters.intersection(of).count() > voters.len();
@@ -152,7 +145,7 @@ fn read_membership(reader: &mut Reader) -> Result<Membership, Malformed> {
         nodes.insert(id, Peer { address, role });
     }
     if configs.is_empty() && nodes.is_empty() {
-        // A node that has not met its cluster yet; openraft knows it as the default only.
+        // This is a node without a cluster. openraft knows its membership only as the default.
         return Ok(Membership::default());
     }
     Membership::new(configs, nodes).map_err(|_| Malformed("membership"))
@@ -188,7 +181,7 @@ mod tests {
         Membership::new(vec![BTreeSet::from([1, 2])], nodes).unwrap()
     }
 
-    /// The golden bytes of docs/format.md.
+    /// The expected bytes are those of docs/format.md.
     #[test]
     fn the_bytes_are_the_drawn_ones() {
         let mut expected = vec![2];
@@ -201,7 +194,7 @@ mod tests {
         assert_eq!(decode_membership(expected.into()).unwrap(), sample());
     }
 
-    /// What builds before roles wrote: their data directories are opened.
+    /// Data directories of builds before roles can still be opened.
     #[test]
     fn the_layout_without_roles_is_read() {
         let mut bytes = vec![1];

@@ -1,10 +1,8 @@
-//! What the frames of appends and requests say: openraft's requests and answers in bytes and back.
-//! Drawn in docs/format.md, "Peer frames".
+//! Encoding of openraft's requests and answers in frames. Drawn in docs/format.md, "Peer frames".
 //!
-//! A large command goes into a frame as it is, without a copy, and comes out as a slice of the
-//! frame's body.
+//! Encoding does not copy a large command. Decoding returns it as a slice of the frame's body.
 //!
-//! *Invariant*: this module does no I/O and arbitrary bytes never make it panic.
+//! *Invariant*: this module does no I/O, and arbitrary bytes never make it panic.
 
 use bytes::{BufMut, Bytes};
 
@@ -14,16 +12,16 @@ use super::types::{
     AppendAnswer, AppendRequest, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
     log_entry, log_id, log_vote, raft_entry, raft_log_id, raft_vote,
 };
-use crate::base::Fate;
-use crate::log::{Entry, EntryKind};
+use quire_base::Fate;
+use quire_store::log::{Entry, EntryKind};
 
-/// An entry's fields beside its payload: term, index, kind, length.
+/// Bytes of an entry without its payload: term, index, kind, length.
 const ENTRY_FIELD_BYTES: usize = 21;
 
-/// Room is reserved for this many entries at once; more of them are believed when they are read.
+/// Decoding reserves memory for at most this many entries before it has read them.
 const ENTRIES_RESERVED_MAX: usize = 4096;
 
-/// A request to append, numbered by the connection.
+/// Encodes an append request. `sequence`: its number on the connection.
 pub fn encode_append(sequence: u64, request: AppendRequest) -> Frame {
     let small = 8 + 17 + 17 + 17 + 4;
     let mut frame = FrameBuilder::new(kind::APPEND, small + request.entries.len() * 64);
@@ -47,13 +45,12 @@ fn put_entry_fields(out: &mut impl BufMut, entry: &Entry) {
     out.put_u32_le(entry.payload.len() as u32);
 }
 
-/// Writes an entry as an append carries it.
+/// Writes an entry in the format of an append.
 pub fn put_entry(out: &mut impl BufMut, entry: &Entry) {
     put_entry_fields(out, entry);
     out.put_slice(&entry.payload);
 }
 
-/// Reads an entry of an append.
 pub fn read_entry(reader: &mut Reader) -> Result<Entry, Malformed> {
     let id = reader.log_id("entry")?;
     let kind = match reader.u8("entry's kind")? {
@@ -65,7 +62,6 @@ pub fn read_entry(reader: &mut Reader) -> Result<Entry, Malformed> {
     Ok(Entry { id, kind, payload: reader.sized_bytes("entry's payload")? })
 }
 
-/// The number of an append request, and the request.
 pub fn decode_append(body: Bytes) -> Result<(u64, AppendRequest), Malformed> {
     let mut reader = Reader::new(body);
     let sequence = reader.u64("append's number")?;
@@ -82,8 +78,7 @@ pub fn decode_append(body: Bytes) -> Result<(u64, AppendRequest), Malformed> {
     Ok((sequence, AppendRequest { vote, prev_log_id, entries, leader_commit }))
 }
 
-/// The answer to the append of that number, with the bytes that the answering node's disk can
-/// still take.
+/// Encodes the answer to append `sequence`. `room_bytes`: free space of the answering node.
 pub fn encode_appended(sequence: u64, room_bytes: u64, answer: &AppendAnswer) -> Frame {
     let mut frame = FrameBuilder::new(kind::APPENDED, 40);
     let fields = frame.fields();
@@ -104,7 +99,6 @@ pub fn encode_appended(sequence: u64, room_bytes: u64, answer: &AppendAnswer) ->
     frame.finish()
 }
 
-/// The number of the append that is answered, the room in bytes, and the answer.
 pub fn decode_appended(body: Bytes) -> Result<(u64, u64, AppendAnswer), Malformed> {
     let mut reader = Reader::new(body);
     let sequence = reader.u64("answer's number")?;
@@ -122,61 +116,56 @@ pub fn decode_appended(body: Bytes) -> Result<(u64, u64, AppendAnswer), Malforme
     Ok((sequence, room_bytes, answer))
 }
 
-/// What a request of the request channel asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// A vote.
     Vote(VoteRequest),
-    /// What would be the answer to a vote.
+    /// Asks for the answer that a vote would get.
     PreVote(VoteRequest),
-    /// To take over leadership.
     Transfer(TransferRequest),
-    /// Something of the layers above, told apart by `kind`.
+    /// Request of a higher layer.
     Call {
-        /// Whose call it is.
+        /// Number of the [`Question`].
         kind: u8,
-        /// Its bytes.
         body: Bytes,
     },
 }
 
 impl Request {
-    /// Something of the layers above.
     pub fn of(question: Question, body: Bytes) -> Request {
         Request::Call { kind: question as u8, body }
     }
 }
 
-/// What nodes ask each other beyond consensus. The numbers stay what they are.
+/// Requests between nodes besides consensus. The numbers must never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Question {
-    /// To be a member, or whether the asker still is one, at its address.
+    /// Asks the leader to admit the sender as a member, or to store its new address.
     Join = 1,
-    /// Of the leader, for an index to read at; the answer is 8 bytes.
+    /// Asks the leader for a read index. The answer has 8 bytes.
     ReadIndex = 2,
-    /// How a member describes itself.
+    /// Asks a member to describe itself.
     Describe = 3,
-    /// That the leader changes what the asker is: a word, and a role.
+    /// Asks the leader to change the sender's membership. The body: an operation and a role.
     Change = 4,
-    /// For entries of the log that the asker has lost.
+    /// Asks for log entries that the sender has lost.
     Entries = 8,
-    /// None, but news: the schema was brought up to date. The answer is empty.
+    /// Reports that the schema was upgraded. The answer is empty.
     Upgraded = 9,
-    /// For a view of one database: its id. The answer: number of the view (u64), index of the last
-    /// entry in it (u64), page size (u32), page count (u32), name and position.
+    /// Asks for a view of the database with this id. The answer: number of the view (u64), index of
+    /// its last entry (u64), page size (u32), page count (u32), name, position.
     View = 16,
-    /// For hashes of pages of a view: number, first page, how many.
+    /// Asks for page hashes of a view: number of the view, first page, count.
     Hashes = 17,
-    /// For pages of a view, which come compressed: number, first page, how many.
+    /// Asks for compressed pages of a view: number of the view, first page, count.
     Pages = 18,
-    /// For one page as it was: database, page, hash. The answer: the page, or nothing.
-    Piece = 19,
-    /// Whether anybody is there; the answer is empty.
-    There = 24,
-    /// Of another founder: where it stands, or that the cluster is founded.
+    /// Asks for the page with a hash: database, page, hash. The answer: the page, or nothing.
+    Page = 19,
+    /// Checks that a node answers. The answer: number of the node's current run.
+    Ping = 24,
+    /// Asks another founder for its state, or reports that the cluster is founded.
     Found = 25,
-    /// None, but news from a recovered cluster: that of the asked node has ended.
+    /// Reports, from a recovered cluster, that the receiver's old cluster has ended.
     Ended = 26,
 }
 
@@ -184,39 +173,37 @@ impl Question {
     const ALL: [Question; 13] = {
         use Question::*;
         [
-            Join, ReadIndex, Describe, Change, Entries, Upgraded, View, Hashes, Pages, Piece,
-            There, Found, Ended,
+            Join, ReadIndex, Describe, Change, Entries, Upgraded, View, Hashes, Pages, Page, Ping,
+            Found, Ended,
         ]
     };
 
-    /// The question of that number; `None` for one that this build does not know.
+    /// Question with that number; `None` if this build does not know it.
     pub fn numbered(number: u8) -> Option<Question> {
         Question::ALL.into_iter().find(|question| *question as u8 == number)
     }
 }
 
-/// A node said no to a request: nothing was done, or, where its fate says so, nobody knows.
+/// Refusal of a request. Nothing was done, unless `fate` says that the outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct Refusal {
-    /// Why, for a person to read.
+    /// Reason, as text for the operator.
     pub reason: String,
-    /// What to do about it.
     pub fate: Fate,
 }
 
 impl Refusal {
-    /// One that another attempt does not change.
+    /// Refusal that a retry does not change.
     pub fn new(reason: impl ToString) -> Refusal {
         Refusal { reason: reason.to_string(), fate: Fate::Reject }
     }
 }
 
-/// Fates by their numbers in an answer.
+/// Fates, in the order of their numbers in an answer.
 const FATES: [Fate; 5] =
     [Fate::Reject, Fate::RetryHere, Fate::RetryElsewhere, Fate::OutcomeUnknown, Fate::Fatal];
 
-/// A request with its id.
 pub fn encode_request(id: u64, request: &Request) -> Frame {
     let mut frame = FrameBuilder::new(kind::REQUEST, 64);
     let fields = frame.fields();
@@ -243,7 +230,6 @@ pub fn encode_request(id: u64, request: &Request) -> Frame {
     frame.finish()
 }
 
-/// A request's id, and the request.
 pub fn decode_request(body: Bytes) -> Result<(u64, Request), Malformed> {
     let mut reader = Reader::new(body);
     let id = reader.u64("request's id")?;
@@ -271,7 +257,7 @@ pub fn decode_request(body: Bytes) -> Result<(u64, Request), Malformed> {
     Ok((id, request))
 }
 
-/// The answer to the request with that id: bytes whose meaning follows from the request.
+/// Encodes the answer to request `id`. The request determines the meaning of the bytes.
 pub fn encode_answer(id: u64, answer: &Result<Bytes, Refusal>) -> Frame {
     let mut frame = FrameBuilder::new(kind::ANSWER, 64);
     let fields = frame.fields();
@@ -291,7 +277,6 @@ pub fn encode_answer(id: u64, answer: &Result<Bytes, Refusal>) -> Frame {
     frame.finish()
 }
 
-/// The id of the request that is answered, and the answer.
 pub fn decode_answer(body: Bytes) -> Result<(u64, Result<Bytes, Refusal>), Malformed> {
     let mut reader = Reader::new(body);
     let id = reader.u64("answer's id")?;
@@ -299,7 +284,7 @@ pub fn decode_answer(body: Bytes) -> Result<(u64, Result<Bytes, Refusal>), Malfo
         0 => Ok((id, Ok(reader.rest()))),
         1 => {
             let reason = reader.text("refusal")?;
-            // Earlier builds end here.
+            // Earlier builds send no fate.
             let fate = reader.rest().first().and_then(|number| FATES.get(usize::from(*number)));
             Ok((id, Err(Refusal { reason, fate: fate.copied().unwrap_or(Fate::Reject) })))
         }
@@ -307,7 +292,6 @@ pub fn decode_answer(body: Bytes) -> Result<(u64, Result<Bytes, Refusal>), Malfo
     }
 }
 
-/// The bytes of the answer to a vote or pre-vote.
 pub fn encode_vote_answer(answer: &VoteAnswer) -> Bytes {
     let mut out = Vec::with_capacity(40);
     put_vote(&mut out, log_vote(&answer.vote));
@@ -316,7 +300,6 @@ pub fn encode_vote_answer(answer: &VoteAnswer) -> Bytes {
     out.into()
 }
 
-/// The answer to a vote or pre-vote.
 pub fn decode_vote_answer(body: Bytes) -> Result<VoteAnswer, Malformed> {
     let mut reader = Reader::new(body);
     let vote = raft_vote(reader.vote("vote")?);
@@ -326,7 +309,6 @@ pub fn decode_vote_answer(body: Bytes) -> Result<VoteAnswer, Malformed> {
     Ok(VoteAnswer::new(vote, last, granted))
 }
 
-/// The bytes of the answer to a transfer.
 pub fn encode_transfer_answer(answer: &TransferAnswer) -> Bytes {
     use openraft::raft::TransferLeaderError as Error;
     let mut out = Vec::with_capacity(40);
@@ -346,7 +328,6 @@ pub fn encode_transfer_answer(answer: &TransferAnswer) -> Bytes {
     out.into()
 }
 
-/// The answer to a transfer.
 pub fn decode_transfer_answer(body: Bytes) -> Result<TransferAnswer, Malformed> {
     use openraft::raft::TransferLeaderError as Error;
     let mut reader = Reader::new(body);
@@ -374,7 +355,7 @@ mod tests {
     use super::super::frames::{HEADER_BYTES, Header};
     use super::super::types::{Command, RaftEntry, RaftLogId, RaftVote};
     use super::*;
-    use crate::log::{LogId, Vote};
+    use quire_store::log::{LogId, Vote};
 
     fn body(frame: &Frame) -> Bytes {
         let bytes = frame.to_bytes();

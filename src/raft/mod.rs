@@ -1,29 +1,29 @@
-//! Consensus: openraft's adapters, and nothing that decides policy or knows SQL.
+//! Consensus: adapters around openraft. This module decides no policy and knows no SQL.
 //!
-//! | module | what it is |
+//! | module | content |
 //! |---|---|
-//! | [`types`] | openraft's types, named; conversions to the log's types |
-//! | [`command`] | what an entry's bytes say |
-//! | [`core`] | the running core, as the rest of the node sees it |
+//! | [`types`] | openraft's types under short names; conversions to the log's types |
+//! | [`command`] | commands of log entries, in bytes |
+//! | [`core`] | interface of the running core for the rest of the node |
 //! | [`changes`] | changes of the membership |
-//! | [`machine`] | the state machine |
-//! | [`config`] | openraft's settings, and its timing explained |
-//! | [`lease`] | the guard of leases that a restarted node forgot |
-//! | [`promises`] | what members have promised; a member that may have forgotten it |
+//! | [`machine`] | state machine |
+//! | [`config`] | openraft's settings and its timing |
+//! | [`lease`] | guard of leases that a restarted node forgot |
+//! | [`promises`] | promises of members, and silent members |
 //! | [`log_store`] | openraft's log storage over the log on disk |
-//! | [`network`] | openraft's network: the asking side of every peer connection |
-//! | [`peers`] | the answering side |
-//! | [`snapshot`] | the seam between the state machine and the transport of snapshots |
-//! | [`transfer`] | that transport |
-//! | [`view`] | the page store's views and receptions as its source and sink |
-//! | [`holds`] | what keeps the log from being purged while a snapshot is on its way |
-//! | [`append`], [`calls`] | the two kinds of client under `network` |
-//! | [`connection`] | frames on a stream, the hello |
-//! | [`frames`], [`messages`] | the same as values: frames and what they say |
-//! | [`membership`], [`fields`] | the membership in bytes; little-endian fields |
+//! | [`network`] | openraft's network: requests to peers |
+//! | [`peers`] | answers to requests of peers |
+//! | [`snapshot`] | interface between the state machine and the transfer of a snapshot |
+//! | [`transfer`] | transfer of a snapshot over a connection |
+//! | [`view`] | page store as source and sink of a snapshot |
+//! | [`holds`] | log entries kept while a snapshot is transferred |
+//! | [`append`], [`calls`] | clients that `network` uses for appends and for requests |
+//! | [`connection`] | frames on a stream; handshake |
+//! | [`frames`], [`messages`] | frames and their contents, in bytes |
+//! | [`membership`], [`fields`] | membership in bytes; little-endian fields |
 //!
-//! *Invariant*: openraft's names appear in this module only, and nothing here blocks the
-//! asynchronous runtime with a system call on a file.
+//! *Invariant*: openraft's names appear in this module only. Nothing here makes a system call on a
+//! file on the asynchronous runtime.
 
 pub mod append;
 pub mod calls;

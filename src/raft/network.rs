@@ -1,13 +1,12 @@
-//! openraft's network: appends on pipelined connections ([`super::append`]), votes and transfers
-//! on the shared request connection of each peer ([`super::calls`]), snapshots on a connection of
-//! their own ([`super::transfer`]). Heartbeats have an append connection apart from replication,
-//! so that a large batch on its way does not cost the lease.
+//! openraft's network. Appends use pipelined connections ([`super::append`]). Votes and transfers
+//! use the shared request connection of each peer ([`super::calls`]). Each snapshot uses its own
+//! connection ([`super::transfer`]). Heartbeats and replication have separate append connections,
+//! so a large batch does not cost the lease.
 //!
-//! Every failure to reach a peer is `Unreachable` to openraft, which then backs off; nothing here
-//! tries twice.
+//! openraft sees an unreachable peer as `Unreachable` and then pauses. Nothing here retries.
 //!
-//! *Invariant*: no vote is asked for while a lease that this node forgot may be outstanding, nor while
-//! it is silent ([`super::promises`]).
+//! *Invariant*: this node asks for no vote while a lease that it forgot may be outstanding. It asks
+//! for none while it is silent ([`super::promises`]).
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -39,16 +38,16 @@ use super::types::{
     AppendAnswer, AppendRequest, Peer, RaftVote, Snapshot, TransferAnswer, TransferRequest,
     TypeConfig, VoteAnswer, VoteRequest,
 };
-use crate::base::{Executor, MemberInfo, NodeId};
+use quire_base::{Executor, MemberInfo, NodeId};
 
 type RpcError = RPCError<TypeConfig>;
 type Failure = StreamingError<TypeConfig>;
 type Answers<'s> = BoxStream<'s, Result<Answer, RpcError>>;
 
-/// Pauses between attempts to reach a peer, in milliseconds; the last one goes on for ever.
+/// Pauses between attempts to reach a peer, in milliseconds. The last one repeats.
 const PAUSES_MS: [u64; 4] = [50, 100, 200, 400];
 
-/// What one node uses to talk to its peers. Clones share everything.
+/// Connections of this node to its peers. Clones share everything.
 #[derive(Clone)]
 pub struct Network {
     shared: Arc<Shared>,
@@ -59,25 +58,24 @@ struct Shared {
     identity: Arc<Identity>,
     lease: Arc<LeaseGuard>,
     executor: Executor,
-    /// Connections to peers live here, whoever calls.
+    /// Runtime of all connections to peers.
     runtime: Handle,
     peers: Mutex<BTreeMap<NodeId, Known>>,
 }
 
-/// What is kept of a peer while openraft's clients come and go.
+/// State of a peer that remains when openraft replaces its client.
 #[derive(Clone)]
 struct Known {
-    /// The address that the membership last said.
+    /// Address in the last known membership.
     listed: String,
-    /// Where it is dialed: another one where it has told that it moved.
+    /// Address that is dialed. It differs from `listed` after the peer has reported a move.
     address: PeerAddress,
     calls: CallClient,
     room_bytes: Arc<AtomicU64>,
 }
 
 impl Network {
-    /// The network of the node that `identity` names. Its connections live on the runtime that this
-    /// is called from.
+    /// Creates the network of the node `identity`. Its connections run on the current runtime.
     pub fn new(
         dialer: Arc<dyn Dialer>,
         identity: Arc<Identity>,
@@ -88,7 +86,7 @@ impl Network {
         Network { shared: Arc::new(Shared { dialer, identity, lease, executor, runtime, peers }) }
     }
 
-    /// Asks the peer `target` at `address` something of the layers above.
+    /// Sends a request of a higher layer to the peer `target`.
     pub async fn call(
         &self,
         target: NodeId,
@@ -101,8 +99,8 @@ impl Network {
         known.calls.ask(Request::of(question, body), limit).await
     }
 
-    /// Asks the node `target` at `address` and nowhere else; with 0 whoever is there, as a node
-    /// does that joins and knows no ids yet.
+    /// Sends a request to node `target` at exactly this address. With 0 any node may answer: a
+    /// joining node knows no ids yet.
     pub async fn call_address(
         &self,
         target: NodeId,
@@ -115,7 +113,8 @@ impl Network {
         calls.ask(Request::of(question, body), limit).await
     }
 
-    /// Asks whoever is at `address` what may take long ([`CallClient::ask_patiently`]).
+    /// Sends a request that may take long to any node at `address`; see
+    /// [`CallClient::ask_patiently`].
     pub async fn call_patiently(
         &self,
         address: &str,
@@ -127,7 +126,7 @@ impl Network {
         calls.ask_patiently(Request::of(question, body), limit).await
     }
 
-    /// Takes over what the membership says: where members are, and who is one no more.
+    /// Takes over the addresses from the membership, and forgets removed members.
     pub fn learn(&self, members: &[MemberInfo]) {
         self.shared.identity.learn(members);
         self.shared.peers.lock().retain(|id, _| members.iter().any(|member| member.id == *id));
@@ -136,29 +135,25 @@ impl Network {
         }
     }
 
-    /// What this node remembers of the members, and they of it.
     pub fn promises(&self) -> &Promises {
         self.shared.identity.promises()
     }
 
-    /// The shortest lease of the other voters; `None` where one of them has not told its own.
     pub fn shortest_lease(&self) -> Option<Duration> {
         self.shared.identity.shortest_lease()
     }
 
-    /// The member `target`, listed at another address, has told that it is at `address`: it is
-    /// dialed there until the membership says something new.
+    /// Stores the address that the member `target` has reported after a move. New connections use
+    /// it until the membership lists a new address.
     pub fn moved(&self, target: NodeId, listed: &str, address: &str) {
         self.shared.known(target, listed).address.set(address);
     }
 
-    /// Where the member `target` is dialed.
     pub fn address_of(&self, target: NodeId) -> Option<String> {
         self.shared.peers.lock().get(&target).map(|known| known.address.get())
     }
 
-    /// The bytes that `target`'s disk could still take when it last acknowledged an append;
-    /// `None` while it has acknowledged none.
+    /// Free space of `target` at its last acknowledgement; `None` before the first one.
     pub fn room_bytes(&self, target: NodeId) -> Option<u64> {
         let room = self.shared.peers.lock().get(&target)?.room_bytes.load(Ordering::Relaxed);
         (room != u64::MAX).then_some(room)
@@ -206,17 +201,16 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-/// openraft's client of one peer.
 pub struct PeerClient {
     shared: Arc<Shared>,
     target: NodeId,
     known: Known,
     append: AppendClient,
-    /// Replication streams that did not begin, since one did.
+    /// Replication streams that failed to begin since the last one that began.
     failures: usize,
 }
 
-/// The pause after a replication stream did not begin, when so many did not before it.
+/// Pause after a replication stream failed to begin, with this many failures before it.
 fn pause_after(failures: usize) -> Duration {
     let last = PAUSES_MS[PAUSES_MS.len() - 1];
     Duration::from_millis(PAUSES_MS.get(failures).copied().unwrap_or(last))
@@ -231,7 +225,7 @@ fn append_error(error: AppendError) -> RpcError {
 }
 
 impl PeerClient {
-    /// Asks for something of an election.
+    /// Sends a request that belongs to an election.
     async fn ask(&self, request: Request, option: &RPCOption) -> Result<Bytes, RpcError> {
         let identity = &self.shared.identity;
         identity.promises().check(identity.node()).map_err(NetworkError::from_string)?;
@@ -248,7 +242,7 @@ impl PeerClient {
         snapshot: Snapshot,
     ) -> Result<SnapshotResponse<TypeConfig>, Failure> {
         let SnapshotHandle::Source(source) = snapshot.snapshot else {
-            return Err(unreachable("there is no view to send").into());
+            return Err(unreachable("the databases could not be read for the snapshot").into());
         };
         let Shared { dialer, identity, executor, .. } = &*self.shared;
         let address = self.known.address.get();
@@ -277,8 +271,8 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         }
     }
 
-    /// The time allowed by `option` is a heartbeat's; whether a replication stream makes progress
-    /// is judged by [`super::append`], since an acknowledgement waits for the peer's disk.
+    /// Ignores the time limit in `option`, which fits a heartbeat. An acknowledgement waits for the
+    /// peer's disk, so [`super::append`] judges the progress.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
@@ -295,7 +289,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                     Ok(answers.map(|answer| answer.map_err(append_error)).boxed())
                 }
                 Err(error) => {
-                    // openraft's own pause is in the stream of requests, which nobody has read.
+                    // openraft's own pause is in the stream of requests, which has not been read.
                     self.failures = failures.saturating_add(1);
                     tokio::time::sleep(pause_after(failures)).await;
                     Err(append_error(error))

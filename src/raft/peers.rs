@@ -1,15 +1,14 @@
-//! The answering side of connections between nodes: whoever listens on the node's port tells a
-//! peer by its first eight bytes ([`super::frames::PREAMBLE`]) and hands the stream to [`serve`],
-//! behind them.
+//! Answers the requests of other nodes. The listener recognizes a peer by its first eight bytes
+//! ([`super::frames::PREAMBLE`]) and passes the rest of the stream to [`serve`].
 //!
-//! Appends are handed to consensus as they come, without waiting for the one before, and answered
-//! in their order, each when it is on disk. Requests are answered in any order. Votes, pre-votes
-//! and transfers are refused while a lease that this node forgot may be outstanding; and while it is
-//! silent ([`super::promises`]), appends too.
+//! Appends go to consensus as they arrive, without waiting for earlier ones. They are answered in
+//! order, each when its entries are on disk. Requests are answered in any order. This node refuses
+//! votes, pre-votes and transfers while a lease that it forgot may be outstanding. While it is
+//! silent ([`super::promises`]), it refuses appends too.
 //!
-//! *Invariant*: nothing reaches consensus from a connection that was not admitted or did not name the
-//! cluster, nor asks it for a vote while this node belongs to no cluster; no connection has more than
-//! a bounded number of requests at work here.
+//! *Invariant*: requests reach consensus only from admitted connections that named the cluster. No
+//! request for a vote reaches it while this node belongs to no cluster. Each connection has a
+//! bounded number of running requests.
 
 use std::collections::VecDeque;
 use std::io;
@@ -39,9 +38,9 @@ use super::types::{
     AppendAnswer, AppendRequest, Command, RaftOf, RaftVote, Snapshot, TransferAnswer,
     TransferRequest, TypeConfig, VoteAnswer, VoteRequest, log_vote,
 };
-use crate::base::{Executor, NodeId, limits};
+use quire_base::{Executor, NodeId, limits};
 
-/// Consensus has stopped on this node, for good; the text says why.
+/// Error: consensus has stopped on this node permanently. The text gives the reason.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("consensus has stopped: {0}")]
 pub struct Stopped(pub String);
@@ -50,16 +49,15 @@ fn stopped(error: impl ToString) -> Stopped {
     Stopped(error.to_string())
 }
 
-/// Consensus as peers reach it. Implemented by every [`RaftOf`].
-pub trait RaftDoor: Send + Sync + 'static {
-    /// Appends. The request is handed over when the future is polled first, so that requests stay
-    /// in order; the answer comes when it is on disk.
+/// Consensus, as peers use it. Every [`RaftOf`] implements it.
+pub trait PeerRaft: Send + Sync + 'static {
+    /// Appends entries. The first poll of the future hands the request over, so requests stay in
+    /// order. The answer comes when the entries are on disk.
     fn append(&self, request: AppendRequest) -> BoxFuture<'static, Result<AppendAnswer, Stopped>>;
 
-    /// Votes.
     fn vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>>;
 
-    /// Says how it would vote.
+    /// Returns the answer that a vote would get.
     fn pre_vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>>;
 
     /// Takes over leadership, or lets another node do so.
@@ -68,7 +66,7 @@ pub trait RaftDoor: Send + Sync + 'static {
         request: TransferRequest,
     ) -> BoxFuture<'static, Result<TransferAnswer, Stopped>>;
 
-    /// Puts a received snapshot in place and answers with this node's vote.
+    /// Installs a received snapshot and returns this node's vote.
     fn install(
         &self,
         vote: RaftVote,
@@ -76,7 +74,7 @@ pub trait RaftDoor: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<RaftVote, Stopped>>;
 }
 
-impl<M> RaftDoor for RaftOf<M>
+impl<M> PeerRaft for RaftOf<M>
 where
     M: RaftStateMachine<TypeConfig, SnapshotData = SnapshotHandle>,
 {
@@ -116,7 +114,7 @@ where
     }
 }
 
-/// What the layers above add to the answering side.
+/// Functions of higher layers for the answering side.
 pub trait PeerHooks: Send + Sync + 'static {
     /// Answers a call of node `from`; see [`super::network::Network::call`].
     fn call(
@@ -126,69 +124,62 @@ pub trait PeerHooks: Send + Sync + 'static {
         body: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, Refusal>>;
 
-    /// A sink for a snapshot that node `from` is about to send. May block.
+    /// Opens a sink for a snapshot that node `from` is about to send. May block.
     fn open_sink(&self, from: NodeId) -> io::Result<Box<dyn SnapshotSink>>;
 
-    /// Whether this node may be handed leadership: not while a database is damaged here.
+    /// True when this node may take over leadership. False while a database is damaged here.
     fn may_lead(&self) -> bool {
         true
     }
 
-    /// Whether this build could apply that command. One that it cannot must not come into its log: it
+    /// True when this build can apply `command`. An unknown command must not enter the log: it
     /// would end the node, now and at each start. Must be cheap.
     fn knows(&self, command: &Command) -> bool {
         let _ = command;
         true
     }
 
-    /// An append of node `from` as the leader was accepted. Must be cheap.
+    /// Notes that an append of the leader `from` was accepted. Must be cheap.
     fn heard_leader(&self, from: NodeId) {
         let _ = from;
     }
 
-    /// Whether this node has a log or a vote. Must be cheap.
+    /// True when this node has a log or a vote. Must be cheap.
     fn has_history(&self) -> bool {
         true
     }
 
-    /// Whether this node is about to begin its log, as one of the founders of its cluster.
+    /// True when this node is a founder of its cluster and has not begun its log.
     fn is_founding(&self) -> bool {
         false
     }
 
-    /// A member of `cluster` sends this node, which belongs to none yet, what it has: remember the
-    /// cluster durably, or fail and stay outside. May block.
+    /// Stores `cluster` durably, because one of its members sends data to this node. The node
+    /// belongs to no cluster yet, and an error keeps it outside. May block.
     fn join_cluster(&self, cluster: u64) -> io::Result<()>;
 
-    /// Whether the log may still grow. Must be cheap.
+    /// True when the log may still grow. Must be cheap.
     fn has_room(&self) -> bool {
         true
     }
 
-    /// Bytes that this node's disk can still take, told to the leader with each acknowledgement.
-    /// Must be cheap.
+    /// Free space of this node's disk. Each acknowledgement reports it. Must be cheap.
     fn room_bytes(&self) -> u64;
 }
 
-/// What connections of peers are served with.
 pub struct PeerHandler {
-    /// Consensus.
-    pub raft: Arc<dyn RaftDoor>,
-    /// Who this node is.
+    pub raft: Arc<dyn PeerRaft>,
     pub identity: Arc<Identity>,
-    /// Whether it may take part in elections yet.
     pub lease: Arc<LeaseGuard>,
-    /// Everything else.
     pub hooks: Arc<dyn PeerHooks>,
-    /// Where blocking calls go.
+    /// Runs blocking calls.
     pub executor: Executor,
-    /// Why a peer was last not admitted: it is said once.
+    /// Reason of the last refusal, so that a repeated reason is logged once.
     pub refused: Mutex<String>,
 }
 
-/// Serves one connection until the peer closes it (`Ok`) or something breaks. A stream on which the
-/// peer is going to speak as a client is handed back. `admitted` is called once it is known what the
-/// connection is for.
+/// Serves one connection until the peer closes it (`Ok`) or an error occurs. Calls `admitted` when
+/// the channel is known. Returns the stream if the peer is going to use the client protocol.
 pub async fn serve(
     stream: impl PeerStream,
     handler: Arc<PeerHandler>,
@@ -210,7 +201,7 @@ pub async fn serve(
     Ok(None)
 }
 
-/// Answers the hello. `None` when it was refused.
+/// Answers the hello. `None` after a refusal.
 async fn admit_peer(
     connection: &mut Connection,
     handler: &PeerHandler,
@@ -219,7 +210,7 @@ async fn admit_peer(
     let identity = &handler.identity;
     match enter(handler, &hello).await {
         Ok(channel) => {
-            // Only members know the cluster's number: a caller that does not name it is not told.
+            // Only members know the cluster's id. A caller that does not name it does not learn it.
             let cluster = if hello.cluster == 0 { 0 } else { identity.cluster() };
             let node = identity.node();
             let promise = identity.promises().of(hello.from);
@@ -241,7 +232,7 @@ async fn admit_peer(
 }
 
 impl PeerHandler {
-    fn check_speaks(&self) -> Result<(), Silent> {
+    fn check_not_silent(&self) -> Result<(), Silent> {
         self.identity.promises().check(self.identity.node())
     }
 
@@ -252,8 +243,8 @@ impl PeerHandler {
         })
     }
 
-    /// Whether this node can take what `request` appends. What a new leader begins with is small, and
-    /// taken on a full disk too: else nobody could lead while most disks are full.
+    /// Checks that this node can take the entries of `request`. A full disk takes the small first
+    /// entries of a new leader too. Otherwise no node could lead while most disks are full.
     fn check_entries(&self, from: NodeId, request: &AppendRequest) -> io::Result<()> {
         let commands = || {
             request.entries.iter().filter_map(|entry| match &entry.payload {
@@ -269,18 +260,18 @@ impl PeerHandler {
             return Ok(());
         }
         let reason =
-            "it appends a kind of command that this build does not know: start a newer quire here";
+            "the leader sends a command that this build does not know: start a newer quire here";
         self.note_refused(from, reason);
         Err(io::Error::other(reason))
     }
 
     fn note_refused(&self, from: NodeId, reason: &str) {
         if reason == NOT_LISTED {
-            return tracing::debug!(from, reason, "a peer was not admitted");
+            return tracing::debug!(from, reason, "refused a connection from another node");
         }
         let mut last = self.refused.lock();
         if *last != reason {
-            tracing::warn!(from, reason, "a peer was not admitted");
+            tracing::warn!(from, reason, "refused a connection from another node");
             reason.clone_into(&mut last);
         }
     }
@@ -292,7 +283,7 @@ async fn enter(handler: &PeerHandler, hello: &Hello) -> Result<Channel, String> 
         if handler.hooks.is_founding() {
             return Err(NOT_LISTED.to_owned());
         }
-        // It knows its cluster, and no more: what it acknowledged and voted is lost.
+        // This node knows its cluster, but has lost its acknowledgements and votes.
         return Err(lost_its_data(handler.identity.node()));
     }
     if channel != Channel::Requests && handler.identity.cluster() == 0 {
@@ -300,20 +291,21 @@ async fn enter(handler: &PeerHandler, hello: &Hello) -> Result<Channel, String> 
         let joined = handler.executor.blocking(move || hooks.join_cluster(cluster)).await;
         match joined {
             Some(Ok(())) if handler.identity.join(cluster) => {}
-            Some(Err(error)) => return Err(format!("this node joins no cluster now: {error}")),
-            _ => return Err("this node joins no cluster now".to_owned()),
+            Some(Err(error)) => {
+                return Err(format!("this node cannot join a cluster now: {error}"));
+            }
+            _ => return Err("this node cannot join a cluster now".to_owned()),
         }
     }
     Ok(channel)
 }
 
-/// An append at work.
 enum AppendSlot {
     Done(AppendAnswer),
     Running(BoxFuture<'static, Result<AppendAnswer, Stopped>>),
 }
 
-/// Appends at work, oldest first, by their numbers, with the sizes of their frames.
+/// Running appends, oldest first: number, size of the frame, state.
 #[derive(Default)]
 struct Appends {
     slots: VecDeque<(u64, usize, AppendSlot)>,
@@ -326,7 +318,7 @@ impl Appends {
             && self.bytes < limits::PEER_APPEND_BYTES_IN_FLIGHT_MAX
     }
 
-    /// Hands a request to consensus, now.
+    /// Hands a request to consensus immediately.
     async fn push(
         &mut self,
         sequence: u64,
@@ -342,7 +334,7 @@ impl Appends {
         Ok(())
     }
 
-    /// The answer to the oldest one; never, when there is none. May be cut off.
+    /// Returns the answer to the oldest append. Never returns if there is none. Can be cancelled.
     async fn next(&mut self) -> io::Result<(u64, AppendAnswer)> {
         let Some((sequence, bytes, slot)) = self.slots.front_mut() else {
             return std::future::pending().await;
@@ -366,12 +358,12 @@ async fn serve_appends(
     let mut appends = Appends::default();
     loop {
         let room = appends.has_room();
-        // Answers first, then requests, and only then the socket: so answers share system calls.
+        // Answers come first, then requests, then writes. So several answers share a system call.
         tokio::select! {
             biased;
             answer = appends.next() => {
                 let (sequence, answer) = answer?;
-                handler.check_speaks().map_err(io::Error::other)?;
+                handler.check_not_silent().map_err(io::Error::other)?;
                 if !matches!(answer, AppendAnswer::HigherVote(_)) {
                     handler.hooks.heard_leader(from);
                 }
@@ -413,8 +405,8 @@ async fn serve_requests(
                 Some((kind::REQUEST, body)) => {
                     let (id, request) = decode_request(body)?;
                     if !names_cluster && !matches!(request, Request::Call { .. }) {
-                        // One that has joined meanwhile connects again, and names it.
-                        return Err(io::Error::other("only members ask for votes"));
+                        // A node that has joined meanwhile connects again and names the cluster.
+                        return Err(io::Error::other("only members may ask for votes"));
                     }
                     let handler = handler.clone();
                     at_work.push(async move { (id, answer(&handler, from, request).await) });
@@ -427,8 +419,8 @@ async fn serve_requests(
     }
 }
 
-/// Serves one connection of a node that has no consensus yet, for its log is being mended: it lends entries
-/// to others whose logs are damaged, and does nothing else. The stream stands behind the preamble.
+/// Serves one connection while this node repairs its log and has no consensus yet. It only sends
+/// log entries to other members with damaged logs. The preamble has been read from `stream`.
 pub async fn lend_entries(
     stream: Box<dyn PeerStream>,
     identity: &Identity,
@@ -437,7 +429,8 @@ pub async fn lend_entries(
     let mut connection = Connection::new(stream);
     let hello = read_hello(&mut connection).await?;
     if hello.cluster != identity.cluster() || hello.channel() != Some(Channel::Requests) {
-        let reason = "this node mends its log before it takes part in anything".to_owned();
+        let reason =
+            "this node repairs its log and only lends log entries: try again later".to_owned();
         return connection.send(Admission::Refused { reason }.encode()).await;
     }
     let (cluster, node) = (identity.cluster(), identity.node());
@@ -449,7 +442,7 @@ pub async fn lend_entries(
         let (id, request) = decode_request(body)?;
         let answer = match request {
             Request::Call { kind, body } if kind == Question::Entries as u8 => read(body).await,
-            _ => Err(Refusal::new("this node mends its log first")),
+            _ => Err(Refusal::new("this node repairs its log: try again later")),
         };
         connection.send(encode_answer(id, &answer)).await?;
     }
@@ -470,7 +463,7 @@ async fn answer(handler: &PeerHandler, from: NodeId, request: Request) -> Result
     if !handler.hooks.has_history() {
         return Err(Refusal::new("this node has no log yet"));
     }
-    handler.check_speaks().map_err(Refusal::new)?;
+    handler.check_not_silent().map_err(Refusal::new)?;
     handler.lease.check().map_err(Refusal::new)?;
     let vote = match &request {
         Request::Vote(asked) | Request::PreVote(asked) => Some(&asked.vote),

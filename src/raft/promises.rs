@@ -1,17 +1,16 @@
-//! What members have promised, as the others remember it; and a member that may have forgotten some
-//! of it.
+//! Promises of members, as other members remember them.
 //!
-//! A member's acknowledgements and votes are promises, and its log is where it keeps them. A log that
-//! was cut short, an older copy of a data directory and an emptied one look to their node like an
-//! honest past. So every member remembers of each voter how far it once was: the leader by its
-//! acknowledgements, the others by what the leader tells them. Whoever opens a connection says what it
-//! remembers of the other side, and is told what is remembered of itself.
+//! A member's acknowledgements and votes are promises, and its log stores them. A log can lose some
+//! of them: it was cut short, emptied, or replaced by an older copy. The node itself cannot detect
+//! that. So every member remembers how far each voter once was. The leader learns this from
+//! acknowledgements, and the others learn it from the leader. When two nodes connect, each sends
+//! what it remembers of the other.
 //!
-//! A member that hears of more than it has is *silent* from then on: it gives and asks for no vote,
-//! and acknowledges nothing, until the others have taken its vote away. Every majority that could
-//! elect somebody later knows that the vote is gone, so nobody need know what was forgotten.
+//! A member that hears of more than it has becomes *silent*. It gives no vote, asks for none and
+//! acknowledges nothing until the others have removed its vote. Every majority that could elect a
+//! later leader knows that this vote is gone. So the forgotten promises do not matter.
 //!
-//! *Invariant*: what is remembered of a member was durable there when it was noted, so a member that
+//! *Invariant*: a remembered promise was durable on its member when it was noted. So a member that
 //! only restarted never hears of more than it has.
 
 use std::collections::BTreeMap;
@@ -22,36 +21,33 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::base::{MemberInfo, NodeId};
-use crate::log::{Log, LogState};
+use quire_base::{MemberInfo, NodeId};
+use quire_store::log::{Log, LogState};
 
-/// How far a member was. Within a term its log only grows, and its term never falls: so of two
-/// promises the greater one is the later.
+/// Progress of a member. Within a term its log only grows, and its term never falls. So the greater
+/// of two promises is the later one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Promise {
-    /// The term it had voted in, or acknowledged a leader of.
+    /// Last term in which the member voted or acknowledged a leader.
     pub term: u64,
-    /// Entries of its log, purged ones included.
+    /// Number of entries of its log, including purged ones.
     pub entries: u64,
 }
 
 impl Promise {
-    /// Its length in bytes.
     pub const BYTES: usize = 16;
 
-    /// What a log holds.
     pub fn of(state: &LogState) -> Promise {
         let term = state.vote.map_or(0, |vote| vote.term);
         Promise { term, entries: state.next_index().unwrap_or(0) }
     }
 
-    /// Writes it.
     pub fn put(self, out: &mut impl BufMut) {
         out.put_u64_le(self.term);
         out.put_u64_le(self.entries);
     }
 
-    /// Reads it; nothing where there are fewer bytes, as from a build that does not know promises.
+    /// Reads a promise. Returns the default if bytes are missing, as from a build without promises.
     pub fn take(bytes: &mut impl Buf) -> Promise {
         if bytes.remaining() < Promise::BYTES {
             return Promise::default();
@@ -60,29 +56,28 @@ impl Promise {
     }
 }
 
-/// This node may have forgotten something that it promised.
+/// Error: this node may have forgotten a promise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "node {0} may have forgotten what it promised (its data directory is older than it was, or \
-     lacks something), and says nothing until its vote is taken away"
+    "node {0} may have forgotten votes or log entries, because its data directory is incomplete or \
+     an older copy: it neither votes nor acknowledges until the leader removes its vote"
 )]
 pub struct Silent(pub NodeId);
 
-/// Each election raises the term by one, so no member can be this far ahead of another.
+/// Largest possible distance between the terms of two members. An election raises the term by one.
 const TERM_STEP_MAX: u64 = 1_000_000;
 
-/// A message of a term that cannot be.
+/// Error: a message has an impossible term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("term {term} cannot be real, since this node is in term {own}: no member sent it")]
+#[error("refused term {term}: this node is in term {own}, and no member can be that far ahead")]
 pub struct TermTooHigh {
     term: u64,
     own: u64,
 }
 
-/// What this node remembers of the members, and whether it is silent itself.
+/// Promises that this node remembers of the members, and its own silence.
 #[derive(Default)]
 pub struct Promises {
-    /// Where its own promises are.
     log: OnceLock<Log>,
     remembered: Mutex<BTreeMap<NodeId, Remembered>>,
     is_silent: AtomicBool,
@@ -96,30 +91,28 @@ struct Remembered {
 }
 
 impl Promises {
-    /// This node's own promises are those that `log` holds.
+    /// Sets the log that holds the promises of this node.
     pub fn keep(&self, log: Log) {
-        // A second call would bring the same one.
+        // A second call passes the same log.
         let _ = self.log.set(log);
     }
 
-    /// A member was so far.
     pub fn note(&self, member: NodeId, promise: Promise) {
         let mut remembered = self.remembered.lock();
         let known = remembered.entry(member).or_default();
         known.promise = known.promise.max(promise);
     }
 
-    /// How far a member was, as far as this node remembers.
     pub fn of(&self, member: NodeId) -> Promise {
         self.remembered.lock().get(&member).copied().unwrap_or_default().promise
     }
 
-    /// The vote of a member that forgot was taken away: what it promised before binds it no more.
+    /// Forgets the promise of a member, because its vote was removed.
     pub fn release(&self, member: NodeId) {
         self.remembered.lock().remove(&member);
     }
 
-    /// Takes over what the membership says: of who votes no more nothing is remembered.
+    /// Updates the list of voters. Forgets members that were removed or lost their vote.
     pub fn learn(&self, members: &[MemberInfo]) {
         if members.is_empty() {
             return;
@@ -134,7 +127,7 @@ impl Promises {
         }
     }
 
-    /// The promises of the voters, to be told to others or kept in a file. `own`: this node's id.
+    /// Encodes the promises of the voters, for other members or a file. `own`: this node's id.
     pub fn encode(&self, own: NodeId) -> Bytes {
         let mut out = BytesMut::new();
         for (id, known) in self.remembered.lock().iter().filter(|(_, known)| known.votes) {
@@ -145,38 +138,38 @@ impl Promises {
         out.freeze()
     }
 
-    /// Takes in what [`Promises::encode`] wrote, but for what is said of this node itself: it knows
-    /// its promises, or is told by who connects to it.
+    /// Reads the output of [`Promises::encode`], except the promise of this node. This node gets it
+    /// from its log, or from a node that connects.
     pub fn take_in(&self, own: NodeId, mut bytes: &[u8]) {
         while bytes.remaining() >= 8 + Promise::BYTES {
             let member = bytes.get_u64_le();
             let promise = Promise::take(&mut bytes);
             if member != own {
                 self.note(member, promise);
-                // Nobody else is told of.
+                // The encoding contains voters only.
                 self.remembered.lock().entry(member).or_default().votes = true;
             }
         }
     }
 
-    /// What this node has promised by its own entries as the leader: those that are on its disk.
+    /// Promise of this node as leader: its own durable entries.
     fn own_durable(&self) -> Promise {
         let last = self.log.get().and_then(Log::durable_last);
         last.map_or(Promise::default(), |last| Promise { term: last.term, entries: last.index + 1 })
     }
 
-    /// Fails for a term that no election of this cluster can have reached: taken over, it would leave
+    /// Fails for a term that no election of this cluster can have reached. Accepting it would leave
     /// the cluster few terms or none.
     pub fn check_term(&self, term: u64) -> Result<(), TermTooHigh> {
         let own = self.log.get().map_or(0, |log| Promise::of(&log.state()).term);
-        // A node that has just come knows nothing yet.
+        // A new node knows no term yet.
         match own > 0 && term > own.saturating_add(TERM_STEP_MAX) {
             true => Err(TermTooHigh { term, own }),
             false => Ok(()),
         }
     }
 
-    /// Somebody remembers this of node `own`, which is this one. Fails where it is silent.
+    /// Falls silent if another member remembers more than the log holds. Fails while silent.
     pub fn hear(&self, own: NodeId, remembered: Promise) -> Result<(), Silent> {
         let kept = self.log.get().map(|log| Promise::of(&log.state()));
         if let Some(kept) = kept.filter(|kept| remembered > *kept)
@@ -186,38 +179,35 @@ impl Promises {
                 had = remembered.entries,
                 in_term = remembered.term,
                 has = kept.entries,
-                "this node's data directory holds less than other members remember: it is an older \
-                 copy, or lacks something. The node neither votes nor acknowledges until its vote is \
-                 taken away, and then gets what it lacks"
+                "this node's data directory holds less than other members remember: it is \
+                 incomplete or an older copy. This node neither votes nor acknowledges until the \
+                 leader removes its vote. Then it receives the missing entries"
             );
             self.fall_silent();
         }
         self.check(own)
     }
 
-    /// Fails where this node is silent.
+    /// Fails while this node is silent.
     pub fn check(&self, own: NodeId) -> Result<(), Silent> {
         if self.is_silent() { Err(Silent(own)) } else { Ok(()) }
     }
 
-    /// Whether this node is silent.
     pub fn is_silent(&self) -> bool {
         self.is_silent.load(Ordering::Acquire)
     }
 
-    /// From now on this node is silent.
     pub fn fall_silent(&self) {
         self.is_silent.store(true, Ordering::Release);
         self.fell_silent.notify_waiters();
     }
 
-    /// The vote of this node was taken away: it may speak again.
-    pub fn speak_again(&self) {
+    /// Ends the silence, after the vote of this node was removed.
+    pub fn end_silence(&self) {
         self.is_silent.store(false, Ordering::Release);
     }
 
-    /// Waits until this node falls silent.
-    pub async fn fallen_silent(&self) {
+    pub async fn wait_until_silent(&self) {
         loop {
             let fell = self.fell_silent.notified();
             if self.is_silent() {

@@ -1,8 +1,7 @@
-//! The runtime that openraft runs on: tokio's, but that its random numbers (election timeouts) can
-//! be seeded.
+//! Runtime of openraft: tokio's, with random numbers that can be seeded.
 //!
-//! openraft draws them from its runtime type and not from anything that is passed in, so a
-//! simulation seeds the thread on which all its nodes run ([`seed_thread`]). Nobody else calls that.
+//! openraft draws its election timeouts from the runtime type. So a simulation seeds the thread
+//! that runs all its nodes ([`seed_thread`]). No other code calls it.
 //!
 //! *Invariant*: everything but the random numbers is tokio's, unchanged.
 
@@ -18,18 +17,17 @@ use openraft::impls::TokioRuntime;
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use crate::base::{Randomness as _, SplitMix};
+use quire_base::{Randomness as _, SplitMix};
 
 thread_local! {
     static SEED: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
-/// From now on the random numbers that openraft draws on this thread follow from `seed`.
+/// Seeds the random numbers that openraft draws on this thread.
 pub fn seed_thread(seed: u64) {
     SEED.set(Some(seed));
 }
 
-/// See the module.
 pub struct Runtime(TokioRuntime);
 
 impl fmt::Debug for Runtime {

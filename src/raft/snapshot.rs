@@ -1,22 +1,26 @@
-//! The seam between the state machine, which knows databases and pages, and the transport of a
-//! snapshot ([`super::transfer`]), which knows frames and flow control.
+//! Interface between the state machine and the transfer of a snapshot ([`super::transfer`]). The
+//! state machine knows databases and pages. The transfer knows frames and flow control.
 //!
-//! A follower that is too far behind gets a *view*: every database as of one place in the log,
-//! pinned in one call. The sender's side of a view is a [`SnapshotSource`]. The receiver's side is
-//! a [`SnapshotSink`]: it hears what is offered, says which pages it lacks (what it holds with the
-//! same hash, in its own base or from a broken transfer, is skipped), takes pages in chunks, and
-//! at the end, having verified and synced everything, gives out a [`ReadySnapshot`]. Only that
-//! token goes through openraft: installing it is a matter of renames, not of moving data, for
-//! openraft does nothing else on that node meanwhile.
+//! A follower that is too far behind gets a *view*: all databases at one log index, pinned in one
+//! call. The sender reads the view through a [`SnapshotSource`]. The receiver stores it through a
+//! [`SnapshotSink`]:
 //!
-//! All calls may block: the transport makes them on [`Executor::blocking`], one at a time for a
-//! sink. A source is dropped when its transfer is over, whatever came of it, and a sink likewise
-//! unless it was finished: what it received so far is its own to keep for the next attempt.
+//! - The sink reads the offer and reports the pages that it lacks. It skips pages with the same
+//!   hash in its own base or from a broken transfer.
+//! - It receives pages in chunks.
+//! - At the end it verifies and syncs everything, and returns a [`ReadySnapshot`].
+//!
+//! Only this token goes through openraft. openraft does nothing else during an install, so an
+//! install renames files and moves no data.
+//!
+//! All calls may block: the transfer makes them on [`Executor::blocking`], one at a time for a
+//! sink. The transfer drops the source at its end, and also an unfinished sink. A sink may keep
+//! received pages for the next attempt.
 //!
 //! *Invariant*: no page reaches a base file before [`SnapshotSink::finish`] has verified all of
-//! them, and a source answers the same bytes for the same question as long as it lives.
+//! them. A source always returns the same bytes for the same question.
 //!
-//! [`Executor::blocking`]: crate::base::Executor::blocking
+//! [`Executor::blocking`]: quire_base::Executor::blocking
 
 use std::any::Any;
 use std::fmt;
@@ -26,66 +30,60 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::types::SnapshotMeta;
-use crate::base::DatabaseId;
+use quire_base::DatabaseId;
 
-/// The hash of one page's number and content, as the page store computes it.
+/// Hash of one page's number and content.
 pub type PageHash = u128;
 
-/// Consecutive pages of one database. Page numbers begin at 1, as SQLite's do.
+/// Consecutive pages of one database. Page numbers begin at 1, as in SQLite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PageRange {
-    /// The first page.
     pub first: u32,
-    /// How many; never 0.
+    /// Number of pages, at least 1.
     pub count: u32,
 }
 
-/// One database of an offered snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DatabaseOffer {
-    /// Which database.
     pub id: DatabaseId,
-    /// Its page size in bytes: a power of two from 512 to 65,536.
+    /// Page size: a power of two from 512 to 65,536.
     pub page_bytes: u32,
-    /// How many pages it has.
     pub page_count: u32,
-    /// What else the state machine wants to know of it (name, position, version, digest):
-    /// opaque to the transport, at most [`limits::SNAPSHOT_ABOUT_BYTES_MAX`] long.
+    /// Name, position, version and digest, as the state machine encodes them. The transfer does not
+    /// read them. At most [`limits::SNAPSHOT_ABOUT_BYTES_MAX`] long.
     ///
-    /// [`limits::SNAPSHOT_ABOUT_BYTES_MAX`]: crate::base::limits::SNAPSHOT_ABOUT_BYTES_MAX
+    /// [`limits::SNAPSHOT_ABOUT_BYTES_MAX`]: quire_base::limits::SNAPSHOT_ABOUT_BYTES_MAX
     pub about: Bytes,
 }
 
-/// What a receiver hears first: everything but pages.
+/// Description of a snapshot: everything except its pages.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SnapshotOffer {
-    /// The node that sends it.
     pub from: u64,
-    /// The place in the log and the membership.
+    /// Last entry in the snapshot, and the membership at that entry.
     pub meta: SnapshotMeta,
-    /// Every database, in the order in which they will come.
+    /// All databases, in the order in which they are sent.
     pub databases: Vec<DatabaseOffer>,
 }
 
-/// The sender's side: a pinned view of every database.
+/// Sender's side: a pinned view of all databases.
 pub trait SnapshotSource: Send + Sync + 'static {
-    /// The databases of the view, in the order in which they will be sent.
     fn databases(&self) -> Vec<DatabaseOffer>;
 
-    /// The hashes of `pages` (all of which exist), in page order.
+    /// Hashes of `pages`, in page order. All of these pages exist.
     fn hashes(&self, database: DatabaseId, pages: PageRange) -> io::Result<Vec<PageHash>>;
 
-    /// Appends the bytes of `pages` (all of which exist) to `out`, in page order.
+    /// Appends the bytes of `pages` to `out`, in page order. All of these pages exist.
     fn read(&self, database: DatabaseId, pages: PageRange, out: &mut Vec<u8>) -> io::Result<()>;
 }
 
-/// The receiver's side of one transfer. An error ends the transfer; the next attempt is a new sink.
+/// Receiver's side of one transfer. An error ends the transfer. The next attempt uses a new sink.
 pub trait SnapshotSink: Send + 'static {
-    /// Hears what will come. An error refuses the snapshot.
+    /// Begins the transfer of `offer`. An error refuses the snapshot.
     fn begin(&mut self, offer: &SnapshotOffer) -> io::Result<()>;
 
-    /// Which of the pages `first`, `first + 1`, ... with these hashes it lacks: disjoint ranges in
-    /// ascending order. Pages that it holds with the same hash it keeps by itself.
+    /// Returns the pages that the sink lacks, as disjoint ranges in ascending order. `hashes`
+    /// belong to the pages from `first` on. The sink keeps pages with equal hashes.
     fn missing(
         &mut self,
         database: DatabaseId,
@@ -93,23 +91,21 @@ pub trait SnapshotSink: Send + 'static {
         hashes: &[PageHash],
     ) -> io::Result<Vec<PageRange>>;
 
-    /// Takes pages that it said it lacked: whole pages, from `first` on.
+    /// Stores whole pages from `first` on. The sink has reported them as missing.
     fn receive(&mut self, database: DatabaseId, first: u32, pages: &[u8]) -> io::Result<()>;
 
-    /// Everything has come: verify digests, make all of it durable, and give out the token.
+    /// Verifies digests, makes all data durable and returns the token for the install.
     fn finish(self: Box<Self>) -> io::Result<ReadySnapshot>;
 }
 
-/// A received snapshot, verified and durable, not yet in place: the state machine's own token.
+/// Received snapshot: verified and durable, but not installed.
 pub struct ReadySnapshot(pub Box<dyn Any + Send>);
 
-/// What openraft carries as a snapshot's data.
+/// Snapshot data that openraft passes on.
 pub enum SnapshotHandle {
-    /// No data: the answer of a build, which only names the durable checkpoint.
+    /// No data: a build only names the durable checkpoint.
     Record,
-    /// A pinned view, to be sent.
     Source(Arc<dyn SnapshotSource>),
-    /// A received snapshot, to be installed.
     Ready(ReadySnapshot),
 }
 

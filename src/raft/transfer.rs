@@ -1,14 +1,14 @@
-//! The transport of a snapshot: what [`super::snapshot`]'s source has, over a connection, into its
-//! sink. Drawn in docs/format.md, "Peer frames".
+//! Transfers a snapshot over a connection, from a source to a sink of [`super::snapshot`]. Drawn in
+//! docs/format.md, "Peer frames".
 //!
-//! The sender offers the databases, then goes through their pages a block at a time: it sends the
-//! block's hashes, hears which pages the receiver lacks, and sends those in compressed chunks, of
-//! which a bounded number is on its way. The hashes of the next block are sent before the pages of
-//! this one, so that nobody waits for the other's answer. A transfer that breaks is begun anew;
-//! the receiver then lacks only what it had not got yet.
+//! The sender offers the databases, then handles their pages a block at a time. It sends the hashes
+//! of the block, and the receiver reports the pages that it lacks. The sender sends these in
+//! compressed chunks, a bounded number of them in flight. The hashes of the next block go before
+//! the pages of this one, so neither side waits. A new attempt after a break sends only pages that
+//! are still missing.
 //!
-//! *Invariant*: the receiver is handed only pages that were offered, whole ones, and it hears of
-//! `END` only when it got all that it lacked.
+//! *Invariant*: the receiver gets only offered pages, and only whole ones. It gets `END` only after
+//! all pages that it lacked.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -25,20 +25,18 @@ use super::snapshot::{
     DatabaseOffer, PageHash, PageRange, ReadySnapshot, SnapshotOffer, SnapshotSink, SnapshotSource,
 };
 use super::types::{RaftVote, SnapshotMeta, log_id, log_vote, raft_log_id, raft_vote};
-use crate::base::{DatabaseId, Executor, limits};
-use crate::pages::page::is_page_size;
+use quire_base::{DatabaseId, Executor, limits};
+use quire_store::pages::is_page_size;
 
-/// Why a transfer ended before its end.
 #[derive(Debug, thiserror::Error)]
 pub enum TransferError {
-    /// The connection broke, or the other side broke the protocol.
-    #[error("snapshot transfer broke: {0}")]
+    /// The connection broke, or the peer broke the protocol.
+    #[error("the connection for the snapshot broke: {0}")]
     Broken(#[from] io::Error),
-    /// The receiver gave up, and said why.
-    #[error("the receiver gave up: {0}")]
+    #[error("the receiver failed: {0}")]
     Failed(String),
-    /// This side's own databases could not be read or written.
-    #[error("this side of the snapshot failed: {0}")]
+    /// This side could not read or write its own databases.
+    #[error("this node failed to handle the snapshot: {0}")]
     Local(io::Error),
 }
 
@@ -52,7 +50,7 @@ fn invalid(what: &'static str) -> TransferError {
     Malformed(what).into()
 }
 
-/// Runs a call of a source or a sink where it may block.
+/// Runs a call of a source or a sink on a thread that may block.
 async fn local<T: Send + 'static>(
     executor: Executor,
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
@@ -61,7 +59,6 @@ async fn local<T: Send + 'static>(
     executor.blocking(work).await.unwrap_or_else(|| Err(stopping())).map_err(TransferError::Local)
 }
 
-/// The next frame, if it comes in time.
 async fn next(connection: &mut Connection) -> Result<(u8, Reader), TransferError> {
     let silence = limits::SNAPSHOT_SILENCE_MAX;
     let frame = tokio::time::timeout(silence, connection.expect()).await;
@@ -75,7 +72,7 @@ async fn put(connection: &mut Connection, frame: Frame) -> Result<(), TransferEr
     Ok(sent.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?)
 }
 
-/// A block of pages whose hashes go over at a time.
+/// Pages of one database. Their hashes are sent in one frame.
 #[derive(Clone, Copy, Debug)]
 struct Block {
     database: DatabaseId,
@@ -83,7 +80,6 @@ struct Block {
     pages: PageRange,
 }
 
-/// The blocks of all databases, in order.
 fn blocks(databases: &[DatabaseOffer]) -> impl Iterator<Item = Block> {
     databases.iter().flat_map(|database| {
         let step = limits::SNAPSHOT_HASHES_MAX;
@@ -96,7 +92,6 @@ fn blocks(databases: &[DatabaseOffer]) -> impl Iterator<Item = Block> {
     })
 }
 
-/// The sending side.
 struct Sender<'a> {
     connection: &'a mut Connection,
     source: Arc<dyn SnapshotSource>,
@@ -106,7 +101,7 @@ struct Sender<'a> {
     installed: Option<RaftVote>,
 }
 
-/// Sends a snapshot and waits until it is installed. Returns the receiver's vote then.
+/// Sends a snapshot and waits until it is installed. Returns the receiver's vote.
 pub async fn send(
     connection: &mut Connection,
     from: u64,
@@ -152,13 +147,13 @@ pub async fn send(
 }
 
 impl Sender<'_> {
-    /// Sends the hashes of a block.
     async fn ask(&mut self, block: Block) -> Result<(), TransferError> {
         let source = self.source.clone();
         let hashes =
             local(self.executor, move || source.hashes(block.database, block.pages)).await?;
         if hashes.len() != block.pages.count as usize {
-            return Err(TransferError::Local(io::Error::other("not one hash for each page")));
+            let what = format!("read {} hashes of {} pages", hashes.len(), block.pages.count);
+            return Err(TransferError::Local(io::Error::other(what)));
         }
         let mut frame = FrameBuilder::new(kind::HASHES, 16 + hashes.len() * 16);
         let fields = frame.fields();
@@ -171,7 +166,7 @@ impl Sender<'_> {
         self.put(frame.finish()).await
     }
 
-    /// Waits for what the receiver lacks of a block, and sends it.
+    /// Waits for the list of pages that the receiver lacks of a block, and sends them.
     async fn send_missing(&mut self, block: Block) -> Result<(), TransferError> {
         let missing = loop {
             match self.answers.pop_front() {
@@ -201,7 +196,8 @@ impl Sender<'_> {
             let mut raw = Vec::with_capacity(bytes);
             source.read(block.database, pages, &mut raw)?;
             if raw.len() != bytes {
-                return Err(io::Error::other("not as many bytes as pages"));
+                let what = format!("read {} bytes of pages instead of {bytes}", raw.len());
+                return Err(io::Error::other(what));
             }
             Ok(Bytes::from(lz4_flex::block::compress(&raw)))
         });
@@ -216,8 +212,8 @@ impl Sender<'_> {
         self.put(frame.finish()).await
     }
 
-    /// Writes a frame, and meanwhile hears what comes: the receiver may be writing too, and then
-    /// it reads nothing.
+    /// Writes a frame, and handles arriving frames meanwhile. The receiver reads nothing while it
+    /// writes.
     async fn put(&mut self, frame: Frame) -> Result<(), TransferError> {
         self.connection.writer.push(frame);
         while self.connection.writer.pending() {
@@ -239,7 +235,6 @@ impl Sender<'_> {
         Ok(())
     }
 
-    /// Waits for something to hear.
     async fn hear(&mut self) -> Result<(), TransferError> {
         let (frame_kind, reader) = next(self.connection).await?;
         self.heard(frame_kind, reader)
@@ -268,7 +263,7 @@ impl Sender<'_> {
     }
 }
 
-/// Ranges must be ascending, disjoint and within `pages`.
+/// Checks that the ranges are ascending, disjoint and within `pages`.
 fn check_ranges(ranges: &[PageRange], pages: PageRange) -> Result<(), TransferError> {
     let mut from = u64::from(pages.first);
     let end = from + u64::from(pages.count);
@@ -325,7 +320,7 @@ async fn read_offer(
         let page_count = reader.u32("page count")?;
         let about = reader.rest();
         let sound = is_page_size(page_bytes as usize);
-        // The last page number is one less than can be counted, so that ranges have an end.
+        // `u32::MAX` pages are refused, so that the end of a range fits into a `u32`.
         if !sound || page_count == u32::MAX || about.len() > limits::SNAPSHOT_ABOUT_BYTES_MAX {
             return Err(invalid("database of an offer"));
         }
@@ -335,7 +330,6 @@ async fn read_offer(
     Ok(Some((vote, SnapshotOffer { from, meta, databases })))
 }
 
-/// The receiving side.
 struct Receiver<'a> {
     connection: &'a mut Connection,
     sink: Option<Box<dyn SnapshotSink>>,
@@ -343,9 +337,8 @@ struct Receiver<'a> {
     offer: SnapshotOffer,
 }
 
-/// Receives one snapshot from node `from` into the sink that `open` makes, and hands it to
-/// `install`, which answers with this node's vote. False when the other side closed instead of
-/// offering one.
+/// Receives one snapshot from node `from` into the sink that `open` makes. Passes it to `install`,
+/// which returns this node's vote. `false` if the peer closed the connection without an offer.
 pub async fn receive<I, F>(
     connection: &mut Connection,
     from: u64,
@@ -365,9 +358,9 @@ where
         let mut frame = FrameBuilder::new(kind::FAILED, reason.len() + 2);
         put_text(frame.fields(), &reason);
         put(receiver.connection, frame.finish()).await?;
-        // Closing at once would throw away the reason, on its way against what the sender writes.
+        // The sender is still writing, so closing at once could lose the reason on its way.
         let closed = async { while let Ok(Some(_)) = receiver.connection.reader.next().await {} };
-        let _ = tokio::time::timeout(limits::SNAPSHOT_FAREWELL_MAX, closed).await;
+        let _ = tokio::time::timeout(limits::SNAPSHOT_FAILURE_WAIT_MAX, closed).await;
     }
     received.map(|()| true)
 }
@@ -410,7 +403,7 @@ impl Receiver<'_> {
         put(self.connection, frame.finish()).await
     }
 
-    /// The database of that id, if `pages` are pages of it.
+    /// Returns the database `id`. Fails unless `pages` are pages of it.
     fn offered(&self, id: DatabaseId, pages: PageRange) -> Result<DatabaseOffer, TransferError> {
         let database = self.offer.databases.iter().find(|database| database.id == id);
         let database = database.ok_or(Malformed("database that was not offered"))?;
@@ -463,7 +456,6 @@ impl Receiver<'_> {
         put(self.connection, FrameBuilder::new(kind::TAKEN, 0).finish()).await
     }
 
-    /// Runs a call of the sink where it may block.
     async fn with_sink<T: Send + 'static>(
         &mut self,
         work: impl FnOnce(&mut dyn SnapshotSink) -> io::Result<T> + Send + 'static,
@@ -479,7 +471,7 @@ impl Receiver<'_> {
     }
 }
 
-/// Waits for `work`, and tells the sender now and then that there is still somebody.
+/// Waits for `work`, and sends the sender regular signs of life.
 async fn alive<T>(
     connection: &mut Connection,
     work: impl Future<Output = Result<T, TransferError>>,

@@ -1,15 +1,13 @@
-//! The types that openraft is instantiated with, and names for what it makes of them, so that
-//! nobody else writes its generics; and the conversions between its entries, log ids and votes
-//! and those of the log on disk ([`crate::log`]).
+//! Names for openraft's generic types. Conversions between openraft's entries, log ids and votes
+//! and those of the log on disk ([`quire_store::log`]).
 //!
-//! openraft calls the leader of a term a `LeaderId`; ours is the standard one (one leader per
-//! term), so a log id is a term and an index, nothing more.
+//! openraft calls the leader of a term a `LeaderId`. This crate uses the standard one, with one
+//! leader per term. So a log id is a term and an index.
 //!
-//! *Invariant*: a conversion to the log's types and back is the identity, and none of them copies
-//! a command's bytes.
+//! *Invariant*: a conversion to the log's types and back yields the same value. No conversion
+//! copies a command's bytes.
 
-use std::fmt;
-use std::io;
+use std::{fmt, io};
 
 use bytes::Bytes;
 use openraft::type_config::alias::{
@@ -19,10 +17,10 @@ use openraft::{EntryPayload, RaftTypeConfig, ServerState};
 
 use super::membership::{decode_membership, encode_membership};
 use super::snapshot::SnapshotHandle;
-use crate::base::Role;
-use crate::log;
+use quire_base::Role;
+use quire_store::log;
 
-/// A command of the state machine, encoded; what it says is known to the state machine only.
+/// Encoded command of the state machine. Only the state machine knows its meaning.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Command(pub Bytes);
 
@@ -38,43 +36,39 @@ impl fmt::Debug for Command {
     }
 }
 
-/// What became of one part of a command, decided from replicated facts only: equal on every node.
+/// Result of one part of a command. It depends on replicated facts only and is equal on every node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The delta was applied.
     Applied,
-    /// It is a part of a delta, and others are to follow.
+    /// The part is stored, and other parts of the same delta follow.
     Staged,
-    /// The delta's base version was not the database's newest: certainly not applied.
+    /// The delta was not applied: its base version was not the database's newest.
     Refused,
-    /// The database was created under this id.
+    /// The database was created with this id.
     Created(u64),
-    /// A database of that name exists, under this id.
+    /// A database of that name exists already, with this id.
     Exists(u64),
-    /// The database was dropped.
     Dropped,
-    /// There is no such database.
+    /// The database does not exist.
     Missing,
 }
 
-/// The result of applying one entry: one outcome for each part of its command, in its order.
+/// Result of applying one entry: one outcome for each part of its command, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
-    /// The outcomes; empty for an entry that carries no command.
+    /// Empty for an entry without a command.
     pub outcomes: Vec<Outcome>,
 }
 
-/// A member as the membership stores it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Peer {
-    /// Where its one port is, as `host:port`.
+    /// Address of the node's only port, as `host:port`.
     pub address: String,
-    /// What it is while it does not vote: stand-by or spare.
+    /// Role of a member that does not vote: stand-by or spare.
     pub role: Role,
 }
 
 impl Peer {
-    /// A new member: a spare.
     pub fn spare(address: &str) -> Peer {
         Peer { address: address.to_owned(), role: Role::Spare }
     }
@@ -91,73 +85,55 @@ openraft::declare_raft_types!(
         AsyncRuntime = super::runtime::Runtime,
 );
 
-/// How a watched state is looked at (`borrow_watched`) and waited for (`changed`).
+/// Receiver of a watched state: `borrow_watched` reads it, `changed` waits for it.
 pub use openraft::async_runtime::watch::WatchReceiver as Watch;
 
-/// A running consensus core over the state machine `M`.
 pub type RaftOf<M> = openraft::Raft<TypeConfig, M>;
-/// An entry as openraft holds it.
 pub type RaftEntry = EntryOf<TypeConfig>;
-/// A place in the log as openraft holds it.
 pub type RaftLogId = LogIdOf<TypeConfig>;
-/// A vote as openraft holds it.
 pub type RaftVote = VoteOf<TypeConfig>;
-/// Who leads which term.
+/// A term and its leader.
 pub type RaftLeaderId = <TypeConfig as RaftTypeConfig>::LeaderId;
-/// The members of the cluster: voters, possibly of two configurations at once, and learners.
+/// Members of the cluster: learners, and voters of one or two configurations.
 pub type Membership = openraft::Membership<u64, Peer>;
-/// A membership with the place of its entry.
+/// Membership with the log id of its entry.
 pub type StoredMembership = StoredMembershipOf<TypeConfig>;
-/// What a snapshot says of itself: the last entry in it and the membership then.
+/// Last entry in a snapshot, and the membership at that entry.
 pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
-/// A snapshot: its meta and the handle of its data.
 pub type Snapshot = SnapshotOf<TypeConfig, SnapshotHandle>;
-/// The watched state of the core.
 pub type Metrics = openraft::RaftMetrics<TypeConfig>;
-/// The part of it that does not change with every entry.
+/// Part of [`Metrics`] that does not change with every entry.
 pub type ServerMetrics = openraft::metrics::RaftServerMetrics<TypeConfig>;
-/// The log as openraft's start-up reads it.
 pub type RaftLogState = openraft::LogState<TypeConfig>;
-/// A request to append entries.
 pub type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
-/// The answer to one.
 pub type AppendAnswer = openraft::raft::AppendEntriesResponse<TypeConfig>;
-/// A request for a vote or a pre-vote.
 pub type VoteRequest = openraft::raft::VoteRequest<TypeConfig>;
-/// The answer to one.
 pub type VoteAnswer = openraft::raft::VoteResponse<TypeConfig>;
-/// A request to take over leadership.
 pub type TransferRequest = openraft::raft::TransferLeaderRequest<TypeConfig>;
-/// The answer to one.
 pub type TransferAnswer = openraft::raft::TransferLeaderResponse<TypeConfig>;
-/// What came of a write, as its responder gets it.
 pub type WriteResult = openraft::raft::ClientWriteResult<TypeConfig>;
 
-/// The term that this node leads, as far as its watched state says. openraft's own `as_leader`
-/// goes by the saved vote alone, and so names a leader that was restarted as leader still.
+/// Term that this node leads, if any. openraft's own `as_leader` uses only the saved vote, so it
+/// still names a restarted leader.
 pub fn leading_term(metrics: &Metrics) -> Option<u64> {
     let vote = &metrics.vote;
     let ours = vote.committed && vote.leader_id.voted_for == metrics.id;
     (metrics.state == ServerState::Leader && ours).then_some(vote.leader_id.term)
 }
 
-/// A log id for openraft.
 pub fn raft_log_id(id: log::LogId) -> RaftLogId {
     RaftLogId::new(id.term.into(), id.index)
 }
 
-/// A log id for the log.
 pub fn log_id(id: &RaftLogId) -> log::LogId {
     log::LogId { term: id.committed_leader_id().term, index: id.index }
 }
 
-/// A vote for openraft.
 pub fn raft_vote(vote: log::Vote) -> RaftVote {
     let leader_id = RaftLeaderId { term: vote.term, voted_for: vote.node };
     RaftVote { leader_id, committed: vote.committed }
 }
 
-/// A vote for the log.
 pub fn log_vote(vote: &RaftVote) -> log::Vote {
     log::Vote {
         term: vote.leader_id.term,
@@ -166,7 +142,7 @@ pub fn log_vote(vote: &RaftVote) -> log::Vote {
     }
 }
 
-/// An entry for openraft. Fails with `InvalidData` where a membership is malformed.
+/// Converts an entry for openraft. Fails with `InvalidData` if its membership is malformed.
 pub fn raft_entry(entry: log::Entry) -> io::Result<RaftEntry> {
     let payload = match entry.kind {
         log::EntryKind::Blank => EntryPayload::Blank,
@@ -178,7 +154,6 @@ pub fn raft_entry(entry: log::Entry) -> io::Result<RaftEntry> {
     Ok(RaftEntry { log_id: raft_log_id(entry.id), payload })
 }
 
-/// An entry for the log.
 pub fn log_entry(entry: RaftEntry) -> log::Entry {
     let id = log_id(&entry.log_id);
     let (kind, payload) = match entry.payload {

@@ -1,7 +1,6 @@
-//! Views of the page store as the source of a snapshot's transfer, and its reception as the sink:
-//! translation only.
+//! Adapters that let the page store send and receive snapshots.
 //!
-//! *Invariant*: a source holds its view, and the log behind it, until it is dropped.
+//! *Invariant*: a source holds its view, and the log after it, until it is dropped.
 
 use std::io;
 use std::sync::Arc;
@@ -13,49 +12,48 @@ use super::machine::{applied_of, io_error};
 use super::snapshot::{
     DatabaseOffer, PageHash, PageRange, ReadySnapshot, SnapshotOffer, SnapshotSink, SnapshotSource,
 };
-use crate::base::DatabaseId;
-use crate::pages::incoming::{Incoming, Scope};
-use crate::pages::view::{Described, View, Viewed};
-use crate::pages::{Catalog, PagesError};
+use quire_base::DatabaseId;
+use quire_store::pages::{
+    Catalog, DatabaseDescription, Incoming, PagesError, Scope, View, ViewedDatabase,
+};
 
-/// A pinned view, to be sent.
 pub struct ViewSource {
     view: View,
     _log_behind: PurgeHold,
 }
 
 impl ViewSource {
-    /// Sends `view`; `log_behind` keeps the entries after it.
+    /// Sends `view`. `log_behind` keeps the entries after it.
     pub fn new(view: View, log_behind: PurgeHold) -> ViewSource {
         ViewSource { view, _log_behind: log_behind }
     }
 
-    fn viewed(&self, database: DatabaseId) -> io::Result<&Viewed> {
-        let none = || io::Error::other("this view has no such database");
+    fn viewed(&self, database: DatabaseId) -> io::Result<&ViewedDatabase> {
+        let none = || io::Error::other("the snapshot has no such database");
         self.view.by_id(database).ok_or_else(none)
     }
 }
 
-/// What is offered of a database.
-pub fn offer_of(described: &Described) -> DatabaseOffer {
+pub fn offer_of(described: &DatabaseDescription) -> DatabaseOffer {
     DatabaseOffer {
         id: described.id,
         // A page is at most 65,536 bytes long.
         page_bytes: u32::try_from(described.page_size).unwrap_or(0),
         page_count: described.folded.point.page_count,
-        about: Bytes::from(described.encode_about()),
+        about: Bytes::from(described.encode_name_and_position()),
     }
 }
 
-/// What was offered of a database.
-pub fn described_of(offer: &DatabaseOffer) -> io::Result<Described> {
+/// Reads the description of an offered database. Fails if the page counts differ.
+pub fn described_of(offer: &DatabaseOffer) -> io::Result<DatabaseDescription> {
     let page_size = usize::try_from(offer.page_bytes).unwrap_or(0);
-    let described = Described::decode_about(offer.id, page_size, &offer.about);
+    let described =
+        DatabaseDescription::decode_name_and_position(offer.id, page_size, &offer.about);
     let described = described.map_err(io::Error::other)?;
     if described.folded.point.page_count == offer.page_count {
         Ok(described)
     } else {
-        Err(io::Error::other("an offer contradicts itself about the number of pages"))
+        Err(io::Error::other("the snapshot offer has two different page counts for a database"))
     }
 }
 
@@ -80,18 +78,17 @@ pub struct IncomingSink {
 }
 
 impl IncomingSink {
-    /// A sink that has not heard of any snapshot yet.
     pub fn new(catalog: Arc<Catalog>) -> IncomingSink {
         IncomingSink { catalog, incoming: None }
     }
 
     fn incoming(&mut self) -> io::Result<&mut Incoming> {
-        let none = || io::Error::other("pages of a snapshot that was not offered");
+        let none = || io::Error::other("received pages before the offer of a snapshot");
         self.incoming.as_mut().ok_or_else(none)
     }
 }
 
-/// Runs of consecutive page numbers.
+/// Joins consecutive page numbers into ranges.
 pub fn ranges(pages: &[u32]) -> Vec<PageRange> {
     let mut ranges: Vec<PageRange> = Vec::new();
     for page in pages {
@@ -105,14 +102,17 @@ pub fn ranges(pages: &[u32]) -> Vec<PageRange> {
 
 impl SnapshotSink for IncomingSink {
     fn begin(&mut self, offer: &SnapshotOffer) -> io::Result<()> {
-        let databases =
-            offer.databases.iter().map(described_of).collect::<io::Result<Vec<Described>>>()?;
+        let databases = offer
+            .databases
+            .iter()
+            .map(described_of)
+            .collect::<io::Result<Vec<DatabaseDescription>>>()?;
         let pages: u64 = offer.databases.iter().map(|offer| u64::from(offer.page_count)).sum();
         tracing::info!(
             from = offer.from,
             databases = databases.len(),
             pages,
-            "this node is too far behind the log; it receives a snapshot"
+            "this node is too far behind the log and receives a snapshot"
         );
         let scope = Scope::Whole(applied_of(&offer.meta));
         let incoming = Incoming::begin(&self.catalog, scope, databases).map_err(refusal)?;
@@ -135,14 +135,14 @@ impl SnapshotSink for IncomingSink {
     }
 
     fn finish(mut self: Box<Self>) -> io::Result<ReadySnapshot> {
-        let none = || io::Error::other("the end of a snapshot that was not offered");
+        let none = || io::Error::other("received the end of a snapshot before its offer");
         let incoming = self.incoming.take().ok_or_else(none)?;
         let count = incoming.page_count();
         let ready = incoming.finish().map_err(refusal)?;
         tracing::info!(
             received = count.received,
             found = count.found,
-            "the snapshot is complete; it is put in place"
+            "the snapshot is complete and is being installed"
         );
         Ok(ReadySnapshot(Box::new(ready)))
     }
@@ -150,6 +150,6 @@ impl SnapshotSink for IncomingSink {
 
 fn refusal(error: PagesError) -> io::Error {
     let error = io_error(error);
-    tracing::warn!(%error, "a snapshot cannot be received; the sender will try again");
+    tracing::warn!(%error, "cannot receive a snapshot; the sender will try again");
     error
 }

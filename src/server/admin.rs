@@ -1,20 +1,19 @@
-//! What operators ask about a node, and what they end on it. These requests need no open database.
+//! Requests of operators about a node and its sessions. They need no open database.
 //!
-//! *Invariant*: `member` decides; nothing is kept here.
+//! *Invariant*: `member` decides, and this module keeps no state.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::base::address;
 use crate::member::Member;
-use crate::wire::response::{NEVER_MS, Status, StatusMember, UNKNOWN};
-use crate::wire::{Response, Text, code};
+use quire_base::address;
+use quire_client::wire::response::{NEVER_MS, Status, StatusMember, UNKNOWN};
+use quire_client::wire::{Response, Text, code};
 
 use super::request::Refusal;
-use super::schema::SchemaDesk;
+use super::schema::SchemaReporter;
 use super::sessions::SessionRecords;
 
-/// What this node knows of leader and members.
 pub(super) fn status(member: &Member) -> Status {
     let millis = |time: Option<Duration>| {
         time.map_or(NEVER_MS, |time| u64::try_from(time.as_millis()).unwrap_or(NEVER_MS))
@@ -26,8 +25,8 @@ pub(super) fn status(member: &Member) -> Status {
         address: Text::from(address::for_clients(&other.address)),
         role: other.role.code(),
         answered_ms: millis(other.answered),
-        trouble: text(other.trouble),
-        behind: other.behind.unwrap_or(UNKNOWN),
+        last_error: text(other.trouble),
+        missing_entries: other.behind.unwrap_or(UNKNOWN),
         room_bytes: other.room_bytes.unwrap_or(UNKNOWN),
     });
     Status {
@@ -41,15 +40,14 @@ pub(super) fn status(member: &Member) -> Status {
     }
 }
 
-/// What this node knows of the schema gate.
-pub(super) async fn tell_schema(desk: Option<Arc<SchemaDesk>>) -> Result<Response, Refusal> {
+pub(super) async fn tell_schema(desk: Option<Arc<SchemaReporter>>) -> Result<Response, Refusal> {
     match desk {
         Some(desk) => Ok(Response::SchemaOk(desk.report().await)),
         None => Err(Refusal::new(code::ERROR, "this node has no schema gate")),
     }
 }
 
-/// Ends the session `number` for the session `by`.
+/// Ends the session `number`, as the session `by` asks.
 pub(super) async fn end_session(
     sessions: Arc<SessionRecords>,
     by: u64,
@@ -57,7 +55,8 @@ pub(super) async fn end_session(
 ) -> Result<Response, Refusal> {
     let ended = if number == by { None } else { sessions.end(number).await };
     let ended = ended.ok_or_else(|| {
-        let text = format!("there is no session {number} on this node: its client has gone");
+        let text =
+            format!("there is no session {number} on this node: its client has disconnected");
         Refusal { code: code::NOTFOUND, text }
     })?;
     tracing::warn!(session = number, ?ended, "an operator ended a session");

@@ -1,16 +1,16 @@
-//! What clients change about the members of the cluster.
+//! Requests of clients that change the members of the cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::base::{Role, address};
 use crate::member::Member;
 use crate::raft::ChangeFailure;
-use crate::wire::{Request, Text, code};
+use quire_base::{Role, address};
+use quire_client::wire::{Request, Text, code};
 
 use super::request::Refusal;
 
-/// How long a new member's host name may take to resolve.
+/// Time limit for resolving the host name of a new member.
 const RESOLVE_MAX: Duration = Duration::from_secs(5);
 
 impl From<ChangeFailure> for Refusal {
@@ -25,11 +25,10 @@ impl From<ChangeFailure> for Refusal {
     }
 }
 
-/// Changes the membership.
 pub(super) async fn change(member: &Arc<Member>, request: Request) -> Result<(), Refusal> {
     match request {
         Request::Add { id, address } => {
-            // Before the address: others do not look at it.
+            // This comes first, because only the leader checks the address.
             member.leading_term()?;
             let address = check_address(&address).await?;
             member.add_member(id, address).await?;
@@ -48,7 +47,7 @@ pub(super) async fn change(member: &Arc<Member>, request: Request) -> Result<(),
     Ok(())
 }
 
-/// A new member's address: one that others can dial.
+/// Checks that other nodes can dial the address of a new member.
 async fn check_address(address: &Text) -> Result<&str, Refusal> {
     let refuse = |why: String| Refusal { code: code::ERROR, text: why };
     let address = address.as_str().ok_or_else(|| refuse("the address is not UTF-8".to_owned()))?;
@@ -57,7 +56,7 @@ async fn check_address(address: &Text) -> Result<&str, Refusal> {
         let asked = tokio::time::timeout(RESOLVE_MAX, tokio::net::lookup_host(address)).await;
         let found = asked.ok().and_then(Result::ok).and_then(|mut found| found.next());
         if found.is_none() {
-            return Err(refuse(format!("\"{address}\" does not resolve to an address here")));
+            return Err(refuse(format!("this node cannot resolve \"{address}\" to an IP address")));
         }
     }
     Ok(address)

@@ -1,23 +1,22 @@
-//! Why connections are closed, said in the log.
+//! Log lines about closed connections.
 //!
-//! *Invariant*: what clients do never makes more than a bounded number of lines in a minute.
+//! *Invariant*: clients cause only a bounded number of lines a minute.
 
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 
-use crate::base::limits;
+use quire_base::limits;
 
 /// Reasons why connections were closed. Each is logged at once, and again after
 /// [`limits::CLOSINGS_LOG_EVERY`] with a count.
 #[derive(Default)]
 pub struct Closings {
-    /// How often each reason came since it was logged.
+    /// Repetitions of each reason since it was logged.
     repeated: Mutex<BTreeMap<String, u64>>,
 }
 
 impl Closings {
-    /// Notes that a connection was closed.
     pub fn note(&self, reason: impl Into<String>) {
         let mut repeated = self.repeated.lock();
         let mut reason = reason.into();
@@ -32,7 +31,7 @@ impl Closings {
         repeated.insert(reason, 0);
     }
 
-    /// Logs how often each reason came again.
+    /// Logs the number of repetitions of each reason.
     pub fn log_repeated(&self) {
         for (reason, count) in std::mem::take(&mut *self.repeated.lock()) {
             if count > 0 {

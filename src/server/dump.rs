@@ -1,32 +1,32 @@
-//! Dump: a database as of one applied version, page by page into one Files message. Any node
-//! answers from its own copy, whoever leads.
+//! Dump: a database at one applied version, page by page in one Files message. Every node answers
+//! from its own copy.
 //!
-//! The answer has two files, as dqlite's has: the database, and a write-ahead log that is empty
-//! here. Its length is announced before the first page is read, so that nothing but the end of the
-//! connection can say that something went wrong on the way.
+//! As in dqlite, the answer has two files: the database and a write-ahead log, which is empty here.
+//! The answer announces its length before the first page is read. So only the end of the connection
+//! can report a later error.
 //!
-//! What this is not: a backup of the node. Other databases, and what comes later, are not in it.
+//! A dump is not a backup of the node: other databases and later transactions are missing.
 //!
-//! *Invariant*: all pages are of one version, each was compared with its hash, and memory holds
-//! one piece of [`limits::DUMP_PIECE_BYTES`], however large the database and slow the client.
+//! *Invariant*: all pages are of one version, and each matches its hash. Memory holds one piece of
+//! [`limits::DUMP_PIECE_BYTES`], even for a large database and a slow client.
 
 use std::sync::Arc;
 
 use bytes::BytesMut;
 
-use crate::base::{DatabaseName, limits};
 use crate::member::{Failure, Member};
-use crate::pages::{PageNo, PagesError, Snapshot};
-use crate::wire::files::{FILES_BYTES_MAX, put_file_head, put_files_head};
-use crate::wire::{Text, code};
+use quire_base::{DatabaseName, limits};
+use quire_client::wire::files::{FILES_BYTES_MAX, put_file_head, put_files_head};
+use quire_client::wire::{Text, code};
+use quire_store::pages::{PageNo, PagesError, Snapshot};
 
 use super::request::Refusal;
 
-/// How a dump ended that did not reach its end.
+/// Reason why a dump failed.
 pub(super) enum Ended {
-    /// Before anything was said.
+    /// It failed before the answer began.
     Refused(Refusal),
-    /// In the middle of the answer.
+    /// It failed in the middle of the answer.
     BrokenOff(String),
 }
 
@@ -36,14 +36,13 @@ impl From<PagesError> for Ended {
     }
 }
 
-/// A dump on its way, piece by piece.
 pub(super) struct Dumping {
     snapshot: Arc<Snapshot>,
     next: PageNo,
 }
 
 impl Dumping {
-    /// Begins to dump the database `name`, with the first piece.
+    /// Begins a dump of the database `name`, and returns the head of the answer.
     pub(super) fn begin(member: &Member, name: &Text) -> Result<(Dumping, BytesMut), Ended> {
         let snapshot = Arc::new(snapshot(member, name)?);
         let store = snapshot.store();
@@ -51,7 +50,7 @@ impl Dumping {
         Ok((Dumping { snapshot, next: 1 }, head))
     }
 
-    /// The next piece, and whether it is the last.
+    /// Returns the next piece, and true if it is the last one.
     pub(super) async fn next(&mut self, member: &Member) -> Result<(BytesMut, bool), Ended> {
         let store = self.snapshot.store();
         let pages = self.snapshot.point().page_count;
@@ -75,11 +74,10 @@ impl Dumping {
 }
 
 fn broken_off(name: &DatabaseName, why: &str) -> Ended {
-    tracing::warn!(database = %name, why, "a dump broke off; its connection is closed");
+    tracing::warn!(database = %name, why, "a dump failed; its connection is closed");
     Ended::BrokenOff(why.to_owned())
 }
 
-/// What is applied here now.
 fn snapshot(member: &Member, name: &Text) -> Result<Snapshot, Ended> {
     let name = name.as_str().and_then(|name| DatabaseName::new(name).ok());
     let store = name.and_then(|name| member.catalog().by_name(&name));
@@ -88,7 +86,7 @@ fn snapshot(member: &Member, name: &Text) -> Result<Snapshot, Ended> {
     Ok(store.snapshot_applied()?)
 }
 
-/// The beginning of the answer, up to the first page.
+/// Returns the start of the answer, up to the first page.
 fn head(name: &DatabaseName, pages: u32, page_size: usize) -> Result<BytesMut, Ended> {
     let bytes = u64::from(pages) * u64::try_from(page_size).unwrap_or(u64::MAX);
     let (name, log) = (name.as_str().as_bytes(), format!("{name}-wal"));
@@ -97,8 +95,8 @@ fn head(name: &DatabaseName, pages: u32, page_size: usize) -> Result<BytesMut, E
         let name = String::from_utf8_lossy(name);
         let gib = FILES_BYTES_MAX >> 30;
         let text = format!(
-            "{name} has {bytes} bytes, and an answer to Dump has at most {gib} GiB: copy the file \
-             of a member that is stopped"
+            "{name} has {bytes} bytes, but a dump has at most {gib} GiB: stop a member and copy \
+             its file"
         );
         Ended::Refused(Refusal::new(code::TOOBIG, &text))
     })?;
@@ -106,13 +104,12 @@ fn head(name: &DatabaseName, pages: u32, page_size: usize) -> Result<BytesMut, E
     Ok(out)
 }
 
-/// `count` pages from `first` on.
 fn read(snapshot: &Snapshot, first: PageNo, count: u32) -> Result<BytesMut, PagesError> {
     let page_size = snapshot.store().page_size();
     let mut out = BytesMut::zeroed(page_size.saturating_mul(count.try_into().unwrap_or(0)));
     for (page, into) in (first..).zip(out.chunks_exact_mut(page_size)) {
         if !snapshot.read(page, 0, into)? {
-            return Err(PagesError::Refused("a page beyond the end of the snapshot"));
+            return Err(PagesError::Refused("the page is beyond the end of the database"));
         }
     }
     Ok(out)
@@ -122,8 +119,7 @@ fn read(snapshot: &Snapshot, first: PageNo, count: u32) -> Result<BytesMut, Page
 mod tests {
     use super::*;
 
-    /// The length of a message is 32 bits of words. A database beyond it is refused, before any
-    /// page is read.
+    /// The length of a message is a 32-bit count of words. A larger database is refused at once.
     #[test]
     fn a_database_that_no_message_carries_is_refused() {
         let name = DatabaseName::new("shop").unwrap();
@@ -131,7 +127,7 @@ mod tests {
         assert_eq!(largest[..8], [6, 0xFE, 0xFF, 0xFF, 9, 0, 0, 0], "words");
         let refused = head(&name, 8_388_608, 4096);
         let Err(Ended::Refused(Refusal { code, text })) = refused else { panic!("not refused") };
-        assert_eq!(code, crate::wire::code::TOOBIG);
+        assert_eq!(code, quire_client::wire::code::TOOBIG);
         assert!(text.starts_with("shop has 34359738368 bytes"), "{text}");
     }
 }

@@ -1,13 +1,12 @@
-//! One client's connection: frames in, answers out, in order. While a statement runs, the
-//! connection goes on reading, so that an Interrupt reaches it and a client that went away ends
-//! it.
+//! One client's connection: frames in, answers out, in order. The connection is also read while a
+//! statement runs. So an Interrupt, or the end of the connection, stops the statement.
 //!
-//! A connection begins on the consensus thread, which is never busy for long: there an operator hears
-//! who leads however many statements run. It moves to the clients' threads with its first request that
-//! may need SQL or a file.
+//! A connection begins on the consensus thread, which is never busy for long. So an operator can
+//! always ask for the leader, however many statements run. The connection moves to the clients'
+//! threads with its first request that may need SQL or a file.
 //!
-//! *Invariant*: each request gets its documented answer, in the order of the requests; exactly one
-//! Empty answers an Interrupt, also where it stands for the end of an interrupted query.
+//! *Invariant*: each request gets its documented answer, in the order of the requests. Exactly one
+//! Empty answers an Interrupt. It is also the end of an interrupted query.
 
 use std::collections::VecDeque;
 use std::io;
@@ -19,13 +18,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf, split};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use crate::base::limits;
-use crate::base::memory::{Exhausted, Held};
 use crate::sqlite::Cancel;
-use crate::wire::{Frame, FrameDecoder, Handshake, Header, Response, code, request};
+use quire_base::limits;
+use quire_base::memory::{Exhausted, Held};
+use quire_client::wire::{Frame, FrameDecoder, Handshake, Header, Response, code, request};
 
-use super::listen::{Doors, MADE_ROOM};
-use super::request::{Client, Said, Whose};
+use super::listen::{CLOSED_FOR_ANOTHER, ConnectionContext};
+use super::request::{Client, Origin, Said};
 use super::sessions::{self, SessionRecord};
 use super::sockets::{SocketPlace, SocketState, WatchedStream};
 
@@ -35,30 +34,28 @@ struct Socket {
     decoder: FrameDecoder,
     ahead: VecDeque<Frame>,
     ended: bool,
-    /// Bytes of a frame at most, once the client asks to open a database.
+    /// Limit of a frame, once the client asks to open a database.
     frame_bytes_max: usize,
-    /// Memory of the requests, taken from the connection's account.
+    /// Memory of the requests, charged to the connection's account.
     held: Held,
-    /// Size of the request that runs.
     running_bytes: usize,
-    /// Since when there is no memory for the next read.
+    /// Start of the current wait for memory.
     waits_since: Option<Instant>,
     frame_timeout: Duration,
     progress: Option<Progress>,
-    /// The socket's place.
     place: Arc<SocketState>,
 }
 
-/// The last progress of a frame that is being received.
+/// Last progress of a frame that is still arriving.
 struct Progress {
     at: Instant,
     bytes: usize,
 }
 
-/// Requests that a connection may send before it moves to the clients' threads.
+/// Limit of the requests that a connection sends before it moves to the clients' threads.
 const REQUESTS_BEFORE_MOVE_MAX: u32 = 100;
 
-/// Whether a request is answered at once, without SQL and without a file.
+/// True when the answer needs neither SQL nor a file.
 fn is_light(frame: &Frame) -> bool {
     use request::kind::*;
     matches!(
@@ -82,35 +79,32 @@ fn is_light(frame: &Frame) -> bool {
     )
 }
 
-/// How a conversation ended.
 enum Ended {
-    /// Not yet: it goes on with the clients' threads.
+    /// It continues on the clients' threads.
     Moves,
-    /// The client closed the connection.
     ByClient,
-    /// The node stops.
     Stopping,
     /// Another connection needs the place.
-    MadeRoom,
-    /// The client was told why it is refused.
+    ClosedForAnother,
+    /// The client was refused and has been given the reason.
     Refused,
-    /// An operator has ended the session.
+    /// An operator ended the session.
     ByOperator,
 }
 
 impl Socket {
-    /// Goes on with the runtime that this is called from.
+    /// Moves the socket to the current runtime.
     fn move_here(self) -> io::Result<Socket> {
         let (read, write) = split(self.read.unsplit(self.write).move_here()?);
         Ok(Socket { read, write, ..self })
     }
 
-    /// Writes, unless the client takes nothing for so long.
+    /// Writes `bytes`. Fails when the client takes nothing for `stall_max`.
     async fn send(&mut self, mut bytes: &[u8], stall_max: Duration) -> io::Result<()> {
         while !bytes.is_empty() {
             let written = tokio::time::timeout(stall_max, self.write.write(bytes)).await;
             let stalled = |_| {
-                let what = format!("the client took nothing of its answer for {stall_max:?}");
+                let what = format!("the client read nothing of its answer for {stall_max:?}");
                 io::Error::new(io::ErrorKind::TimedOut, what)
             };
             match written.map_err(stalled)?? {
@@ -121,8 +115,7 @@ impl Socket {
         Ok(())
     }
 
-    /// Reads once, or waits a moment for memory to read into; frames that are whole afterwards are
-    /// kept.
+    /// Reads once and queues the complete frames. If there is no memory, waits a moment instead.
     async fn read_more(&mut self) -> io::Result<()> {
         if let Err(exhausted) = self.take_memory() {
             self.progress = None;
@@ -138,7 +131,7 @@ impl Socket {
         let read = self.read.read_buf(self.decoder.space());
         let got = match deadline {
             Some(deadline) => tokio::time::timeout_at(deadline, read).await.map_err(|_| {
-                let what = "a request did not arrive in time (timeouts.frame)";
+                let what = "a request did not arrive completely in time (timeouts.frame)";
                 io::Error::new(io::ErrorKind::TimedOut, what)
             })??,
             None => read.await?,
@@ -150,7 +143,7 @@ impl Socket {
         self.take_frames()
     }
 
-    /// Takes the memory for the next read from the connection's account, before it is reserved.
+    /// Charges the memory of the next read to the connection's account, before the read.
     fn take_memory(&mut self) -> Result<(), Exhausted> {
         let ahead: usize = self.ahead.iter().map(frame_bytes).sum();
         let bytes = self.decoder.next_capacity() + self.running_bytes + ahead;
@@ -158,7 +151,7 @@ impl Socket {
         self.held.resize_arriving(u64::try_from(charged).unwrap_or(u64::MAX))
     }
 
-    /// The time by which the frame that has begun must be whole, or have brought more bytes.
+    /// Returns the time by which the current frame must be complete or have made progress.
     fn deadline(&mut self) -> Option<Instant> {
         let bytes = self.decoder.buffered_bytes();
         if bytes == 0 {
@@ -191,8 +184,8 @@ impl Socket {
         Ok(())
     }
 
-    /// Whether the request that runs is to stop: an Interrupt that stands behind another request
-    /// means that one.
+    /// True when an Interrupt for the running request has arrived. An Interrupt behind another
+    /// request belongs to that request.
     fn interrupted(&self) -> bool {
         self.ahead.front().is_some_and(|frame| frame.header.kind == request::kind::INTERRUPT)
     }
@@ -202,18 +195,17 @@ fn frame_bytes(frame: &Frame) -> usize {
     Header::BYTES + frame.body.len()
 }
 
-/// Serves one client until it goes away, breaks the protocol, or the node stops. `serving` is dropped
-/// then.
+/// Serves one client until it leaves, breaks the protocol, or the node stops. Then drops `serving`.
 pub async fn serve(
     stream: WatchedStream,
     place: SocketPlace,
     handshake: Handshake,
-    whose: Whose,
-    doors: Doors,
+    origin: Origin,
+    doors: ConnectionContext,
     stopping: watch::Receiver<bool>,
     serving: mpsc::Sender<()>,
 ) {
-    let (from, is_member) = (sessions::name_of(&stream), whose == Whose::Member);
+    let (from, is_member) = (sessions::name_of(&stream), origin == Origin::Member);
     let record = doors.sessions.add(&doors.member, from, is_member);
     let (read, write) = split(stream);
     let account = record.account().clone();
@@ -231,9 +223,10 @@ pub async fn serve(
         progress: None,
         place: place.state().clone(),
     };
-    let mut client = Client::new(&doors, handshake, whose, place, record.clone());
+    let mut client = Client::new(&doors, handshake, origin, place, record.clone());
     let requests_max = doors.clients.as_ref().map(|_| REQUESTS_BEFORE_MOVE_MAX);
-    let ended = converse(&mut socket, &mut client, &record, stopping.clone(), requests_max).await;
+    let ended =
+        answer_requests(&mut socket, &mut client, &record, stopping.clone(), requests_max).await;
     let (Ok(Ended::Moves), Some(clients)) = (&ended, doors.clients.clone()) else {
         return part(socket, client, ended, &doors).await;
     };
@@ -241,20 +234,28 @@ pub async fn serve(
         let _serving = serving;
         match socket.move_here() {
             Ok(mut socket) => {
-                let ended = converse(&mut socket, &mut client, &record, stopping, None).await;
+                let ended =
+                    answer_requests(&mut socket, &mut client, &record, stopping, None).await;
                 part(socket, client, ended, &doors).await;
             }
-            Err(error) => doors.closings.note(format!("it cannot be served: {error}")),
+            Err(error) => {
+                doors.closings.note(format!("it could not move to the clients' threads: {error}"))
+            }
         }
     });
 }
 
-/// The last words of a conversation.
-async fn part(mut socket: Socket, mut client: Client, ended: io::Result<Ended>, doors: &Doors) {
+/// Closes a connection after its conversation, with a last answer if one is due.
+async fn part(
+    mut socket: Socket,
+    mut client: Client,
+    ended: io::Result<Ended>,
+    doors: &ConnectionContext,
+) {
     match ended {
         Ok(Ended::ByClient | Ended::Moves) => {}
         Ok(Ended::Stopping | Ended::ByOperator) => answer_ahead(&mut socket).await,
-        Ok(Ended::MadeRoom) => doors.closings.note(MADE_ROOM),
+        Ok(Ended::ClosedForAnother) => doors.closings.note(CLOSED_FOR_ANOTHER),
         Ok(Ended::Refused) => {
             client.close();
             let_read(socket).await;
@@ -263,7 +264,7 @@ async fn part(mut socket: Socket, mut client: Client, ended: io::Result<Ended>, 
             io::ErrorKind::OutOfMemory => {
                 client.close();
                 refuse(socket, &Response::failure(code::NOMEM, &error.to_string())).await;
-                doors.closings.note(format!("a request found no memory: {error}"));
+                doors.closings.note(format!("no memory for a request: {error}"));
             }
             io::ErrorKind::InvalidData => {
                 doors.closings.note(format!("a client broke the protocol: {error}"));
@@ -274,7 +275,7 @@ async fn part(mut socket: Socket, mut client: Client, ended: io::Result<Ended>, 
     }
 }
 
-/// Tells a client in the middle of its request why its connection is closed.
+/// Sends the reason for closing the connection, even in the middle of a request.
 async fn refuse(mut socket: Socket, why: &Response) {
     let mut out = BytesMut::new();
     if why.encode(&mut out).is_ok() && socket.send(&out, limits::REFUSAL_READ_MAX).await.is_ok() {
@@ -282,9 +283,9 @@ async fn refuse(mut socket: Socket, why: &Response) {
     }
 }
 
-/// Lets a client read why it was refused, before its connection is closed. A client reads when it has
-/// sent its whole request, and a connection that is closed before loses the answer: so what still
-/// comes is read, and dropped.
+/// Lets a client read why it was refused, before the connection is closed. A client reads only
+/// after it has sent its whole request, and closing earlier would lose the answer. So the rest of
+/// the request is read and dropped.
 async fn let_read(socket: Socket) {
     let Socket { mut read, mut write, place, held, decoder, ahead, .. } = socket;
     drop((decoder, ahead, held));
@@ -295,27 +296,25 @@ async fn let_read(socket: Socket) {
     };
     tokio::select! {
         biased;
-        // An error: the client has gone.
+        // An error means that the client has gone.
         _ = tokio::time::timeout(limits::REFUSAL_READ_MAX, until_closed) => {}
         () = place.closed() => {}
     }
 }
 
-/// The node stops, or an operator has ended the session: answers what an idle client asks next
-/// before it asks, and closes the connection. A request that meets a closed connection fails in a
-/// way that Go's database/sql does not repeat.
+/// Sends "not leader" before an idle client asks, because its connection is about to be closed.
+/// Go's database/sql does not retry a request that finds its connection closed.
 async fn answer_ahead(socket: &mut Socket) {
     let mut out = BytesMut::new();
     let not_leader = Response::failure(code::NOT_LEADER, code::NOT_LEADER_TEXT);
     if not_leader.encode(&mut out).is_ok() {
-        // A client that has gone needs no answer.
-        let _ = socket.send(&out, limits::FAREWELL_MAX).await;
+        let _ = socket.send(&out, limits::SHUTDOWN_CLOSE_MAX).await;
     }
 }
 
-/// Answers requests, but for those that another thread has to: where `light_max` says how many there
-/// may be, only light ones.
-async fn converse(
+/// Answers requests until the conversation ends. With `light_max`, answers at most so many, and
+/// only light ones. The clients' threads answer the others.
+async fn answer_requests(
     socket: &mut Socket,
     client: &mut Client,
     record: &SessionRecord,
@@ -324,7 +323,7 @@ async fn converse(
 ) -> io::Result<Ended> {
     let place = socket.place.clone();
     let mut answered = 0;
-    // The last request was stopped for an operator.
+    // Set when the last request was stopped for an operator.
     let mut interrupted = false;
     loop {
         if record.is_asked_to_end() {
@@ -347,10 +346,10 @@ async fn converse(
             tokio::select! {
                 biased;
                 read = socket.read_more() => read?,
-                () = farewell(&mut stopping) => return Ok(Ended::Stopping),
+                () = stopped_and_quiet(&mut stopping) => return Ok(Ended::Stopping),
                 () = record.asked_to_end() => {}
                 () = client.in_the_way() => client.expire(),
-                () = place.closed() => return Ok(Ended::MadeRoom),
+                () = place.closed() => return Ok(Ended::ClosedForAnother),
             }
             continue;
         };
@@ -367,14 +366,14 @@ async fn converse(
     }
 }
 
-/// The node stops, and the client asks for nothing any more.
-async fn farewell(stopping: &mut watch::Receiver<bool>) {
+/// Waits until the node stops and the client has been silent for a moment.
+async fn stopped_and_quiet(stopping: &mut watch::Receiver<bool>) {
     // An error means that the node is gone.
     let _ = stopping.wait_for(|stop| *stop).await;
-    tokio::time::sleep(limits::FAREWELL_QUIET).await;
+    tokio::time::sleep(limits::SHUTDOWN_QUIET).await;
 }
 
-/// Answers a request. Of an answer in several messages each leaves before the next is made.
+/// Answers a request. If the answer has several messages, each leaves before the next one is made.
 async fn answer(
     socket: &mut Socket,
     client: &mut Client,
@@ -384,27 +383,27 @@ async fn answer(
     let cancel = Cancel::default();
     let mut out = BytesMut::new();
     let mut said = {
-        // Large, and not copied.
+        // This future is large, so it is pinned here and not copied.
         let first = std::pin::pin!(client.answer(&frame, &cancel, &mut out));
-        beside(socket, record, &cancel, first).await?
+        run_while_reading(socket, record, &cancel, first).await?
     };
     loop {
         match said {
             Said::All => return socket.send(&out, limits::WRITE_STALL_MAX).await,
             Said::Part => {}
-            // The Empty that answers the Interrupt is the end of the query too.
+            // The Empty that answers the Interrupt also ends the query.
             Said::Interrupted => return Ok(()),
             Said::Close(why) => return Err(io::Error::new(io::ErrorKind::InvalidData, why)),
             Said::BrokenOff(why) => return Err(io::Error::other(why)),
         }
         send_part(socket, client, record, &cancel, &out).await?;
         out.clear();
-        said = beside(socket, record, &cancel, client.go_on(&cancel, &mut out)).await?;
+        said = run_while_reading(socket, record, &cancel, client.go_on(&cancel, &mut out)).await?;
     }
 }
 
-/// Sends a part of an answer, unless the client takes nothing of it while others wait for the
-/// client's transaction, or while an operator ends the session.
+/// Sends a part of an answer. Gives up if the client takes nothing while others wait for its
+/// transaction, or while an operator ends the session.
 async fn send_part(
     socket: &mut Socket,
     client: &mut Client,
@@ -418,19 +417,20 @@ async fn send_part(
         biased;
         sent = &mut sending => return sent,
         () = client.in_the_way() => {
-            let why = "the client took nothing of its answer while others waited for it";
+            let why = "the client did not read its answer while other sessions waited for its \
+                       transaction";
             return Err(stalled(why));
         }
         () = record.asked_to_end() => cancel.cancel(),
     }
-    // The client hears of it behind this part.
-    let sent = tokio::time::timeout(limits::FAREWELL_MAX, sending).await;
+    // The client learns the reason after this part.
+    let sent = tokio::time::timeout(limits::SHUTDOWN_CLOSE_MAX, sending).await;
     sent.map_err(|_| stalled("an operator ended the session"))?
 }
 
-/// Does `work`, and reads the socket beside it: an Interrupt, the end of the connection, or an
-/// operator who ends the session cancels what runs.
-async fn beside<T>(
+/// Runs `work` and keeps reading the socket until it is done. An Interrupt, the end of the
+/// connection, or an operator cancels the work.
+async fn run_while_reading<T>(
     socket: &mut Socket,
     record: &SessionRecord,
     cancel: &Cancel,
@@ -444,7 +444,7 @@ async fn beside<T>(
         let has_room = socket.ahead.len() < limits::REQUESTS_AHEAD_MAX;
         let reads = !socket.ended && has_room && socket.take_memory().is_ok();
         if !reads {
-            // The time in which nothing is read does not count.
+            // The frame's time limit pauses while nothing is read.
             socket.progress = None;
         }
         tokio::select! {

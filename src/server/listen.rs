@@ -1,11 +1,10 @@
-//! Addresses and sockets: `host:port`, the path of a Unix socket (`/run/q.sock`, `unix:q.sock`),
-//! or an abstract Unix name (`@name`). A connection says within a time limit which protocol it
-//! speaks, or is closed.
+//! Listener and addresses: `host:port`, the path of a Unix socket (`/run/q.sock`, `unix:q.sock`),
+//! or an abstract Unix name (`@name`). A connection must name its protocol within a time limit.
 //!
-//! Streams may also be handed over by whoever runs the node: an application's own listener, a test.
+//! An application or a test can also pass in streams.
 //!
-//! *Invariant*: each connection has a place from accept to close ([`Sockets`]), and clients leave
-//! file descriptors to the rest of the node.
+//! *Invariant*: each connection has a place from accept to close ([`Sockets`]). Clients leave file
+//! descriptors to the rest of the node.
 
 use std::convert::Infallible;
 use std::io;
@@ -24,62 +23,59 @@ use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 
-use crate::base::limits;
 use crate::member::Member;
 use crate::raft::connection::{Dialer, Identity, PeerStream, prepare_tcp};
 use crate::raft::frames::{Channel, PREAMBLE};
 use crate::raft::messages::Refusal;
 use crate::raft::peers::{self, PeerHandler};
-use crate::wire::Handshake;
+use quire_base::limits;
+use quire_client::wire::Handshake;
 
 use super::closings::Closings;
 use super::gateway;
-use super::request::Whose;
-use super::schema::SchemaDesk;
+use super::request::Origin;
+use super::schema::SchemaReporter;
 use super::sessions::SessionRecords;
 use super::sockets::{SocketPlace, Sockets, WatchedStream, unbox};
 
-/// The pause after a connection could not be accepted.
+/// Pause after a failed accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// ... and another one was closed, which takes a moment.
+/// Pause if another connection was closed after the failure. Closing takes a moment.
 const CLOSE_PAUSE: Duration = Duration::from_millis(1);
 
-/// So many connections are served at a time while the log is being mended.
+/// Limit of the connections that are served at a time while the log is repaired.
 const BORROWERS_MAX: usize = 32;
 
-/// The reason to close a connection without a database that was silent for longest.
-pub(super) const MADE_ROOM: &str =
-    "it was silent and had no database open, and others needed its place";
+/// Reason for closing the connection without a database that was silent for longest.
+pub(super) const CLOSED_FOR_ANOTHER: &str =
+    "the node needed room for another connection, and this one was silent and had no database open";
 
-/// A listening socket.
 pub enum Listener {
-    /// TCP.
     Tcp(TcpListener),
-    /// A Unix socket, by path or abstract.
+    /// A Unix socket with a path or an abstract name.
     Unix(UnixListener),
-    /// Streams that somebody hands over; none come any more when the sender is gone.
+    /// Streams from the application. None come after the sender is dropped.
     Streams(mpsc::Receiver<Box<dyn PeerStream>>),
 }
 
-/// A new connection.
 struct Accepted {
     stream: Box<dyn PeerStream>,
-    /// `None`: over a Unix socket, or from the application.
+    /// Address of the other side. `None` for Unix sockets and streams from the application.
     from: Option<IpAddr>,
-    /// Few file descriptors are left.
+    /// Set when few file descriptors are left.
     scarce: bool,
 }
 
-/// Whether `socket`, just opened, has one of the file descriptors that clients leave to the rest of
-/// the node. The system gives the lowest free number, so all below it are in use.
+/// True when `socket` has one of the last file descriptors. Clients leave those to the rest of the
+/// node. The system gives out the lowest free number, so all lower ones are in use.
 fn is_scarce(socket: &impl AsRawFd) -> bool {
     let number = u64::try_from(socket.as_raw_fd()).unwrap_or_default();
     let max = getrlimit(Resource::Nofile).current;
     max.is_some_and(|max| number >= max - limits::DESCRIPTORS_RESERVED.min(max / 4))
 }
 
-/// The parts of an address.
+/// An address without its prefix.
 enum Address<'a> {
     Tcp(&'a str),
     Path(&'a str),
@@ -103,12 +99,12 @@ fn abstract_address(name: &str) -> io::Result<std::os::unix::net::SocketAddr> {
 }
 
 impl Listener {
-    /// Listens at `address`. A Unix socket left by a node that died is replaced.
+    /// Listens at `address`. Replaces the Unix socket that a crashed node has left.
     pub async fn bind(address: &str) -> io::Result<Listener> {
         match parse(address) {
             Address::Tcp(address) => {
                 let listener = TcpListener::bind(address).await?;
-                // It listens already, for fewer.
+                // The socket already listens, but with a shorter queue.
                 rustix::net::listen(&listener, limits::CONNECTING_MAX)?;
                 Ok(Listener::Tcp(listener))
             }
@@ -131,8 +127,7 @@ impl Listener {
         }
     }
 
-    /// Moves a listening socket to the runtime that this is called from; see
-    /// [`WatchedStream::move_here`].
+    /// Moves the listener to the current runtime: see [`WatchedStream::move_here`].
     pub fn move_here(self) -> io::Result<Listener> {
         Ok(match self {
             Listener::Tcp(tcp) => Listener::Tcp(TcpListener::from_std(tcp.into_std()?)?),
@@ -141,8 +136,7 @@ impl Listener {
         })
     }
 
-    /// Lends entries to other nodes while this one has no more than a log that is being mended. Runs until it
-    /// is dropped.
+    /// Lends log entries to other nodes while this node repairs its log. Never returns.
     pub async fn lend_entries(
         &mut self,
         identity: &Identity,
@@ -153,7 +147,7 @@ impl Listener {
             let read_word =
                 tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, stream.read_exact(&mut word));
             if matches!(read_word.await, Ok(Ok(_))) && word == PREAMBLE {
-                // Silent ones must not keep the places. Who is cut off connects again.
+                // A silent node must not keep its place. A node that is cut off connects again.
                 let lending = peers::lend_entries(stream, identity, &read);
                 let _ = tokio::time::timeout(limits::FRAME_TIMEOUT, lending).await;
             }
@@ -176,7 +170,7 @@ impl Listener {
             Listener::Tcp(listener) => {
                 let (stream, from) = loop {
                     let (stream, from) = listener.accept().await?;
-                    // Fails where the other side has closed it already.
+                    // This fails if the other side has already closed the connection.
                     if prepare_tcp(&stream).is_ok() {
                         break (stream, from);
                     }
@@ -198,7 +192,6 @@ impl Listener {
     }
 }
 
-/// Dials any kind of address.
 pub struct AnyDialer;
 
 impl Dialer for AnyDialer {
@@ -222,33 +215,32 @@ impl Dialer for AnyDialer {
     }
 }
 
-/// What connections are served with.
 #[derive(Clone)]
-pub struct Doors {
-    /// The member, for clients.
+pub struct ConnectionContext {
     pub member: Arc<Member>,
-    /// Consensus, for peers.
+    /// Handler for the peers' connections.
     pub peers: Arc<PeerHandler>,
-    /// The schema gate, where the node has one.
-    pub schema: Option<Arc<SchemaDesk>>,
-    /// What operators see of the connections.
+    /// Reports about the schema gate, if the node has one.
+    pub schema: Option<Arc<SchemaReporter>>,
     pub sessions: Arc<SessionRecords>,
-    /// The places of all connections.
     pub sockets: Arc<Sockets>,
-    /// Why connections were closed.
     pub closings: Arc<Closings>,
-    /// Bytes of one frame at most, once a client opens a database.
+    /// Limit of one frame, once the client opens a database.
     pub frame_bytes_max: usize,
-    /// The time in which a frame is whole, or has brought [`limits::FRAME_PROGRESS_BYTES`] more.
+    /// Time in which a frame must be complete or have grown by [`limits::FRAME_PROGRESS_BYTES`].
     pub frame_timeout: Duration,
-    /// The runtime that runs clients' statements; `None`: the one that accepts them.
+    /// Runtime for clients' statements. `None`: the runtime that accepts connections.
     pub clients: Option<Handle>,
 }
 
-/// Accepts connections until `stopping` turns true; then waits until clients have been answered and
+/// Accepts connections until `stopping` is true. Then waits until the clients are answered and
 /// their connections have ended.
-pub async fn serve(mut listener: Listener, doors: Doors, mut stopping: watch::Receiver<bool>) {
-    // Each client that is served has a clone of the sender.
+pub async fn serve(
+    mut listener: Listener,
+    context: ConnectionContext,
+    mut stopping: watch::Receiver<bool>,
+) {
+    // Each served client has a clone of the sender.
     let (serving, mut served) = mpsc::channel::<()>(1);
     let mut log_time = tokio::time::interval(limits::CLOSINGS_LOG_EVERY);
     loop {
@@ -256,67 +248,72 @@ pub async fn serve(mut listener: Listener, doors: Doors, mut stopping: watch::Re
             biased;
             _ = stopping.wait_for(|stop| *stop) => break,
             _ = log_time.tick() => {
-                doors.closings.log_repeated();
+                context.closings.log_repeated();
                 continue;
             }
             accepted = listener.accept() => accepted,
         };
         match accepted {
             Ok(Accepted { stream, from, scarce }) => {
-                let Some(place) = doors.sockets.admit(from, scarce) else {
-                    doors.closings.note("too many connections are open");
+                let Some(place) = context.sockets.admit(from, scarce) else {
+                    context.closings.note(
+                        "too many connections are open: close some, or raise limits.connections",
+                    );
                     continue;
                 };
                 let stream = WatchedStream::new(stream, &place);
                 let (stopping, serving) = (stopping.clone(), serving.downgrade());
-                tokio::spawn(welcome(stream, place, doors.clone(), stopping, serving));
+                tokio::spawn(welcome(stream, place, context.clone(), stopping, serving));
             }
             Err(error) => {
-                // Out of file descriptors, most likely.
-                doors.closings.note(format!("it could not be accepted: {error}"));
-                // Many may wait behind this one.
-                let closed = doors.sockets.close_silent();
+                // The usual reason is a lack of file descriptors.
+                context.closings.note(format!(
+                    "accept failed: {error}. If file descriptors ran out, raise their limit \
+                     (ulimit -n)"
+                ));
+                // More connections may wait behind this one.
+                let closed = context.sockets.close_silent();
                 tokio::time::sleep(if closed { CLOSE_PAUSE } else { ACCEPT_PAUSE }).await;
             }
         }
     }
     drop((listener, serving));
-    // Who has not gone by then is cut off.
-    let _ = tokio::time::timeout(limits::FAREWELL_MAX, served.recv()).await;
-    doors.closings.log_repeated();
+    // Connections that are still open after this time are cut off.
+    let _ = tokio::time::timeout(limits::SHUTDOWN_CLOSE_MAX, served.recv()).await;
+    context.closings.log_repeated();
 }
 
-/// Serves a connection, from its first word on.
+/// Serves a connection from its first bytes on.
 async fn welcome(
     stream: WatchedStream,
     place: SocketPlace,
-    doors: Doors,
+    doors: ConnectionContext,
     stopping: watch::Receiver<bool>,
     serving: mpsc::WeakSender<()>,
 ) {
     let state = place.state().clone();
     let client = tokio::select! {
         biased;
-        () = state.closed() => return doors.closings.note(MADE_ROOM),
+        () = state.closed() => return doors.closings.note(CLOSED_FOR_ANOTHER),
         client = identify(stream, &place, &doors) => client,
     };
-    let Some((stream, handshake, whose)) = client else { return };
-    // None: the node stops.
+    let Some((stream, handshake, origin)) = client else { return };
+    // `None` means that the node stops.
     let Some(serving) = serving.upgrade() else { return };
-    gateway::serve(stream, place, handshake, whose, doors, stopping, serving).await;
+    gateway::serve(stream, place, handshake, origin, doors, stopping, serving).await;
 }
 
-/// Reads the word that opens a connection. Serves a member's until it ends, or until it goes on as a
-/// client's.
+/// Reads the first eight bytes of a connection. Also serves a member until its connection ends or
+/// continues as a client's.
 async fn identify(
     mut stream: WatchedStream,
     place: &SocketPlace,
-    doors: &Doors,
-) -> Option<(WatchedStream, Handshake, Whose)> {
+    doors: &ConnectionContext,
+) -> Option<(WatchedStream, Handshake, Origin)> {
     let mut word = first_word(&mut stream, doors).await?;
-    let mut whose = Whose::Client;
+    let mut origin = Origin::Client;
     if word == PREAMBLE {
-        // Only members append and send snapshots. Requests come from others, too.
+        // Only members append and send snapshots. Other nodes also send requests.
         let admitted = |channel| {
             place.state().keep(matches!(channel, Channel::Append | Channel::Snapshot));
         };
@@ -327,25 +324,30 @@ async fn identify(
                 return None;
             }
         }
-        whose = Whose::Member;
+        origin = Origin::Member;
         word = first_word(&mut stream, doors).await?;
     }
     let handshake = Handshake::from_word(u64::from_le_bytes(word));
     if handshake.is_none() {
         let word = u64::from_le_bytes(word);
-        doors.closings.note(format!("it began with an unknown protocol ({word:016x})"));
+        doors.closings.note(format!(
+            "unknown protocol {word:016x}: only dqlite clients and Quire nodes can connect"
+        ));
     }
-    Some((stream, handshake?, whose))
+    Some((stream, handshake?, origin))
 }
 
-/// The word that tells the protocol; `None` when it does not come in time.
-async fn first_word(stream: &mut WatchedStream, doors: &Doors) -> Option<[u8; Handshake::BYTES]> {
+/// Reads the eight bytes that name the protocol. `None` if they do not come in time.
+async fn first_word(
+    stream: &mut WatchedStream,
+    doors: &ConnectionContext,
+) -> Option<[u8; Handshake::BYTES]> {
     let mut word = [0; Handshake::BYTES];
     match tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, stream.read_exact(&mut word)).await {
         Ok(Ok(_)) => return Some(word),
-        // The other side has closed it.
+        // The other side has closed the connection.
         Ok(Err(_)) => {}
-        Err(_) => doors.closings.note("it did not say its protocol in time"),
+        Err(_) => doors.closings.note("no protocol number arrived in time"),
     }
     None
 }

@@ -1,24 +1,24 @@
-//! The doors of a node: one listener for clients and peers alike, told apart by the first eight
-//! bytes; and the gateway, which speaks the dqlite protocol with one client.
+//! The network side of a node. One listener accepts clients and peers and tells them apart by the
+//! first eight bytes. The gateway speaks the dqlite protocol with one client.
 //!
-//! | file | what it is |
+//! | file | content |
 //! |---|---|
 //! | [`listen`] | addresses, sockets, the accept loop |
-//! | `sockets` | who has a place: all sockets, and clients with a database |
-//! | `closings` | why connections are closed, in the log |
+//! | `sockets` | places for all sockets, and for clients with an open database |
+//! | `closings` | log lines about closed connections |
 //! | [`gateway`] | one client's connection: requests in, answers out |
-//! | `request` | what each request does; `request::batch`: several statements in one |
+//! | `request` | the answer to each request; `request::batch`: several statements in one |
 //! | `change` | requests that change the members of the cluster |
 //! | `admin` | requests of operators that change no member |
-//! | `statements` | the texts of what a client has prepared |
+//! | `statements` | the texts of a client's prepared statements |
 //! | `sink` | rows, from SQLite straight into messages |
 //! | `dump` | a whole database, from a snapshot straight into a message |
-//! | `schema` | what is told of the schema gate |
-//! | `sessions` | who is connected, and how an operator ends a session |
+//! | `schema` | the state of the schema gate |
+//! | `sessions` | the list of sessions, and how an operator ends one |
 //!
-//! *Invariant*: no door decides what is true; it asks `member` and says what it was told. Memory
-//! for a connection is bounded by what it sent, by the texts that it prepared, by one batch of
-//! rows, and by a few pieces of a dump. What it sends is taken from the connection's account first.
+//! *Invariant*: `member` makes all decisions, and this module only asks. A connection's memory is
+//! bounded by its requests and prepared texts, one batch of rows, and some dump pieces. The account
+//! pays for a request before it is read.
 
 mod admin;
 mod change;
@@ -35,6 +35,6 @@ mod statements;
 
 pub use closings::Closings;
 pub use listen::{Listener, serve};
-pub use schema::SchemaDesk;
+pub use schema::SchemaReporter;
 pub use sessions::SessionRecords;
 pub use sockets::Sockets;

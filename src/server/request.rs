@@ -1,5 +1,5 @@
-//! What each request of a client does: the state of one connection (its database, its prepared
-//! statements, its session) and the answers.
+//! Answers to the requests of one client, and the state of its connection: database, prepared
+//! statements and session.
 //!
 //! *Invariant*: the checks come in the documented order: leader, database, statement, parameters.
 
@@ -11,62 +11,58 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 
-use crate::base::memory::{Account, Held};
-use crate::base::value::Value;
-use crate::base::{DatabaseName, Freshness, ReadLevel, RequestId, address, limits, sql};
 use crate::member::{Failure, Member, Session, session};
-use crate::pages::Store;
 use crate::sqlite::{Cancel, Ran};
-use crate::wire::error::Answer;
-use crate::wire::request::{DIGEST_DEEP, HELLO_EXEMPT, HELLO_FOLLOWER_READS};
-use crate::wire::response::{self, Digest, NodeInfo};
-use crate::wire::{self, Frame, Handshake, Params, Request, Response, Text, code};
+use quire_base::memory::{Account, Held};
+use quire_base::{DatabaseName, Freshness, ReadLevel, RequestId, address, limits, sql};
+use quire_client::wire::error::Answer;
+use quire_client::wire::request::{DIGEST_DEEP, HELLO_FOLLOWER_READS, HELLO_NO_TIME_LIMIT};
+use quire_client::wire::response::{self, Digest, NodeInfo};
+use quire_client::wire::{self, Frame, Handshake, Params, Request, Response, Text, Value, code};
+use quire_store::pages::Store;
 
 use super::admin;
 use super::change::change;
 use super::closings::Closings;
 use super::dump::{self, Dumping};
-use super::listen::Doors;
-use super::schema::SchemaDesk;
+use super::listen::ConnectionContext;
+use super::schema::SchemaReporter;
 use super::sessions::{SessionRecord, SessionRecords};
 use super::sink::RowsSink;
 use super::sockets::SocketPlace;
 use super::statements::Statements;
 
-/// dqlite's answer to Client; nobody enforces it.
+/// Heartbeat timeout that dqlite answers to Client. The node does not enforce it.
 const HEARTBEAT_TIMEOUT_MS: u64 = 15_000;
 
-/// The id of the one database that a connection has open.
+/// Id of a connection's open database. There is at most one.
 const DATABASE_ID: u64 = 0;
 
-/// How much of an answer is written.
+/// Progress of an answer.
 pub enum Said {
-    /// All of it.
     All,
-    /// A part; [`Client::go_on`] writes the next.
+    /// A part is written, and [`Client::go_on`] writes the next one.
     Part,
-    /// Nothing: the Interrupt that ended the request is answered instead.
+    /// Nothing is written. The answer to the Interrupt replaces this answer.
     Interrupted,
-    /// The client broke the protocol: the connection is closed.
+    /// The client broke the protocol, so the connection is closed.
     Close(String),
-    /// An answer that cannot be finished: the connection is closed in the middle of it.
+    /// The answer cannot be finished, so the connection is closed in the middle of it.
     BrokenOff(String),
 }
 
-/// What a request came to.
 enum Served {
     Response(Response),
-    /// The answer, or a part of it, is written.
+    /// The answer, or a part of it, is already written.
     Written(Said),
 }
 
-/// An answer of which more messages follow.
+/// Source of the remaining messages of an answer.
 enum More {
     Rows(RowsSink),
     Dump(Dumping),
 }
 
-/// An error on its way to the client.
 pub(super) struct Refusal {
     pub(super) code: u64,
     pub(super) text: String,
@@ -98,18 +94,17 @@ impl From<Failure> for Refusal {
     }
 }
 
-/// What a connection has open.
 struct Open {
     session: Session,
     statements: Statements,
-    /// The term it was opened in; `None` on a node that need not lead.
+    /// Term in which the database was opened. `None` if the client also reads on followers.
     term: Option<u64>,
-    /// For how long others had waited for the transaction when its last statement ended.
+    /// Time that other sessions had waited for the transaction when its last statement ended.
     waited: Duration,
 }
 
 impl Open {
-    /// The session's next statement is executed once for `request`.
+    /// Assigns `request` to the session's next statement, which is then executed once.
     fn take_request(&mut self, request: Option<Once>, member: &Member) {
         let Some(Once { id, age, sent_after }) = request else { return };
         let on_its_way = member.env().clock.monotonic().saturating_sub(sent_after);
@@ -117,63 +112,60 @@ impl Open {
     }
 }
 
-/// Who speaks on a connection.
+/// Kind of the connection's other side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Whose {
-    /// A client: let in when the member lets clients in.
+pub enum Origin {
+    /// A client. It is let in only while the member lets clients in.
     Client,
-    /// A member, for itself: always.
+    /// A member, for its own requests. It is always let in.
     Member,
 }
 
-/// The state of one connection.
 pub struct Client {
     member: Arc<Member>,
-    schema: Option<Arc<SchemaDesk>>,
+    schema: Option<Arc<SchemaReporter>>,
     sessions: Arc<SessionRecords>,
-    /// What operators see of this connection.
     record: Arc<SessionRecord>,
     closings: Arc<Closings>,
-    whose: Whose,
+    origin: Origin,
     place: SocketPlace,
-    /// There was no place for it: its connection is closed.
+    /// Set when there was no place for the client. Its connection is closed.
     refused: bool,
     legacy: bool,
     follower_reads: bool,
-    /// It takes texts that hold a NUL.
+    /// Set when the client accepts texts that contain a NUL.
     takes_nul: bool,
-    /// The client was told on this connection that this node leads.
+    /// Set when the client heard on this connection that this node leads.
     named_itself: bool,
     level: Freshness,
-    /// Pays for what the client makes the node hold.
+    /// Account for all memory that the client uses.
     account: Arc<Account>,
     /// Memory of the answer that is being sent.
     sending: Option<Held>,
     open: Option<Box<Open>>,
     more: Option<More>,
-    /// What the next statement is to be executed once for.
+    /// Id for the next statement, which is then executed once.
     request: Option<Once>,
-    /// When the last request was answered, or the connection accepted, on the monotonic clock: a
-    /// client that waits for its answers has sent nothing of what comes next before.
+    /// Time of the last answer, or of the accept, on the monotonic clock. A client that waits for
+    /// its answers sends its next request later than this.
     answered: Duration,
 }
 
-/// What a statement is to be executed once for.
+/// Id of a statement that is executed once.
 #[derive(Clone, Copy)]
 struct Once {
     id: RequestId,
-    /// How old the client says that it is.
+    /// Age of the request, as the client says.
     age: Duration,
-    /// It was sent after this, on the monotonic clock.
+    /// Lower bound of the time of sending, on the monotonic clock.
     sent_after: Duration,
 }
 
 impl Client {
-    /// A connection that has just said its protocol.
     pub fn new(
-        doors: &Doors,
+        doors: &ConnectionContext,
         handshake: Handshake,
-        whose: Whose,
+        origin: Origin,
         place: SocketPlace,
         record: Arc<SessionRecord>,
     ) -> Client {
@@ -185,7 +177,7 @@ impl Client {
             account: record.account().clone(),
             record,
             closings: doors.closings.clone(),
-            whose,
+            origin,
             place,
             refused: false,
             legacy: handshake == Handshake::Legacy,
@@ -201,23 +193,21 @@ impl Client {
         }
     }
 
-    /// Whether it has a database open.
     pub fn has_database(&self) -> bool {
         self.open.is_some()
     }
 
-    /// Whether it was told that there is no place for it.
+    /// True when the client was refused because there is no place for it.
     pub fn is_refused(&self) -> bool {
         self.refused
     }
 
-    /// Closes its database and gives its place back.
+    /// Closes the database and gives the client's place back.
     pub fn close(&mut self) {
         self.open = None;
         self.place.give_client_back();
     }
 
-    /// Answers one request into `out`.
     pub async fn answer(&mut self, frame: &Frame, cancel: &Cancel, out: &mut BytesMut) -> Said {
         self.sending = None;
         let request = match Request::decode(frame) {
@@ -244,7 +234,6 @@ impl Client {
         self.note_end(said)
     }
 
-    /// What each request does.
     async fn serve(
         &mut self,
         request: Request,
@@ -299,7 +288,7 @@ impl Client {
             }
             Request::Hello { version, flags } => {
                 self.follower_reads = flags & HELLO_FOLLOWER_READS != 0;
-                if flags & HELLO_EXEMPT != 0
+                if flags & HELLO_NO_TIME_LIMIT != 0
                     && let Some(open) = &mut self.open
                     && open.session.exempt_transaction()
                 {
@@ -320,7 +309,7 @@ impl Client {
             }
             Request::Checkpoint { database } => self.checkpoint(&database).await?,
             Request::Status => Response::StatusOk(admin::status(&self.member)),
-            // Whatever the statement behind it meets, it does not run without its id.
+            // This cannot fail. So the next statement never runs without its id.
             Request::RequestId { id, age_ms, .. } => {
                 let (id, age) = (RequestId(id), Duration::from_millis(age_ms));
                 self.request = Some(Once { id, age, sent_after: self.answered });
@@ -328,7 +317,7 @@ impl Client {
             }
             Request::Outcome { outcome, .. } => self.outcome(&outcome),
             Request::Batch { database, statements } => {
-                // It would make the future of every other request larger.
+                // Without the box, the future of every other request would be larger.
                 return Box::pin(self.batch(database, &statements, cancel, out)).await;
             }
             Request::Schema => admin::tell_schema(self.schema.clone()).await?,
@@ -352,8 +341,7 @@ impl Client {
         if format > 1 {
             return failure(code::PARSE, code::BAD_CLUSTER_FORMAT);
         }
-        // Of the core: what is told of leadership follows it a moment later, and somebody may ask who
-        // has just had a role changed.
+        // The core knows a role change first. A client may ask for the members right after one.
         let nodes = self.member.core().view().members.into_iter();
         let nodes = nodes.map(|member| NodeInfo {
             id: member.id,
@@ -422,7 +410,7 @@ impl Client {
                 let Some(open) = &mut self.open else {
                     return Said::BrokenOff("the database was closed".to_owned());
                 };
-                let read = open.session.go_on(cancel, sink).await;
+                let read = open.session.next_rows(cancel, sink).await;
                 match self.rows(read, cancel, out) {
                     Ok(said) => said,
                     Err(refusal) => self.refuse(&refusal, out),
@@ -440,11 +428,10 @@ impl Client {
                 Err(dump::Ended::Refused(refusal)) => Said::BrokenOff(refusal.text),
                 Err(dump::Ended::BrokenOff(why)) => Said::BrokenOff(why),
             },
-            None => Said::BrokenOff("there is nothing to go on with".to_owned()),
+            None => Said::BrokenOff("no answer is in progress: this is a bug".to_owned()),
         }
     }
 
-    /// Begins a dump.
     fn dump(&mut self, name: &Text, out: &mut BytesMut) -> Result<Served, Refusal> {
         self.check_lets_in()?;
         self.record.begin(&format!("(a copy of {})", name.as_str().unwrap_or_default()));
@@ -459,7 +446,7 @@ impl Client {
         }
     }
 
-    /// The database must be open, in the term it was opened in, and be the one that is meant.
+    /// Fails unless the database is open under this id and, on a leader, in the current term.
     fn check_open(&mut self, database: u64) -> Result<(), Refusal> {
         self.check_belongs()?;
         let leading = self.member.leading_term();
@@ -483,19 +470,19 @@ impl Client {
         Ok(())
     }
 
-    /// One that was removed leads nobody: clients look for another member.
+    /// Fails on a removed member, so that clients look for another one.
     fn check_belongs(&self) -> Result<(), Refusal> {
         let failed = |failure: Failure| Refusal::new(code::NOT_LEADER, &failure.to_string());
         self.member.check_belongs().map_err(failed)
     }
 
     fn check_lets_in(&self) -> Result<(), Refusal> {
-        match self.member.why_shut() {
+        match self.member.refusal_reason() {
             None => Ok(()),
-            Some(_) if self.whose == Whose::Member => Ok(()),
+            Some(_) if self.origin == Origin::Member => Ok(()),
             Some(why) => {
                 let text = format!("node {} {}: {why}", self.member.id(), code::NO_CLIENTS);
-                // Clients look for another member.
+                // This code makes clients look for another member.
                 Err(Refusal::new(code::NOT_LEADER, &text))
             }
         }
@@ -525,7 +512,7 @@ impl Client {
         let database = match term {
             Some(_) => match self.member.open_database(&name).await {
                 Ok(database) => database,
-                // It may have been created: the next leader finds it then.
+                // The database may exist now. Then the next leader finds it.
                 Err(Failure::NotLeader | Failure::LeadershipLost) => return self.open_elsewhere(),
                 Err(failure) => return Err(failure.into()),
             },
@@ -544,9 +531,9 @@ impl Client {
         Ok(Response::Db { id: 0 })
     }
 
-    /// Takes the place of a client that has a database open. Members need none.
+    /// Takes a client's place for the connection. Members need none.
     fn take_place(&mut self) -> Result<(), Refusal> {
-        if self.whose == Whose::Member {
+        if self.origin == Origin::Member {
             return Ok(());
         }
         self.place.take_client().map_err(|why| {
@@ -556,10 +543,9 @@ impl Client {
         })
     }
 
-    /// The answer to Open on a node that does not lead. go-dqlite looks for the leader and opens the
-    /// database in one step, and an error of Open is an error of the application. So a client that was
-    /// told that this node leads gets its answer, and "not leader" for its next request: after that it
-    /// looks for the leader again.
+    /// Answers Open on a node that does not lead. go-dqlite finds the leader and opens the database
+    /// in one step. An error of Open would reach the application. So a client that saw this node as
+    /// the leader gets a normal answer. Its next request gets "not leader", and it searches again.
     fn open_elsewhere(&mut self) -> Result<Response, Refusal> {
         self.open = None;
         match self.named_itself {
@@ -600,7 +586,7 @@ impl Client {
         sql.ok_or_else(|| Refusal::new(code::NOTFOUND, code::NO_STATEMENT))
     }
 
-    /// The open database, for a statement that is executed once for `request`.
+    /// Returns the open database and assigns `request` to its next statement.
     fn opened(&mut self, request: Option<Once>) -> Result<&mut Open, Refusal> {
         let Some(open) = &mut self.open else {
             return Err(Refusal::new(code::NOTFOUND, code::NO_DATABASE));
@@ -615,7 +601,7 @@ impl Client {
         params: &Params,
         cancel: &Cancel,
     ) -> Result<Response, Refusal> {
-        // Whatever becomes of the statement, its request id is used up.
+        // The statement uses up its request id, even if it fails.
         let request = self.request.take();
         let (sql, given) = (sql?, values(params)?);
         self.record.begin(sql.as_ref());
@@ -625,13 +611,13 @@ impl Client {
         let term = member.leading_term().ok();
         let (clock, began) = (&member.env().clock, member.env().clock.monotonic());
         let mut ran = open.session.exec(sql.as_ref(), given, cancel).await;
-        // One that no quorum answers would take as long again, and longer than its client waits.
+        // A statement that waited this long for a quorum is not repeated: its client would give up.
         let may_repeat =
             may_repeat && clock.monotonic().saturating_sub(began) < member.options().commit_timeout;
         if may_repeat && term.is_some() && matches!(ran, Err(Failure::NotLeader)) {
-            // It was certainly not executed. Where this node leads on in the same term, after a
-            // moment of doubt, the client meets a delay and no error.
-            member.wait_for_leader(limits::DOUBT_MAX).await;
+            // The statement was certainly not executed. If this node soon leads again in the same
+            // term, the client sees a delay and no error.
+            member.wait_for_leader(limits::LEASE_GAP_WAIT_MAX).await;
             if member.leading_term().ok() == term {
                 open.take_request(request, &member);
                 ran = open.session.exec(sql.as_ref(), values(params)?, cancel).await;
@@ -653,7 +639,7 @@ impl Client {
         cancel: &Cancel,
         out: &mut BytesMut,
     ) -> Result<Served, Refusal> {
-        // Whatever becomes of the statement, its request id is used up.
+        // The statement uses up its request id, even if it fails.
         let request = self.request.take();
         let (sql, values) = (sql?, values(params)?);
         self.record.begin(sql.as_ref());
@@ -664,7 +650,6 @@ impl Client {
         self.rows(answer, cancel, out).map(Served::Written)
     }
 
-    /// Writes what a query has answered.
     fn rows(
         &mut self,
         answer: Result<session::Answer<RowsSink>, Failure>,
@@ -684,7 +669,7 @@ impl Client {
                 }
                 Err(error) => Ok(Said::Close(error.to_string())),
             },
-            // An operator's end of the session has no Interrupt that would be answered.
+            // If an operator ended the session, there is no Interrupt to answer.
             Err(Failure::Interrupted)
                 if cancel.is_cancelled() && !self.record.is_asked_to_end() =>
             {
@@ -697,7 +682,6 @@ impl Client {
         }
     }
 
-    /// The copy of a database that is here.
     fn known_store(&self, database: &Text) -> Result<Arc<Store>, Refusal> {
         let unknown = || Refusal::new(code::DUMP_NOTFOUND, code::NO_SUCH_DATABASE);
         let name = DatabaseName::new(database.as_str().ok_or_else(unknown)?);
@@ -709,7 +693,7 @@ impl Client {
         let store = self.known_store(database)?;
         if flags & DIGEST_DEEP != 0 {
             let deep = store.clone();
-            // What it finds is kept as the store's state.
+            // The store records any damage that this finds.
             let _ = self.member.env().executor.blocking(move || deep.verify()).await;
         }
         let point = store.applied();
@@ -729,12 +713,13 @@ impl Client {
         }))
     }
 
-    /// All databases are folded together; the one that is named must be there.
+    /// Folds all databases together. Fails if the named one does not exist or could not be folded.
     async fn checkpoint(&mut self, database: &Text) -> Result<Response, Refusal> {
         let store = self.known_store(database)?;
         match self.member.checkpoint().await {
-            Ok(_) if store.is_held_up() => {
-                let why = "another program reads the database's file: its checkpoint has to wait";
+            Ok(_) if store.is_checkpoint_blocked() => {
+                let why = "no checkpoint, because another program reads the database's file: close \
+                           it and try again";
                 Err(Refusal::new(code::ERROR, why))
             }
             Ok(_) => Ok(Response::Empty),
@@ -743,7 +728,7 @@ impl Client {
     }
 }
 
-/// The answer to BEGIN of a transaction that was executed before is no Failure.
+/// Answers a BEGIN if its transaction was executed before. This is no failure for the client.
 fn already_executed(failure: Failure) -> Result<Response, Failure> {
     match failure {
         Failure::AlreadyExecuted { last_insert_rowid, changes, outcome } => {
@@ -757,7 +742,7 @@ fn already_executed(failure: Failure) -> Result<Response, Failure> {
     }
 }
 
-/// The protocol's count of rows has 32 bits.
+/// Cuts a count of rows to the protocol's 32 bits.
 fn affected(changes: u64) -> u64 {
     changes & u64::from(u32::MAX)
 }
@@ -768,11 +753,10 @@ fn failure(code: u64, text: &str) -> Response {
 
 fn put(out: &mut BytesMut, response: &Response) {
     if let Err(error) = response.encode(out) {
-        tracing::error!(%error, "an answer could not be encoded");
+        tracing::error!(%error, "cannot encode an answer");
     }
 }
 
-/// SQL is UTF-8.
 fn text(sql: &Text) -> Result<&str, Refusal> {
     sql.as_str().ok_or_else(|| Refusal::new(code::ERROR, "the statement is not UTF-8"))
 }

@@ -1,47 +1,42 @@
-//! What a node tells of its schema gate: where its own stands, and what the leader's table of nodes
-//! says of the others.
+//! Report about the schema gate: the state of this node's gate, and the leader's table of nodes.
 //!
-//! *Invariant*: it only reads, and takes no write lock.
+//! *Invariant*: this module only reads, and takes no write lock.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::base::{Clock, NodeId};
-use crate::cluster::{Cluster, Error, Gate, NodeStatus, nodes};
-use crate::driver::{Begin, Client, Text};
-use crate::wire::{SchemaNode, SchemaStatus};
+use quire_base::{Clock, NodeId};
+use quire_client::wire::{SchemaNode, SchemaStatus};
+use quire_client::{Begin, Client, Text};
+use quire_schema::{Cluster, Error, Gate, NodeStatus, nodes};
 
-/// How long reading the table may take.
+/// Time limit for reading the table.
 const READ_MAX: Duration = Duration::from_secs(5);
 
-/// What stands for a node that has not passed its gate once.
+/// Status and message of a node that has never passed its gate.
 const PENDING: (&str, &str) = ("Pending", "has not passed its gate yet");
 
-/// The gate as clients may ask about it.
-pub struct SchemaDesk {
-    /// The node that tells.
+/// Source of reports about the schema gate.
+pub struct SchemaReporter {
     pub node: NodeId,
-    /// Its gate.
     pub cluster: Cluster,
-    /// The way to the leader, which is let in by members that let no clients in.
+    /// Client that reads from the leader. Members accept it even while they let no clients in.
     pub client: Client,
-    /// The database.
     pub database: String,
-    /// Tells the time since the last heartbeats.
+    /// Clock that measures the time since the last heartbeats.
     pub clock: Arc<dyn Clock>,
-    /// How long a node is silent at least before it counts as offline.
+    /// Shortest silence after which a node counts as offline.
     pub offline_min: Duration,
 }
 
-impl SchemaDesk {
-    /// What is known now.
+impl SchemaReporter {
     pub async fn report(&self) -> SchemaStatus {
         let gate = self.cluster.gate().borrow().clone();
         let level = self.cluster.level().unwrap_or_default();
         let (nodes, trouble) = match tokio::time::timeout(READ_MAX, self.nodes()).await {
             Ok(Ok(nodes)) => (nodes, String::new()),
             Ok(Err(error)) => (Vec::new(), error.to_string()),
-            Err(_) => (Vec::new(), "the leader does not answer in time".to_owned()),
+            Err(_) => (Vec::new(), "the leader did not answer in time".to_owned()),
         };
         SchemaStatus {
             node: self.node,

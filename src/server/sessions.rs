@@ -1,8 +1,8 @@
-//! The clients' sessions as an operator sees them, and how an operator ends one.
+//! List of the clients' sessions for operators. An operator can also end a session.
 //!
-//! Each connection writes to a [`SessionRecord`] of its own, which [`SessionRecords`] finds by its
-//! number. An operator's wish to end a session is noted in its record: the connection's own task
-//! does it ([`super::gateway`]), between two requests.
+//! Each connection writes to its own [`SessionRecord`], which [`SessionRecords`] finds by number.
+//! An operator's request to end a session is noted in the record. The connection's own task
+//! ([`super::gateway`]) ends the session between two requests.
 //!
 //! *Invariant*: a request takes no lock that requests of other connections take.
 
@@ -16,21 +16,20 @@ use parking_lot::Mutex;
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::{Notify, oneshot};
 
-use crate::base::memory::Account;
-use crate::base::{Clock, limits};
 use crate::member::Member;
 use crate::member::write::SlotUse;
 use crate::raft::connection::PeerStream;
-use crate::wire::response::NEVER_MS;
-use crate::wire::sessions::{
-    ENDED_CONNECTION, ENDED_LATER, ENDED_STATEMENT, ENDED_TRANSACTION, SESSION_EXEMPT,
-    SESSION_MEMBER, SESSION_RUNNING,
+use quire_base::memory::Account;
+use quire_base::{Clock, limits};
+use quire_client::wire::response::NEVER_MS;
+use quire_client::wire::sessions::{
+    ENDED_CONNECTION, ENDED_STATEMENT, ENDED_TRANSACTION, SESSION_MEMBER, SESSION_NO_TIME_LIMIT,
+    SESSION_RUNNING, STATEMENT_STOPPING,
 };
-use crate::wire::{SessionInfo, Sessions, Text};
+use quire_client::wire::{SessionInfo, Sessions, Text};
 
 use super::sockets::WatchedStream;
 
-/// The records of all connections of a node.
 #[derive(Default)]
 pub struct SessionRecords {
     open: Mutex<Open>,
@@ -38,12 +37,12 @@ pub struct SessionRecords {
 
 #[derive(Default)]
 struct Open {
-    /// Number of the newest one.
+    /// Number of the newest record.
     last: u64,
     records: BTreeMap<u64, Weak<SessionRecord>>,
 }
 
-/// What an operator can know of one connection.
+/// Information about one connection for operators.
 pub struct SessionRecord {
     number: u64,
     from: String,
@@ -51,7 +50,7 @@ pub struct SessionRecord {
     account: Arc<Account>,
     clock: Arc<dyn Clock>,
     state: Mutex<State>,
-    /// An operator wants the session to end.
+    /// Set while an operator wants the session to end.
     is_asked: AtomicBool,
     asked: Notify,
     all: Arc<SessionRecords>,
@@ -60,46 +59,43 @@ pub struct SessionRecord {
 #[derive(Default)]
 struct State {
     database: String,
-    /// The beginning of the statement that runs, or ran last.
+    /// Start of the text of the running or last statement.
     statement: String,
     is_running: bool,
-    /// When the statement began, or ended, on the monotonic clock.
+    /// Time at which the statement began or ended, on the monotonic clock.
     since: Duration,
-    /// When the open transaction began.
+    /// Start of the open transaction.
     transaction: Option<Duration>,
-    /// The open transaction is exempt from the limits of time.
+    /// Set while the open transaction is exempt from time limits.
     is_exempt: bool,
-    /// The operators who wait until the session has ended.
+    /// Operators that wait until the session has ended.
     asking: Vec<oneshot::Sender<Ended>>,
 }
 
-/// What was ended of a session.
+/// Part of a session that an operator has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ended {
-    /// Its connection: there was nothing else.
+    /// The connection, because there was nothing else to end.
     Connection,
-    /// The statement that ran.
     Statement,
-    /// The open transaction.
     Transaction,
-    /// Nothing yet: the statement has not come to a point where it can stop.
+    /// Nothing yet, because the statement has not reached a point where it can stop.
     Later,
 }
 
 impl Ended {
-    /// Its number on the wire.
+    /// Returns the number of this value in the protocol.
     pub fn code(self) -> u64 {
         match self {
             Ended::Connection => ENDED_CONNECTION,
             Ended::Statement => ENDED_STATEMENT,
             Ended::Transaction => ENDED_TRANSACTION,
-            Ended::Later => ENDED_LATER,
+            Ended::Later => STATEMENT_STOPPING,
         }
     }
 }
 
 impl SessionRecords {
-    /// Adds a connection of a client, or of a member.
     pub fn add(
         self: &Arc<SessionRecords>,
         member: &Member,
@@ -126,9 +122,9 @@ impl SessionRecords {
         record
     }
 
-    /// The sessions that are most in the way of others, but for the one that asks.
+    /// Lists the sessions except `without`. Those that block others most come first.
     pub fn list(&self, member: &Member, without: u64) -> Sessions {
-        // A record that is dropped here takes the lock itself.
+        // Dropping a record takes this lock, so no record may be dropped while it is held.
         let records: Vec<Arc<SessionRecord>> =
             self.open.lock().records.values().filter_map(Weak::upgrade).collect();
         let slots = member.write_slots();
@@ -142,21 +138,20 @@ impl SessionRecords {
         Sessions { node: member.id(), total, sessions }
     }
 
-    /// Ends what the session of that number does, or else its connection. `None`: there is no such
-    /// session.
+    /// Ends the statement, transaction or connection of a session. `None`: no such session.
     pub async fn end(&self, number: u64) -> Option<Ended> {
         let record = self.open.lock().records.get(&number).and_then(Weak::upgrade)?;
         let ended = record.ask_to_end();
         drop(record);
         match tokio::time::timeout(limits::SESSION_END_MAX, ended).await {
-            // Its connection has ended by itself, or since the client took nothing of its answer.
+            // An error means that the connection has already ended.
             Ok(ended) => Some(ended.unwrap_or(Ended::Connection)),
             Err(_) => Some(Ended::Later),
         }
     }
 }
 
-/// Adds what is known of a write slot. `sessions` is in the order of the numbers.
+/// Adds the use of a write slot to `sessions`, which are sorted by number.
 fn note_slot(slot: &SlotUse, now: Duration, sessions: &mut [SessionInfo]) {
     let mut find = |number: u64, note: &mut dyn FnMut(&mut SessionInfo)| {
         if let Ok(at) = sessions.binary_search_by_key(&number, |session| session.id)
@@ -179,22 +174,18 @@ fn note_slot(slot: &SlotUse, now: Duration, sessions: &mut [SessionInfo]) {
 }
 
 impl SessionRecord {
-    /// The session's number on this node.
     pub fn number(&self) -> u64 {
         self.number
     }
 
-    /// The account for the memory that the connection uses.
     pub fn account(&self) -> &Arc<Account> {
         &self.account
     }
 
-    /// A database was opened.
     pub fn note_database(&self, name: &str) {
         name.clone_into(&mut self.state.lock().database);
     }
 
-    /// A statement begins.
     pub fn begin(&self, sql: &str) {
         let now = self.clock.monotonic();
         let shown = sql.get(..sql.floor_char_boundary(limits::STATEMENT_SHOWN_BYTES_MAX));
@@ -204,7 +195,7 @@ impl SessionRecord {
         (state.is_running, state.since) = (true, now);
     }
 
-    /// The statement has ended, if one ran. `in_transaction`: a transaction is open now.
+    /// Notes that the statement, if any, has ended. `in_transaction`: a transaction is open now.
     pub fn finish(&self, in_transaction: bool) {
         let mut state = self.state.lock();
         let began = state.since;
@@ -215,12 +206,10 @@ impl SessionRecord {
         state.is_exempt &= in_transaction;
     }
 
-    /// The open transaction is exempt from the limits of time.
     pub fn note_exempt(&self) {
         self.state.lock().is_exempt = true;
     }
 
-    /// Whether an operator wants the session to end.
     pub fn is_asked_to_end(&self) -> bool {
         self.is_asked.load(Ordering::Acquire)
     }
@@ -236,12 +225,12 @@ impl SessionRecord {
         }
     }
 
-    /// Tells the operators what was ended.
+    /// Answers the waiting operators.
     pub fn tell_ended(&self, ended: Ended) {
         let mut state = self.state.lock();
         self.is_asked.store(false, Ordering::Release);
         for operator in state.asking.drain(..) {
-            // One who has gone need not know.
+            // The operator may have gone.
             let _ = operator.send(ended);
         }
     }
@@ -260,7 +249,7 @@ impl SessionRecord {
         let since = |time: Duration| millis(now.saturating_sub(time));
         let state = self.state.lock();
         let mut flags = if state.is_running { SESSION_RUNNING } else { 0 };
-        flags |= if state.is_exempt { SESSION_EXEMPT } else { 0 };
+        flags |= if state.is_exempt { SESSION_NO_TIME_LIMIT } else { 0 };
         flags |= if self.is_member { SESSION_MEMBER } else { 0 };
         SessionInfo {
             id: self.number,
@@ -288,14 +277,14 @@ fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(NEVER_MS)
 }
 
-/// A statement as people read it: blanks and control characters are single blanks.
+/// Replaces blanks and control characters by single blanks.
 fn in_one_line(sql: &str) -> String {
     let is_blank = |c: char| c.is_whitespace() || c.is_control();
     let words: Vec<&str> = sql.split(is_blank).filter(|word| !word.is_empty()).collect();
     words.join(" ")
 }
 
-/// Where a connection comes from, in words.
+/// Describes the origin of a connection.
 pub fn name_of(stream: &dyn PeerStream) -> String {
     let stream: &dyn Any = stream;
     if let Some(tcp) = stream.downcast_ref::<TcpStream>() {
@@ -314,7 +303,7 @@ pub fn name_of(stream: &dyn PeerStream) -> String {
 mod tests {
     use super::in_one_line;
 
-    /// A statement could clear the operator's terminal, or look like more sessions.
+    /// A raw statement could clear the operator's terminal, or imitate further sessions.
     #[test]
     fn a_statement_is_shown_on_one_line() {
         assert_eq!(in_one_line("SELECT\n\t1,\r\n  '\u{1b}[2J\0x'"), "SELECT 1, ' [2J x'");

@@ -1,6 +1,6 @@
-//! Rows from SQLite straight into Rows messages. A small result is one message. Of a large one that
-//! only reads, each message leaves before the next is made; what a transaction has written is held
-//! until it is committed.
+//! Encoder that writes rows from SQLite straight into Rows messages. A small result is one message.
+//! For a large result of a query that only reads, each message leaves before the next one is made.
+//! Rows of a statement that writes are held until it is committed.
 //!
 //! *Invariant*: memory holds one message of a result that is read slice by slice.
 
@@ -9,35 +9,33 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use rusqlite::ffi;
 
-use crate::base::memory::{Account, Exhausted, Held};
 use crate::sqlite::{Columns, Delivery, RowSink, SqlError, ValueRef};
-use crate::wire::{self, Batch, Declared, End, RowsEncoder};
+use quire_base::memory::{Account, Exhausted, Held};
+use quire_client::wire::{self, Batch, Declared, End, RowsEncoder};
 
-/// A result that must be held back until its transaction is committed is at most this large.
+/// Limit of a result that is held until its transaction is committed.
 const HELD_BYTES_MAX: usize = 64 << 20;
 
-/// Memory for rows is taken from the client's account in steps of this size.
+/// Step in which memory for rows is charged to the client's account.
 const STEP_BYTES: usize = 64 << 10;
 
-/// Encodes rows.
 pub struct RowsSink {
     /// Memory of the messages in `out`.
     held: Held,
     encoder: RowsEncoder,
     declared: Vec<Declared>,
     out: BytesMut,
-    /// Whether `out` ends with an unfinished message.
+    /// Set while the last message in `out` is unfinished.
     begun: bool,
-    /// Whether the last message has its size.
+    /// Set when the last message has reached its size.
     full: bool,
     delivery: Delivery,
-    /// The client takes texts that hold a NUL.
+    /// Set when the client accepts texts that contain a NUL.
     takes_nul: bool,
 }
 
 impl RowsSink {
-    /// No rows yet. Texts end at their first NUL unless the client `takes_nul`. `account` pays for the
-    /// rows.
+    /// Creates an empty sink. Without `takes_nul`, each text ends at its first NUL.
     pub fn new(takes_nul: bool, account: &Arc<Account>) -> RowsSink {
         RowsSink {
             held: account.hold_nothing(),
@@ -51,20 +49,20 @@ impl RowsSink {
         }
     }
 
-    /// The messages since this was last asked, none of which is the last.
+    /// Returns the messages since the previous call. More messages follow.
     pub fn take_part(&mut self) -> BytesMut {
         self.full = false;
         self.out.split()
     }
 
-    /// The last message, and its memory.
+    /// Returns the last message and its memory.
     pub fn finish(mut self) -> Result<(BytesMut, Held), wire::WireError> {
         self.begin_message();
         self.encoder.finish(&mut self.out, End::Done)?;
         Ok((self.out, self.held))
     }
 
-    /// Takes memory for a row from the client's account.
+    /// Charges the memory for a row to the client's account.
     fn make_room(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
         let bytes = values.iter().map(|value| match value {
             ValueRef::Text(bytes) | ValueRef::Blob(bytes) => bytes.len(),
@@ -86,13 +84,14 @@ impl RowsSink {
         }
     }
 
-    /// Ends a message that has its size, where more rows may follow.
+    /// Ends a message that has reached its size. More rows may follow.
     fn end_part(&mut self) -> Result<(), SqlError> {
         if self.delivery == Delivery::Quick {
             return Err(SqlError::new(ffi::SQLITE_INTERRUPT, "too many rows"));
         }
         if self.out.len() > HELD_BYTES_MAX && self.delivery == Delivery::Hold {
-            let what = "too many rows to be held until their transaction is committed";
+            let what = "the result exceeds 64 MiB, the limit inside a transaction that writes: \
+                        read fewer rows at a time";
             return Err(SqlError::new(ffi::SQLITE_TOOBIG, what));
         }
         let internal = |_| SqlError::new(ffi::SQLITE_INTERNAL, "rows could not be encoded");
@@ -114,7 +113,7 @@ impl RowSink for RowsSink {
         let shown: smallvec::SmallVec<[ValueRef<'_>; 16]> = values
             .iter()
             .zip(&self.declared)
-            .map(|(value, declared)| declared.show(*value))
+            .map(|(value, declared)| declared.convert(*value))
             .map(|value| if self.takes_nul { value } else { value.cut() })
             .collect();
         self.begin_message();

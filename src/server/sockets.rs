@@ -1,9 +1,9 @@
-//! Places of connections. Every socket has one from accept to close. Only a client that has opened a
-//! database counts for `limits.connections`, so that health checks, administration and members get
-//! through when clients have taken all of those.
+//! Places of connections. Each socket has one from accept to close. Only a client with an open
+//! database counts for `limits.connections`. So health checks, administration and members can still
+//! connect when clients have taken all those places.
 //!
-//! *Invariant*: the number of sockets is bounded, and a silent one keeps no other out: where there
-//! are too many, the one without a database that was silent for longest is closed.
+//! *Invariant*: the number of sockets is bounded, and a silent socket never blocks a new one. If
+//! there are too many, the socket without a database that was silent for longest is closed.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -21,10 +21,9 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::base::limits;
 use crate::raft::connection::PeerStream;
+use quire_base::limits;
 
-/// All places of a node.
 pub struct Sockets {
     clients_max: usize,
     clients_per_address_max: usize,
@@ -37,54 +36,50 @@ struct Taken {
     next_id: u64,
     sockets: BTreeMap<u64, Arc<SocketState>>,
     clients: usize,
-    /// The same by address; `None` for Unix sockets and streams of an application.
+    /// Number of clients by address. `None`: Unix sockets and streams from the application.
     by_address: BTreeMap<Option<IpAddr>, usize>,
 }
 
-/// Activity of one socket.
 pub struct SocketState {
     began: Instant,
     heard_ms: AtomicU64,
-    /// The socket is not closed to make room for another one.
+    /// Set while the socket must not be closed to make room for another one.
     kept: AtomicBool,
     close: Notify,
 }
 
-/// The place of one socket, free again when dropped.
+/// Place of one socket. Dropping it frees the place.
 pub struct SocketPlace {
     sockets: Arc<Sockets>,
     id: u64,
     state: Arc<SocketState>,
     from: Option<IpAddr>,
-    /// It was accepted when few file descriptors were left.
+    /// Set when few file descriptors were left at the accept.
     scarce: bool,
     is_client: bool,
 }
 
-/// Why a client cannot open a database, and what to do.
+/// Reason why a client cannot open a database, with advice.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoPlace {
-    /// All places are taken.
     #[error(
-        "this node has {max} connections of clients (limits.connections): close those that are not \
-         used, or raise the setting"
+        "this node has {max} connections of clients (limits.connections): close unused ones, or \
+         raise the setting"
     )]
     Clients {
-        /// The setting.
+        /// Value of `limits.connections`.
         max: usize,
     },
-    /// All places for one address are taken.
     #[error(
-        "this node has {max} connections from {from} (limits.connections_per_address): close those \
-         that are not used, or raise the setting"
+        "this node has {max} connections from {from} (limits.connections_per_address): close \
+         unused ones, or raise the setting"
     )]
     Address {
-        /// The setting, or its default.
+        /// Value of `limits.connections_per_address`, or its default.
         max: usize,
-        /// The address, or what stands for it.
+        /// The address, or "Unix sockets".
         from: String,
     },
-    /// The process has few file descriptors left.
     #[error(
         "this node has no file descriptors for more clients: raise the limit of its process \
          (ulimit -n, or LimitNOFILE of its service)"
@@ -93,8 +88,8 @@ pub enum NoPlace {
 }
 
 impl Sockets {
-    /// Places for `clients_max` clients, of which each address has at most `per_address_max`; 0
-    /// stands for three quarters.
+    /// Creates places for `clients_max` clients. Each address gets at most `per_address_max` of
+    /// them, or three quarters if that is 0.
     pub fn new(clients_max: usize, per_address_max: usize) -> Arc<Sockets> {
         let clients_per_address_max = match per_address_max {
             0 => (clients_max - clients_max / 4).max(1),
@@ -104,8 +99,8 @@ impl Sockets {
         Arc::new(Sockets { clients_max, clients_per_address_max, began, taken })
     }
 
-    /// Gives a new socket its place. Where too many are open, or few file descriptors are left
-    /// (`scarce`), a silent one is closed for it. `None`: the new one has to be closed.
+    /// Gives a new socket its place. If too many are open, or file descriptors are `scarce`, closes
+    /// a silent one first. `None`: the caller has to close the new socket.
     pub fn admit(self: &Arc<Self>, from: Option<IpAddr>, scarce: bool) -> Option<SocketPlace> {
         let mut taken = self.taken.lock();
         let now_ms = millis(self.began.elapsed());
@@ -114,7 +109,7 @@ impl Sockets {
                 return None;
             }
         } else if scarce {
-            // There may be few others, all of which are at work.
+            // If this finds none to close, the new socket is still accepted.
             taken.close_silent(now_ms.saturating_sub(millis(limits::SOCKET_SILENCE_MIN)));
         }
         let state = Arc::new(SocketState {
@@ -130,7 +125,7 @@ impl Sockets {
         Some(SocketPlace { sockets, id, state, from, scarce, is_client: false })
     }
 
-    /// Closes the socket without a database that was silent for longest. False when there is none.
+    /// Closes the longest silent socket without a database. Returns false if there is none.
     pub fn close_silent(&self) -> bool {
         self.taken.lock().close_silent(u64::MAX)
     }
@@ -141,8 +136,7 @@ fn millis(time: Duration) -> u64 {
 }
 
 impl Taken {
-    /// Closes the socket without a database that was silent for longest, if it was last heard at
-    /// `heard_ms` or before. False when there is none.
+    /// Same as [`Sockets::close_silent`], for sockets last heard at `heard_ms` or before.
     fn close_silent(&mut self, heard_ms: u64) -> bool {
         let heard = |state: &SocketState| state.heard_ms.load(Ordering::Relaxed);
         let others = self.sockets.iter().filter(|(_, state)| !state.kept.load(Ordering::Relaxed));
@@ -159,7 +153,7 @@ impl Taken {
 }
 
 impl SocketState {
-    /// Waits until the socket has to be closed, since another one needs its place.
+    /// Waits until the socket has to be closed to make room for another one.
     pub async fn closed(&self) {
         self.close.notified().await;
     }
@@ -178,7 +172,6 @@ impl SocketState {
 }
 
 impl SocketPlace {
-    /// The socket's activity.
     pub fn state(&self) -> &Arc<SocketState> {
         &self.state
     }
@@ -208,7 +201,6 @@ impl SocketPlace {
         Ok(())
     }
 
-    /// Gives the client's place back.
     pub fn give_client_back(&mut self) {
         if !std::mem::take(&mut self.is_client) {
             return;
@@ -231,32 +223,30 @@ impl Drop for SocketPlace {
     }
 }
 
-/// A socket whose activity is noted.
+/// A socket that records its activity.
 pub struct WatchedStream {
     stream: Box<dyn PeerStream>,
     state: Arc<SocketState>,
 }
 
 impl WatchedStream {
-    /// Notes the activity of `stream` in the state of its place.
     pub fn new(stream: Box<dyn PeerStream>, place: &SocketPlace) -> WatchedStream {
         WatchedStream { stream, state: place.state.clone() }
     }
 
-    /// The socket itself.
     pub fn stream(&self) -> &dyn PeerStream {
         &*self.stream
     }
 
-    /// Moves the socket to the runtime that this is called from. A socket belongs to the runtime
-    /// that accepted it: served on another one, it would have to wait for both.
+    /// Moves the socket to the current runtime. Otherwise it would still depend on the runtime that
+    /// accepted it, and wait for both.
     pub fn move_here(self) -> io::Result<WatchedStream> {
         let WatchedStream { stream, state } = self;
         let stream: Box<dyn PeerStream> = match unbox::<TcpStream>(stream) {
             Ok(tcp) => Box::new(TcpStream::from_std(tcp.into_std()?)?),
             Err(other) => match unbox::<UnixStream>(other) {
                 Ok(unix) => Box::new(UnixStream::from_std(unix.into_std()?)?),
-                // A stream of an application or a test.
+                // Streams from the application or a test belong to no runtime.
                 Err(other) => other,
             },
         };
@@ -264,14 +254,14 @@ impl WatchedStream {
     }
 }
 
-/// The content of the box, if it is a `T`.
+/// Returns the content of the box if it is a `T`, or else the box.
 pub fn unbox<T: 'static>(stream: Box<dyn PeerStream>) -> Result<Box<T>, Box<dyn PeerStream>> {
     let content: &dyn Any = &*stream;
     if !content.is::<T>() {
         return Err(stream);
     }
     let content: Box<dyn Any> = stream;
-    content.downcast().map_err(|_| unreachable!("its type was looked at"))
+    content.downcast().map_err(|_| unreachable!("the type was checked"))
 }
 
 impl AsyncRead for WatchedStream {
@@ -358,7 +348,7 @@ mod tests {
         assert!(taken.clients == 0 && taken.by_address.is_empty() && taken.sockets.is_empty());
     }
 
-    /// Connections that said nothing were kept for ever, until no file descriptor was left.
+    /// Silent connections used to stay open until no file descriptor was left.
     #[tokio::test(start_paused = true)]
     async fn the_longest_silent_socket_makes_room() {
         let sockets = Sockets::new(1, 0);
@@ -370,11 +360,11 @@ mod tests {
         open[1].state().touch();
         let new = admit().unwrap();
         let closed = |place: &SocketPlace| place.state().closed().now_or_never().is_some();
-        assert!(closed(&open[2]), "the first that is silent and has no database");
+        assert!(closed(&open[2]), "the first silent connection without a database");
         assert!(!closed(&open[0]) && !closed(&open[1]) && !closed(&open[3]) && !closed(&new));
         open.iter().for_each(|place| place.state().keep(true));
         new.state().keep(true);
-        assert!(admit().is_none(), "all are at work");
+        assert!(admit().is_none(), "no connection is silent");
     }
 
     #[tokio::test(start_paused = true)]
@@ -385,6 +375,6 @@ mod tests {
         let mut place = sockets.admit(None, true).unwrap();
         assert!(silent.state().closed().now_or_never().is_some());
         assert_eq!(place.take_client(), Err(NoPlace::Descriptors));
-        assert!(sockets.admit(None, true).is_some(), "nobody is silent, and it is served");
+        assert!(sockets.admit(None, true).is_some(), "the new connection is served");
     }
 }

@@ -1,30 +1,27 @@
-//! The texts of a connection's prepared statements, by their ids. What is prepared is the text:
-//! SQLite prepares it again wherever it runs.
+//! Texts of a connection's prepared statements, by id. SQLite prepares a text again where it runs.
 //!
-//! *Invariant*: they have a bound, in number and in bytes; the next id is the lowest that is free.
+//! *Invariant*: the number and bytes of the texts are bounded. The next id is the lowest free one.
 
 use std::sync::Arc;
 
-use crate::base::limits;
-use crate::base::memory::{Account, Held};
+use quire_base::limits;
+use quire_base::memory::{Account, Held};
 
-/// See the module.
 pub struct Statements {
     texts: Vec<Option<Arc<str>>>,
-    /// Of all of them.
+    /// Total length of the texts.
     bytes: usize,
     held: Held,
 }
 
 impl Statements {
-    /// None yet; `account` pays for their texts.
     pub fn new(account: &Arc<Account>) -> Statements {
         Statements { texts: Vec::new(), bytes: 0, held: account.hold_nothing() }
     }
 
-    /// Keeps a text; its id, or why there is no room for it.
+    /// Keeps a text and returns its id, or the reason why there is no room.
     pub fn add(&mut self, sql: &str) -> Result<u32, String> {
-        let finalize = "finalize those that are not needed any more";
+        let finalize = "finalize statements that are not used any more";
         let at = self.texts.iter().position(Option::is_none).unwrap_or(self.texts.len());
         if at >= limits::PREPARED_STATEMENTS_MAX {
             return Err(format!("this connection has {at} prepared statements: {finalize}"));
@@ -32,8 +29,8 @@ impl Statements {
         let (bytes, max) = (self.bytes.saturating_add(sql.len()), limits::PREPARED_BYTES_MAX);
         if bytes > max {
             return Err(format!(
-                "the texts of this connection's prepared statements would come to {bytes} bytes, \
-                 of {max} at most: {finalize}"
+                "the prepared statements of this connection would have {bytes} bytes of text, but \
+                 at most {max} are allowed: {finalize}"
             ));
         }
         self.held.resize(bytes as u64).map_err(|exhausted| exhausted.to_string())?;
@@ -45,18 +42,17 @@ impl Statements {
         Ok(u32::try_from(at).unwrap_or(u32::MAX))
     }
 
-    /// A text.
     pub fn get(&self, statement: u32) -> Option<Arc<str>> {
         let at = usize::try_from(statement).ok()?;
         self.texts.get(at)?.clone()
     }
 
-    /// Forgets a text. Whether it was there.
+    /// Drops a text. Returns false if there was none.
     pub fn remove(&mut self, statement: u32) -> bool {
         let slot = usize::try_from(statement).ok().and_then(|at| self.texts.get_mut(at));
         let text = slot.and_then(Option::take);
         self.bytes -= text.as_ref().map_or(0, |text| text.len());
-        // Giving back cannot fail.
+        // Giving memory back cannot fail.
         let _ = self.held.resize(self.bytes as u64);
         text.is_some()
     }
@@ -65,7 +61,7 @@ impl Statements {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::Memory;
+    use quire_base::Memory;
 
     #[test]
     fn as_many_as_there_may_be() {

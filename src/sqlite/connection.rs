@@ -1,11 +1,11 @@
-//! A SQLite connection on the virtual file system: prepare, bind, step; errors with SQLite's own
-//! codes and texts; cancelling; and what became of the transaction afterwards.
+//! SQLite connections on the virtual file system. They prepare, bind and step statements, cancel
+//! them, and report errors with SQLite's own codes and texts.
 //!
-//! A connection is used by one thread at a time. It is not a session: a session may have none, or
-//! one of its own, and `member` decides.
+//! One thread at a time uses a connection. A connection is not a session: `member` decides which
+//! connection a session uses.
 //!
-//! *Invariant*: a statement is stepped to its end or reset before the call returns, so that no
-//! lock outlives a call unless a transaction is open.
+//! *Invariant*: before a call returns, its statement is stepped to its end or reset. So a lock
+//! outlives a call only while a transaction is open.
 
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
@@ -18,12 +18,12 @@ use rusqlite::functions::FunctionFlags;
 use rusqlite::limits::Limit;
 use rusqlite::{OpenFlags, TransactionState, ffi};
 
-use crate::base::limits;
-use crate::base::memory::Account;
-use crate::base::sql::{self, Verb};
-use crate::base::threads::note_blocking;
-use crate::base::value::{Value, ValueRef};
-use crate::pages::{PagesError, Store};
+use quire_base::limits;
+use quire_base::memory::Account;
+use quire_base::sql::{self, Verb};
+use quire_base::threads::note_blocking;
+use quire_client::wire::{Value, ValueRef};
+use quire_store::pages::{PagesError, Store};
 
 mod batch;
 mod once;
@@ -32,57 +32,53 @@ use super::guard::{Guard, Notes, defines_reserved};
 use super::heap::{self, Heap};
 use super::link::{Link, Published, Seen, View};
 use super::query::{OpenQuery, Prepared, Row, Statement, StatementCache};
-use super::stop::{Cancel, STEPS_BETWEEN_LOOKS, Stop, TimeLimit};
+use super::stop::{Cancel, STEPS_BETWEEN_CHECKS, Stop, TimeLimit};
 use super::temp::TempSpace;
 use super::{functions, pragma, vfs};
 
 pub use batch::BatchStatement;
 pub use once::{Request, RequestClock, Retention};
 
-/// Prepared statements of the node's own that a connection keeps for the next time.
+/// Prepared statements of the node itself that a connection keeps for reuse.
 const OWN_STATEMENTS_MAX: usize = 16;
 
-/// A statement's text may be this long.
+/// Bytes of the longest statement that is accepted.
 const SQL_BYTES_MAX: i32 = 16 << 20;
 
-/// SQLite's text for a statement that was asked to stop.
+/// SQLite's text for a cancelled statement.
 const INTERRUPTED: &str = "interrupted";
 
-/// Makes SQLite load the schema again before the next statement. It reads nothing itself.
+/// Makes SQLite load the schema again before the next statement. Reads nothing itself.
 const FORGET_SCHEMA: &str = "PRAGMA writable_schema = RESET";
 
-/// So much of a script is shown to SQLite at first to find where its first statement ends.
+/// Bytes of a script that SQLite gets first, to find the end of the first statement.
 const FIRST_PIECE_BYTES: usize = 4 << 10;
 
-/// Why SQLite refused, in its own words.
+/// Error of a statement, in SQLite's own words.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct SqlError {
-    /// SQLite's extended result code.
     pub code: i32,
-    /// SQLite's message.
     pub message: String,
-    /// What the file below it said, where that was the reason.
+    /// Error of the database file that caused this one, if there is one.
     pub cause: Option<Box<PagesError>>,
 }
 
 impl SqlError {
-    /// An error with a code and a text.
     pub fn new(code: i32, message: &str) -> SqlError {
         SqlError { code, message: message.to_owned(), cause: None }
     }
 
-    /// The primary result code.
     pub fn primary(&self) -> i32 {
         self.code & 0xff
     }
 
-    /// Whether SQLite rolls back what it was doing, whatever the statement is.
+    /// True when SQLite rolls back after this error, for any statement.
     fn undoes(&self) -> bool {
         matches!(self.primary(), ffi::SQLITE_NOMEM | ffi::SQLITE_IOERR | ffi::SQLITE_FULL)
     }
 
-    /// Whether the client asked to stop: where the time was over, the text is our own.
+    /// True when the client cancelled the statement. The time limit has another text.
     pub fn is_interrupted(&self) -> bool {
         self.primary() == ffi::SQLITE_INTERRUPT && self.message == INTERRUPTED
     }
@@ -105,38 +101,34 @@ impl From<rusqlite::Error> for SqlError {
     }
 }
 
-/// A result column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Column<'a> {
-    /// Its name.
     pub name: &'a str,
-    /// Its declared type, where it is a table's column.
+    /// Declared type, if this is a column of a table.
     pub declared: Option<&'a str>,
 }
 
-/// The result columns of a statement. SQLite is asked for their names only where somebody looks.
+/// Result columns of a statement. SQLite is asked for the names only when they are read.
 #[derive(Clone, Copy)]
 pub struct Columns<'a>(Source<'a>);
 
 #[derive(Clone, Copy)]
 enum Source<'a> {
     Statement(&'a Statement),
-    /// Of a statement that ran before.
+    /// Columns of a statement that ran before.
     Listed(&'a [Column<'a>]),
 }
 
 impl<'a> Columns<'a> {
-    /// Columns that are known already.
     pub fn listed(columns: &'a [Column<'a>]) -> Columns<'a> {
         Columns(Source::Listed(columns))
     }
 
-    /// Their names.
     pub fn names(self) -> impl Iterator<Item = &'a str> {
         self.iter().map(|column| column.name)
     }
 
-    /// Looks at them one after the other, with their declared types.
+    /// Calls `look` for each column.
     pub fn each<T>(self, look: impl FnMut(Column<'_>) -> T) -> impl Iterator<Item = T> {
         self.iter().map(look)
     }
@@ -150,143 +142,122 @@ impl<'a> Columns<'a> {
     }
 }
 
-/// Takes the rows of a statement.
 pub trait RowSink {
-    /// Called once, before the first row, for a statement that has columns.
+    /// Receives the columns. Called once, before the first row, if the statement has columns.
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError>;
 
-    /// One row. An error ends the statement, and undoes what it changed.
+    /// Receives one row. An error ends the statement and undoes its changes.
     fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError>;
 
-    /// A statement begins (again), and its rows are delivered so. Whether that can be done: rows
-    /// that have left cannot be taken back.
+    /// Begins a statement, or begins it again, with this delivery. Returns false when that is
+    /// impossible because rows have already left.
     fn begin(&mut self, delivery: Delivery) -> bool {
         let _ = delivery;
         true
     }
 
-    /// Whether it has as many rows as it takes at a time. Asked of a query that is read slice by
-    /// slice ([`Connection::read_on`]).
+    /// True when the sink takes no more rows for now. Only [`Connection::read_on`] asks.
     fn is_full(&self) -> bool {
         false
     }
 }
 
-/// How the rows of a statement are delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
-    /// In one batch; where that is not enough the statement is run again as `Stream`.
+    /// One batch. If the rows exceed it, the statement runs again as `Stream`.
     Quick,
-    /// In slices: each leaves before the next is read.
+    /// Slices. Each slice leaves before the next one is read.
     Stream,
-    /// All are held until the statement has ended.
+    /// All rows together, after the statement has ended.
     Hold,
 }
 
-/// What becomes of parameters beyond those that a statement takes.
+/// Use of parameters beyond those that a statement takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Surplus {
-    /// They are for the statements after it.
+    /// They belong to the statements that follow.
     Kept,
-    /// They are a mistake: the statement is not run.
+    /// They are an error: the statement does not run.
     Refused,
 }
 
-/// What a statement left behind.
+/// Result of a statement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ran {
-    /// Whether it could write. If not, it left the next three as they were, and here they are 0.
+    /// True when the statement could write. Otherwise the next three fields are 0.
     pub wrote: bool,
-    /// `last_insert_rowid()` afterwards.
     pub last_insert_rowid: i64,
-    /// `changes()` afterwards.
     pub changes: u64,
-    /// How much `total_changes()` grew.
+    /// Growth of `total_changes()`.
     pub total_changes: u64,
-    /// Parameters that it took.
+    /// Number of parameters that the statement took.
     pub parameters: usize,
-    /// Result columns.
     pub columns: usize,
-    /// Rows given to the sink.
     pub rows: u64,
 }
 
-/// What a statement is, before it runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Described {
-    /// It changes nothing in the database.
     pub readonly: bool,
-    /// EXPLAIN: it only tells what would be done.
     pub explain: bool,
-    /// SQLite's highest parameter number.
+    /// Highest parameter number.
     pub parameters: usize,
-    /// Result columns.
     pub columns: usize,
-    /// It needs a connection of the session's own, and was not prepared on this shared one.
+    /// True when the statement needs a connection of the session's own. On a shared one, all other
+    /// fields are then empty.
     pub needs_own_connection: bool,
 }
 
-/// How a connection is made.
 #[derive(Clone)]
 pub struct ConnectionOptions {
-    /// Which versions it sees.
     pub view: View,
-    /// Whether sessions share it.
+    /// True when several sessions use the connection.
     pub shared: bool,
-    /// A transaction may write this many bytes of pages.
     pub transaction_bytes_max: u64,
-    /// Pages of the connection's cache, in KiB.
+    /// Size of SQLite's page cache, in KiB.
     pub cache_kib: u32,
-    /// Where its temporary files go.
     pub space: Arc<TempSpace>,
-    /// How long a statement may run; for ever where there is none.
+    /// Time limit of a statement. `None`: no limit.
     pub time_limit: Option<TimeLimit>,
-    /// Time as requests with an id count it.
     pub requests: Arc<RequestClock>,
 }
 
-/// What a session brings along to a connection of its own.
+/// Counters that a session brings to a connection of its own.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counters {
-    /// `last_insert_rowid()`.
     pub last_insert_rowid: i64,
-    /// `changes()`.
     pub changes: u64,
-    /// `total_changes()`.
     pub total_changes: u64,
 }
 
 #[derive(Default)]
 struct SeededCounters {
     changes: AtomicI64,
-    /// What the connection's own count is short of the session's.
+    /// Session's count minus the connection's own count, when the connection was seeded.
     total_changes: AtomicI64,
-    /// The connection's own count when it was seeded.
+    /// Connection's own count when it was seeded.
     own_total_changes: AtomicI64,
-    /// A statement that counts has ended since, though it may have changed no row.
+    /// Set when a statement has set `changes()` since the seed, even if it changed no row.
     counted: AtomicBool,
 }
 
-/// A query that is being read.
 struct Reading {
     query: OpenQuery,
-    /// Whether the sink knows the columns.
-    told: bool,
+    /// True when the sink has received the columns.
+    has_columns: bool,
     rows: u64,
-    /// For all slices together: see [`Stop::deadline`].
+    /// Deadline of all slices together: see [`Stop::deadline`].
     until: Duration,
 }
 
-/// A SQLite connection to one database.
 pub struct Connection {
-    /// Declared before the connection, to end before it.
+    /// Declared before `raw`, so that it is dropped first.
     query: RefCell<Option<Reading>>,
-    /// As above.
+    /// Declared before `raw` for the same reason.
     statements: RefCell<StatementCache>,
     raw: rusqlite::Connection,
-    /// What SQLite has allocated for the connection.
     heap: Heap,
-    /// Pays for the connection while no client uses it.
+    /// Account that pays for the connection while no client uses it.
     idle: Option<Arc<Account>>,
     link: Arc<Link>,
     guard: Guard,
@@ -294,16 +265,15 @@ pub struct Connection {
     stop: Arc<Stop>,
     requests: Arc<RequestClock>,
     counters: Arc<SeededCounters>,
-    /// The counters after the last statement that could write.
+    /// Counters after the last statement that could write.
     ran: Cell<Option<Ran>>,
-    /// The statement that ends now is to be undone.
+    /// Set while a statement ends that must not commit.
     refuses_commit: Arc<AtomicBool>,
-    /// Schema version of the database that the statements in the cache were prepared on.
+    /// Schema version that the cached statements were prepared on.
     schema_version: AtomicI64,
 }
 
 impl Connection {
-    /// Opens a connection to `store`.
     pub fn open(store: Arc<Store>, options: &ConnectionOptions) -> Result<Connection, SqlError> {
         if !vfs::ensure_registered() {
             return Err(SqlError::new(ffi::SQLITE_ERROR, "the virtual file system is missing"));
@@ -318,8 +288,8 @@ impl Connection {
         heap.enter();
         let opened = rusqlite::Connection::open_with_flags_and_vfs(&name, flags, vfs::VFS_NAME);
         vfs::withdraw(&name);
-        // SQLite reads the file's header already here.
-        let raw = opened.map_err(|error| because(&link, error.into()))?;
+        // SQLite reads the header of the file during this call.
+        let raw = opened.map_err(|error| with_cause(&link, error.into()))?;
         let mut connection = Connection {
             raw,
             heap,
@@ -337,7 +307,7 @@ impl Connection {
             refuses_commit: Arc::default(),
         };
         let configured = connection.configure(options);
-        configured.map_err(|error| because(&connection.link, error))?;
+        configured.map_err(|error| with_cause(&connection.link, error))?;
         Ok(connection)
     }
 
@@ -361,10 +331,11 @@ impl Connection {
             guard.authorize(&context)
         }))?;
         let (stop, link) = (self.stop.clone(), self.link.clone());
-        // SQLite asks once more after a statement has committed, and would call it interrupted.
+        // SQLite calls this handler again after a commit. A stop there would report a committed
+        // statement as interrupted.
         let is_due =
-            move || !link.has_committed() && (stop.is_due() || link.store().node_end().has_come());
-        raw.progress_handler(STEPS_BETWEEN_LOOKS, Some(is_due))?;
+            move || !link.has_committed() && (stop.is_due() || link.store().node_end().has_ended());
+        raw.progress_handler(STEPS_BETWEEN_CHECKS, Some(is_due))?;
         let refuses = self.refuses_commit.clone();
         raw.commit_hook(Some(move || refuses.load(Ordering::Relaxed)))?;
         if !options.shared {
@@ -373,8 +344,8 @@ impl Connection {
         Ok(())
     }
 
-    /// `last_insert_rowid()`, `changes()` and `total_changes()` answer for the session: what it
-    /// brought along until this connection itself changed something, and then what SQLite says.
+    /// Makes `last_insert_rowid()`, `changes()` and `total_changes()` answer for the session. Its
+    /// old values count until this connection makes a change.
     fn override_counters(&mut self) -> Result<(), SqlError> {
         type Answer = fn(&SeededCounters, &vfs::Counts) -> i64;
         let functions: [(&str, Answer); 3] = [
@@ -401,28 +372,26 @@ impl Connection {
         Ok(())
     }
 
-    /// What SQLite does on this thread from now on is this connection's.
+    /// Charges SQLite's memory and temporary files on this thread to this connection.
     #[inline]
     fn enter(&self) {
         self.space.enter();
         self.heap.enter();
     }
 
-    /// The same connection, for which `account` pays while no client uses it: its caches serve many
-    /// clients.
+    /// Makes `account` pay for the connection while no client uses it.
     pub fn shared_by(mut self, account: &Arc<Account>) -> Connection {
         self.heap.charge(Some(account));
         self.idle = Some(account.clone());
         self
     }
 
-    /// A client uses the connection from now on, and pays for it.
+    /// Makes a client's `account` pay for the connection from now on.
     pub fn lend(&self, account: &Arc<Account>) {
         self.heap.charge(Some(account));
     }
 
-    /// No client uses the connection any more. Its cache is given up where connections that are not
-    /// in use have too much memory.
+    /// Ends a client's use. Drops the cache if unused connections have too much memory.
     pub fn put_aside(&self) {
         self.heap.charge(self.idle.as_ref());
         if self.idle.as_ref().is_some_and(|idle| idle.is_beyond_idle()) {
@@ -432,11 +401,11 @@ impl Connection {
 
     fn release_cache(&self) {
         if let Err(error) = self.raw.release_memory() {
-            tracing::debug!(%error, "the cache of a connection was not released");
+            tracing::debug!(%error, "cannot release the cache of a connection");
         }
     }
 
-    /// The session's counters so far, for a connection that becomes its own.
+    /// Takes over the counters of the session that this connection now belongs to.
     pub fn seed(&self, counters: &Counters) {
         let as_i64 = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
         vfs::set_last_insert_rowid(&self.raw, counters.last_insert_rowid);
@@ -448,65 +417,60 @@ impl Connection {
         self.counters.counted.store(false, Ordering::Relaxed);
     }
 
-    /// What it shares with its file.
     pub fn link(&self) -> &Arc<Link> {
         &self.link
     }
 
-    /// Whether no transaction is open.
+    /// True when no transaction is open.
     #[inline]
     pub fn is_autocommit(&self) -> bool {
         self.raw.is_autocommit()
     }
 
-    /// Whether the open transaction writes to the database itself, not only to temp tables.
+    /// True when the open transaction writes to the database itself, not only to temp tables.
     pub fn is_writing(&self) -> bool {
         matches!(self.raw.transaction_state(Some("main")), Ok(TransactionState::Write))
     }
 
-    /// `total_changes()` of this connection itself.
+    /// Returns `total_changes()` of this connection alone.
     pub fn total_changes(&self) -> u64 {
         self.raw.total_changes()
     }
 
-    /// What the authorizer noted about the last statement.
     pub fn notes(&self) -> Notes {
         self.guard.notes()
     }
 
-    /// The last version seen since this was last asked.
     pub fn take_seen(&self) -> Option<Seen> {
         self.link.take_seen()
     }
 
-    /// What was published since this was last asked.
     pub fn take_published(&self) -> Vec<Published> {
         self.link.take_published()
     }
 
-    /// How many bytes the first statement of `sql` takes: all of it where it is the only one.
+    /// Returns the length of the first statement in `sql`, in bytes.
     pub fn first_statement_bytes(&self, sql: &str) -> usize {
         if let Some(bytes) = sql::single_bytes(sql) {
             return bytes;
         }
-        // SQLite copies what it is given: a script is shown to it piece by piece, until a
-        // statement ends inside of the piece.
+        // SQLite copies its input. So it gets growing pieces until a statement ends inside one.
         let mut piece = sql.len().min(FIRST_PIECE_BYTES);
         self.enter();
         loop {
             let part = &sql.as_bytes()[..piece];
             match vfs::first_statement_bytes(&self.raw, part) {
                 Some(bytes) if (1..piece).contains(&bytes) => return bytes,
-                // What does not compile says so when it is prepared; nor is there a statement
-                // before a NUL, where SQLite stops.
+                // A text that does not compile comes here, too: preparing it reports why. So does a
+                // text that begins with a NUL, where SQLite stops.
                 _ if piece == sql.len() => return sql.len(),
                 _ => piece = sql.len().min(piece * 2),
             }
         }
     }
 
-    /// Prepares `sql` and uses the statement. It goes back to the cache, unless it acts when it is
-    /// prepared (most PRAGMAs), so that it must be prepared each time.
+    /// Prepares `sql`, uses the statement and puts it into the cache. Most PRAGMAs act while they
+    /// are prepared, so they are not cached.
     fn with_prepared<T>(
         &self,
         sql: &str,
@@ -527,10 +491,10 @@ impl Connection {
         kept.map_or_else(|| Prepared::new(&self.raw, &sql), Ok)
     }
 
-    /// What comes before each client's statement is prepared; its text as it may be.
+    /// Prepares the connection for the next client statement. Returns the text to prepare.
     fn before_statement<'a>(&self, sql: &'a str) -> Result<Cow<'a, str>, SqlError> {
         self.enter();
-        // What an earlier statement met is no reason of this one.
+        // Errors of an earlier statement must not explain this one.
         self.link.begin_statement();
         self.guard.begin();
         self.ran.set(None);
@@ -541,21 +505,21 @@ impl Connection {
         if begins_as_read(sql) { Ok(Cow::Borrowed(sql)) } else { self.judge_text(sql) }
     }
 
-    /// Loads the schema again where another connection has changed it. SQLite itself notices that
-    /// only in statements that read a table: schema pragmas, EXPLAIN, REINDEX and `SELECT *` in a
-    /// union went on with the old one.
+    /// Loads the schema again if another connection has changed it. SQLite itself notices this only
+    /// in statements that read a table. Schema PRAGMAs, EXPLAIN, REINDEX and `SELECT *` in a union
+    /// would use the old schema.
     fn follow_schema(&self, sql: &str) -> Result<(), SqlError> {
         if self.link.knows_schema() || sql::control(sql).is_some() {
             return Ok(());
         }
-        // This is not to be the first read of a transaction: others may commit before that.
+        // The first read of a transaction fixes its version. That read belongs to the client.
         let reads_nothing = !self.is_autocommit() && !self.link.holds_version();
         let version = match reads_nothing.then(|| self.link.newest_schema()) {
             Some(Ok(version)) => version,
             _ => {
                 let ask = "PRAGMA schema_version";
                 let asked = || self.raw.prepare_cached(ask)?.query_row([], |row| row.get(0));
-                self.unjudged(asked).map_err(|error| because(&self.link, error.into()))?
+                self.unjudged(asked).map_err(|error| with_cause(&self.link, error.into()))?
             }
         };
         if self.schema_version.swap(version, Ordering::Relaxed) != version {
@@ -570,10 +534,10 @@ impl Connection {
         Ok(())
     }
 
-    /// Refuses what is refused by its text alone; the text as it may be prepared.
+    /// Refuses a statement that its text alone forbids. Returns the text to prepare.
     fn judge_text<'a>(&self, sql: &'a str) -> Result<Cow<'a, str>, SqlError> {
         if defines_reserved(sql) {
-            self.guard.note_denied("a definition with a name of the node's own");
+            self.guard.note_denied("a definition with a reserved name (_quire_...)");
             return Err(SqlError::new(ffi::SQLITE_AUTH, "not authorized"));
         }
         let Some(replaced) = pragma::replace(sql) else { return Ok(Cow::Borrowed(sql)) };
@@ -584,18 +548,17 @@ impl Connection {
         Ok(replaced.sql)
     }
 
-    /// What `PRAGMA busy_timeout` answers. Nothing waits within SQLite.
+    /// Sets the value that `PRAGMA busy_timeout` answers. SQLite itself never waits here.
     pub fn set_busy_timeout(&self, timeout: Duration) -> Result<(), SqlError> {
         Ok(self.raw.busy_timeout(timeout)?)
     }
 
-    /// Whether nothing that this connection has seen was dropped by a rewind. When it fails the
-    /// connection is of no use any more: every statement answers SQLITE_IOERR.
-    pub fn check_stands(&self) -> Result<(), SqlError> {
+    /// Fails if a rewind dropped a version that this connection has seen. The connection is then
+    /// useless: every statement answers SQLITE_IOERR.
+    pub fn check_valid(&self) -> Result<(), SqlError> {
         if self.link.stands() { Ok(()) } else { Err(rewound()) }
     }
 
-    /// Prepares `sql`, one statement, and tells what it is.
     pub fn describe(&self, sql: &str) -> Result<Described, SqlError> {
         let described = self.with_prepared(sql, |statement| {
             Ok(Described {
@@ -609,7 +572,7 @@ impl Connection {
         described.or_else(|error| {
             let notes = self.guard.notes();
             let needs_own_connection = notes.needs_own_connection;
-            // A function that is refused has another code than an action that is.
+            // Refused functions and refused actions have different codes, so the notes decide.
             if self.guard.is_shared() && needs_own_connection && notes.denied.is_none() {
                 return Ok(Described { needs_own_connection, ..Described::default() });
             }
@@ -617,7 +580,6 @@ impl Connection {
         })
     }
 
-    /// What `last_insert_rowid()` says from now on.
     pub fn set_last_insert_rowid(&self, rowid: i64) {
         vfs::set_last_insert_rowid(&self.raw, rowid);
     }
@@ -635,7 +597,7 @@ impl Connection {
         self.within_time(ran)
     }
 
-    /// Says so where the limit of time was the reason of an error.
+    /// Names the time limit in the error if the limit was the reason.
     fn within_time<T>(&self, ran: Result<T, SqlError>) -> Result<T, SqlError> {
         match self.stop.take_timed_out() {
             Some(max) => ran.map_err(|error| timed_out(error, max)),
@@ -643,9 +605,9 @@ impl Connection {
         }
     }
 
-    /// As [`Connection::run`] outside of a transaction that wrote, given up after a bounded number
-    /// of steps, or when its rows exceed one batch: `None`, and nothing has happened.
-    pub fn run_quickly(
+    /// Runs a short statement outside of a transaction that wrote. Returns `None` when it takes too
+    /// many steps or its rows exceed one batch. Then nothing has changed.
+    pub fn try_short(
         &self,
         sql: &str,
         params: &[Value],
@@ -657,11 +619,11 @@ impl Connection {
             return None;
         }
         let work = || self.prepare_and_step(sql, params, surplus, sink);
-        self.quickly(cancel, work)
+        self.within_budget(cancel, work)
     }
 
-    /// Runs `work` within a budget of steps; `None` when it was given up.
-    fn quickly(
+    /// Runs `work` within a budget of steps. Returns `None` when the budget was too small.
+    fn within_budget(
         &self,
         cancel: &Cancel,
         work: impl FnOnce() -> Result<Ran, SqlError>,
@@ -713,7 +675,7 @@ impl Connection {
         sink: &mut dyn RowSink,
     ) -> Result<Ran, SqlError> {
         if statement.is_readonly() {
-            // COMMIT is one.
+            // COMMIT is read-only for SQLite, so it comes here.
             let (columns, rows) = self.unless_committed(step_all(statement, sink))?;
             return Ok(Ran { columns, rows, ..Ran::default() });
         }
@@ -727,11 +689,11 @@ impl Connection {
         let interrupted =
             |error: &SqlError| error.primary() == ffi::SQLITE_INTERRUPT && !self.is_autocommit();
         if stepped.as_ref().is_err_and(interrupted) {
-            // Stopped on its way, SQLite has done so; after its last step its changes are there.
+            // An interrupt after the last step leaves the changes, so they are undone here.
             self.roll_back();
         }
         if stepped.is_err() && Verb::of(sql) == Verb::Alter {
-            // SQLite has undone it in the database, and not in what it knows of the schema.
+            // SQLite has undone the change in the database, but not in its loaded schema.
             self.internally(FORGET_SCHEMA)?;
         }
         if Verb::of(sql).counts_changes() {
@@ -744,35 +706,35 @@ impl Connection {
             total_changes: self.raw.total_changes() - before,
             ..Ran::default()
         };
-        // A statement that failed has changed them, too.
+        // A failed statement changes the counters, too.
         self.ran.set(Some(ran));
         let (columns, rows) = stepped?;
         Ok(Ran { columns, rows, ..ran })
     }
 
-    /// SQLite can run out of memory, or of a temporary file, after a transaction was published.
-    /// Then the transaction is committed, whatever SQLite says.
+    /// Turns an error after the commit into success. SQLite can run out of memory or temporary
+    /// files after a transaction was published. The transaction is committed all the same.
     fn unless_committed<T: Default>(&self, stepped: Result<T, SqlError>) -> Result<T, SqlError> {
         match stepped {
             Err(error) if error.undoes() && self.link.has_committed() => {
-                tracing::debug!(%error, "after a transaction was committed");
+                tracing::debug!(%error,
+                    "SQLite failed after a commit; the transaction is committed");
                 Ok(T::default())
             }
             stepped => stepped,
         }
     }
 
-    /// The counters after the last statement that could write, asked once; also where it failed.
+    /// Takes the counters after the last statement that could write, even if it failed.
     pub fn take_ran(&self) -> Option<Ran> {
         self.ran.take()
     }
 
-    /// Whether sessions share the connection.
     pub fn is_shared(&self) -> bool {
         self.guard.is_shared()
     }
 
-    /// Begins a query that [`Connection::read_on`] reads. It must only read.
+    /// Begins a query that [`Connection::read_on`] reads. The statement must only read.
     pub fn open_query(
         &self,
         sql: &str,
@@ -788,11 +750,11 @@ impl Connection {
         });
         let query = query.map_err(|error| self.explain(error))?;
         *self.query.borrow_mut() =
-            Some(Reading { query, told: false, rows: 0, until: self.stop.deadline() });
+            Some(Reading { query, has_columns: false, rows: 0, until: self.stop.deadline() });
         Ok(())
     }
 
-    /// Reads the open query until the sink is full: `None` when more rows follow.
+    /// Reads the open query until the sink is full. Returns `None` when more rows follow.
     pub fn read_on(
         &self,
         cancel: &Cancel,
@@ -809,7 +771,7 @@ impl Connection {
         let read = self.within_time(read.map_err(|error| self.explain(error)))?;
         if read.is_none() {
             *self.query.borrow_mut() = Some(reading);
-            // There may be many clients that take their rows slowly.
+            // Many clients may take their rows slowly, each with a cache.
             if self.heap.is_scarce() {
                 self.release_cache();
             }
@@ -822,7 +784,7 @@ impl Connection {
         reading: &mut Reading,
         sink: &mut dyn RowSink,
     ) -> Result<Option<Ran>, SqlError> {
-        let Reading { query, told, rows, .. } = reading;
+        let Reading { query, has_columns: told, rows, .. } = reading;
         let statement = query.statement();
         loop {
             let found = statement.step()?;
@@ -843,16 +805,14 @@ impl Connection {
         }
     }
 
-    /// Ends the open query.
     pub fn close_query(&self) {
         self.enter();
         *self.query.borrow_mut() = None;
     }
 
-    /// Steps a statement that writes and answers rows. An error of the sink undoes it, and so does
-    /// a row that there is no memory for: SQLite keeps what such a statement has changed also when
-    /// it is reset after its first row. What SQLite's own errors undo, SQLite has undone when they
-    /// are here (`OR FAIL` keeps its rows).
+    /// Steps a statement that writes and returns rows. An error of the sink, or a lack of memory
+    /// for a row, undoes the statement. SQLite would keep its changes when it is reset after the
+    /// first row. SQLite's own errors have already undone theirs (`OR FAIL` keeps its rows).
     fn step_returning(
         &self,
         statement: &mut Statement,
@@ -860,13 +820,13 @@ impl Connection {
     ) -> Result<(usize, u64), SqlError> {
         if self.is_autocommit() {
             let stepped = step_rows(statement, sink);
-            // Before the last row, the reset is the commit: the commit hook refuses it.
+            // Before the last row, the reset commits. So the commit hook refuses it after an error.
             self.refuses_commit.store(stepped.is_err(), Ordering::Relaxed);
             statement.reset();
             self.refuses_commit.store(false, Ordering::Relaxed);
             return self.unless_committed(stepped);
         }
-        let mut sink = Judging { sink, refused: false };
+        let mut sink = RefusalNotingSink { sink, refused: false };
         self.in_savepoint(|| {
             let stepped = step_all(statement, &mut sink);
             let undo = sink.refused || stepped.as_ref().is_err_and(SqlError::undoes);
@@ -874,8 +834,8 @@ impl Connection {
         })
     }
 
-    /// Runs `work` in a savepoint, which is the whole transaction where none is open. `work` also
-    /// tells whether its changes have to be undone.
+    /// Runs `work` in a savepoint, which is the whole transaction if none is open. `work` also
+    /// returns true when its changes must be undone.
     fn in_savepoint<T>(
         &self,
         work: impl FnOnce() -> (Result<T, SqlError>, bool),
@@ -884,11 +844,10 @@ impl Connection {
         self.internally("SAVEPOINT quire_internal")?;
         let (done, undo) = work();
         if self.raw.is_autocommit() {
-            // An error ended the whole transaction.
             return done;
         }
         if undo && alone {
-            // Released, the savepoint would be published as a version without a change.
+            // A release would publish a version without any change.
             self.roll_back();
             return done;
         }
@@ -896,23 +855,21 @@ impl Connection {
             true => self.internally("ROLLBACK TO quire_internal"),
             false => Ok(()),
         };
-        // Outside of a transaction this is the commit, which can fail and leave the savepoint open.
+        // Outside of a transaction the release commits. It can fail and leave the savepoint open.
         let released = undone.and_then(|()| self.internally("RELEASE quire_internal"));
         let released = self.unless_committed(released);
         let undo_all = "ROLLBACK TO quire_internal; RELEASE quire_internal";
         if released.is_err() && (alone || self.internally(undo_all).is_err()) {
-            // What was changed must not stay.
             self.roll_back();
         }
         released.and(done)
     }
 
-    /// Runs a statement of our own, which the guard does not judge.
+    /// Runs a statement of the node itself, which the guard does not judge.
     fn internally(&self, sql: &str) -> Result<(), SqlError> {
         Ok(self.unjudged(|| self.raw.execute_batch(sql))?)
     }
 
-    /// Runs `work` while the guard judges nothing.
     fn unjudged<T>(&self, work: impl FnOnce() -> T) -> T {
         self.enter();
         self.guard.set_internal(true);
@@ -921,18 +878,17 @@ impl Connection {
         done
     }
 
-    /// Ends an open transaction without its changes.
     pub fn roll_back(&self) {
         if !self.raw.is_autocommit()
             && let Err(error) = self.internally("ROLLBACK")
         {
-            tracing::debug!(%error, "rollback");
+            tracing::debug!(%error, "a rollback failed");
         }
     }
 
-    /// Adds what the file below knows about an error.
+    /// Adds the reasons that the file, the memory account and the guard know.
     fn explain(&self, error: SqlError) -> SqlError {
-        let mut error = because(&self.link, error);
+        let mut error = with_cause(&self.link, error);
         if error.primary() == ffi::SQLITE_NOMEM
             && let Some(exhausted) = self.heap.take_refused()
         {
@@ -944,7 +900,7 @@ impl Connection {
             error.message = cause.to_string();
         }
         if let Some(what) = self.guard.notes().denied {
-            // SQLite has another code and text for functions.
+            // SQLite has another code and text for refused functions.
             (error.code, error.message) = (ffi::SQLITE_AUTH, format!("not authorized: {what}"));
             tracing::warn!(database = %self.link.store().name(), refused = %what,
                 "a statement was refused: not authorized");
@@ -953,36 +909,35 @@ impl Connection {
     }
 }
 
-/// An error, with what the file below knows of its cause.
-fn because(link: &Link, error: SqlError) -> SqlError {
+/// Adds the cause that the database file has noted.
+fn with_cause(link: &Link, error: SqlError) -> SqlError {
     let cause = link.take_error().map(Box::new).or(error.cause);
     SqlError { cause, ..error }
 }
 
-/// The error of every statement on a connection that has held a version that was dropped.
+/// Returns the error of every statement on a connection that held a dropped version.
 fn rewound() -> SqlError {
     let error = PagesError::Rewound;
     SqlError { code: ffi::SQLITE_IOERR, message: error.to_string(), cause: Some(Box::new(error)) }
 }
 
-/// The error of a statement that was stopped because it ran for too long.
+/// Explains an interruption by the time limit.
 fn timed_out(error: SqlError, max: Duration) -> SqlError {
     if error.primary() != ffi::SQLITE_INTERRUPT {
         return error;
     }
-    let message = format!(
-        "the statement was interrupted: it ran longer than {max:?}, which timeouts.statement allows"
-    );
+    let message =
+        format!("the statement was interrupted: it ran longer than {max:?} (timeouts.statement)");
     SqlError { message, ..error }
 }
 
-/// Notes whether the sink refused something.
-struct Judging<'a> {
+/// Sink that notes when the inner sink refused something.
+struct RefusalNotingSink<'a> {
     sink: &'a mut dyn RowSink,
     refused: bool,
 }
 
-impl RowSink for Judging<'_> {
+impl RowSink for RefusalNotingSink<'_> {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
         self.sink.columns(columns).inspect_err(|_| self.refused = true)
     }
@@ -992,25 +947,25 @@ impl RowSink for Judging<'_> {
     }
 }
 
-/// Whether `sql` begins, with its first letter, with SELECT: the statement of which there are most.
+/// True when `sql` begins with SELECT at its first byte. Most statements do.
 #[inline]
 fn begins_as_read(sql: &str) -> bool {
-    // Spelled out, it is half the instructions of a comparison that ignores case.
+    // Spelled out, this takes half the instructions of a comparison that ignores case.
     matches!(
         sql.as_bytes(),
         [b'S' | b's', b'E' | b'e', b'L' | b'l', b'E' | b'e', b'C' | b'c', b'T' | b't', ..]
     )
 }
 
-/// Steps a statement to its end and resets it; its columns and rows.
+/// Steps a statement to its end and resets it. Returns the numbers of columns and rows.
 fn step_all(statement: &mut Statement, sink: &mut dyn RowSink) -> Result<(usize, u64), SqlError> {
     let stepped = step_rows(statement, sink);
     statement.reset();
     stepped
 }
 
-/// The columns are those after the first step: it prepares the statement again, with other
-/// columns perhaps, where the schema has changed.
+/// Steps a statement to its end. The first step prepares the statement again if the schema changed.
+/// So the columns are read after it.
 fn step_rows(statement: &mut Statement, sink: &mut dyn RowSink) -> Result<(usize, u64), SqlError> {
     let mut columns = None;
     let mut count = 0;
@@ -1033,7 +988,7 @@ fn step_rows(statement: &mut Statement, sink: &mut dyn RowSink) -> Result<(usize
     }
 }
 
-/// Tells the sink about the columns, if there are any; how many.
+/// Gives the columns to the sink, if there are any. Returns their number.
 fn tell_columns(statement: &Statement, sink: &mut dyn RowSink) -> Result<usize, SqlError> {
     let count = statement.column_count();
     if count > 0 {

@@ -1,8 +1,8 @@
-//! SQL functions that SQLite has only with certain build flags, which do not reach a program that
-//! embeds a node: the mathematical ones, `percentile` and its kin, `regexp` and `generate_series`.
-//! They answer as SQLite's own do.
+//! SQL functions that SQLite has only with build flags: mathematics, percentiles, `regexp` and
+//! `generate_series`. A program that embeds a node cannot set these flags. The answers equal
+//! SQLite's.
 //!
-//! All are deterministic and harmless, so that an index, a generated column and a view may use them.
+//! All are deterministic and harmless, so indexes, generated columns and views may use them.
 
 mod percentile;
 mod series;
@@ -18,12 +18,11 @@ const FLAGS: FunctionFlags = FunctionFlags::SQLITE_UTF8
     .union(FunctionFlags::SQLITE_DETERMINISTIC)
     .union(FunctionFlags::SQLITE_INNOCUOUS);
 
-/// A compiled pattern of `regexp` has at most this many bytes, and its cache as many again.
+/// Bytes of the largest compiled pattern of `regexp`. Its cache has the same limit.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
 
-/// Functions of one number, by their names. SQLite makes NULL of a result that is not a number.
+/// Functions of one number, by name. SQLite turns a result of NaN into NULL.
 type OfOne = [(&'static str, fn(f64) -> f64)];
-/// The same of two numbers.
 type OfTwo = [(&'static str, fn(f64, f64) -> f64)];
 
 const OF_ONE: &OfOne = &[
@@ -57,11 +56,10 @@ const OF_TWO: &OfTwo = &[
     ("power", f64::powf),
 ];
 
-/// Functions that leave an integer as it is.
+/// Functions that leave an integer unchanged.
 const ROUNDING: &OfOne =
     &[("ceil", f64::ceil), ("ceiling", f64::ceil), ("floor", f64::floor), ("trunc", f64::trunc)];
 
-/// Makes the functions known on a connection.
 pub fn register(connection: &Connection) -> Result<()> {
     for (name, function) in OF_ONE {
         connection.create_scalar_function(*name, 1, FLAGS, move |context| {
@@ -87,7 +85,7 @@ pub fn register(connection: &Connection) -> Result<()> {
     series::register(connection)
 }
 
-/// A logarithm's argument; not a number where there is no logarithm.
+/// Returns the argument of a logarithm: NaN if `x` has no logarithm.
 fn positive(x: f64) -> f64 {
     if x > 0.0 { x } else { f64::NAN }
 }
@@ -111,7 +109,7 @@ fn real(context: &Context<'_>, argument: usize) -> Option<f64> {
     number(context.get_raw(argument)).map(Number::as_real)
 }
 
-/// The number that a value is, or that a text is spelled as.
+/// Reads a number, or a text that spells one.
 fn number(value: ValueRef<'_>) -> Option<Number> {
     match value {
         ValueRef::Integer(integer) => Some(Number::Integer(integer)),
@@ -122,7 +120,7 @@ fn number(value: ValueRef<'_>) -> Option<Number> {
             if let Ok(integer) = text.parse() {
                 return Some(Number::Integer(integer));
             }
-            // Rust knows "inf" and "nan", too.
+            // Rust also parses "inf" and "nan".
             let plain = text.bytes().all(|byte| byte.is_ascii_digit() || b"+-.eE".contains(&byte));
             text.parse().ok().filter(|_| plain).map(Number::Real)
         }
@@ -130,8 +128,8 @@ fn number(value: ValueRef<'_>) -> Option<Number> {
     }
 }
 
-/// `regexp(pattern, text)`, which `text REGEXP pattern` calls. It takes time in proportion to the
-/// text, whatever the pattern.
+/// `regexp(pattern, text)`, which `text REGEXP pattern` calls. The time grows only in proportion to
+/// the text, for any pattern.
 fn regexp(context: &Context<'_>) -> Result<Option<bool>> {
     let (pattern, text) = (text(context.get_raw(0)), text(context.get_raw(1)));
     let (Some(pattern), Some(text)) = (pattern, text) else { return Ok(None) };
@@ -144,14 +142,13 @@ fn compile(pattern: &[u8]) -> std::result::Result<Regex, String> {
     let mut builder = RegexBuilder::new(pattern);
     builder.size_limit(PATTERN_BYTES_MAX).dfa_size_limit(PATTERN_BYTES_MAX);
     builder.build().map_err(|error| {
-        // The first lines show the place.
+        // The lines before the last one only show the place of the error.
         let error = error.to_string();
         let what = error.lines().last().unwrap_or_default();
         format!("regexp: {}", what.trim_start_matches("error: "))
     })
 }
 
-/// A value as text; `None` for NULL.
 fn text(value: ValueRef<'_>) -> Option<Cow<'_, [u8]>> {
     match value {
         ValueRef::Null => None,
@@ -165,7 +162,7 @@ fn text(value: ValueRef<'_>) -> Option<Cow<'_, [u8]>> {
 mod tests {
     use super::*;
 
-    /// The values of one row as SQL literals.
+    /// Evaluates `values`, separated by "; ", and returns them as SQL literals.
     fn ask(values: &str) -> Result<String> {
         let connection = Connection::open_in_memory()?;
         register(&connection)?;
@@ -178,7 +175,7 @@ mod tests {
         each.collect::<Vec<_>>().join(", ")
     }
 
-    /// The right sides are the answers of SQLite's own functions.
+    /// The expected values are the answers of SQLite's own functions.
     #[test]
     fn the_mathematical_functions_answer_as_sqlites_own() {
         for (values, answers) in [
@@ -212,7 +209,7 @@ mod tests {
         }
         let error = ask("'a' REGEXP '('").unwrap_err().to_string();
         assert!(error.contains("regexp: unclosed group"), "{error}");
-        // Backtracking would take for ever.
+        // A backtracking engine would practically never finish these.
         let endless = "printf('%.50000c', 'a') REGEXP '^(a+)+$'; \
             printf('%.50000cb', 'a') REGEXP '^(a|a)*$'";
         assert_eq!(ask(endless).unwrap(), "1 0");
@@ -251,8 +248,7 @@ mod tests {
         assert_eq!(ask(window).unwrap(), "'1.5 2.0 3.0 4.0 4.5'");
     }
 
-    /// SQLite's limits of 64 bits come up in the middle of a series: an overflow there, within a
-    /// call from C, would end the node.
+    /// Some series end at SQLite's 64-bit limits. An overflow in a call from C would end the node.
     #[test]
     fn series() {
         let of = |sql: &str| ask(&format!("(SELECT group_concat(value) FROM {sql})"));

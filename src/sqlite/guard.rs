@@ -1,12 +1,11 @@
-//! What a client's SQL may do: the authorizer's verdicts, as a pure function, and what they tell
-//! about where a statement has to run.
+//! Rules for a client's SQL: the verdicts of SQLite's authorizer, and notes about where a statement
+//! has to run. [`pragma`] has the verdicts on PRAGMAs.
 //!
-//! A connection that sessions share must stay as it is. So there whatever touches the connection's
-//! own state is refused and noted, and the session prepares it again on a connection of its own.
-//! [`pragma`] has the verdicts on PRAGMAs.
+//! A connection that sessions share must keep its state. So a statement that touches this state is
+//! refused there. The session then prepares it on a connection of its own.
 //!
-//! *Invariant*: what is not known is denied; no statement names a file; none writes to a table of
-//! the node's own.
+//! *Invariant*: unknown actions are denied. No statement names a file. No statement of a client
+//! writes to a table of the node itself.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,36 +15,34 @@ use parking_lot::Mutex;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
 use super::pragma;
-use crate::base::sql::Verb;
+use quire_base::sql::Verb;
 
-/// What the authorizer saw while a statement was prepared. A statement from the cache is not
-/// prepared: it was allowed here before, and it keeps nothing.
+/// Notes of the authorizer while a statement was prepared. There are none for a cached statement:
+/// it was allowed before, and it changes no connection's state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Notes {
-    /// The statement needs a connection of the session's own.
     pub needs_own_connection: bool,
-    /// It changes state of the connection that outlives the transaction (a temp table, a PRAGMA).
+    /// True when the statement changes state that outlives the transaction, such as a temp table.
     pub keeps_connection: bool,
-    /// What was refused, in words for the client and for the node's log.
+    /// Refused action, in words for the client and for the node's log.
     pub denied: Option<String>,
-    /// `PRAGMA busy_timeout = N`: the session's own wait for the write slot.
+    /// Timeout of `PRAGMA busy_timeout = N`: the session's wait for the write slot.
     pub busy_timeout: Option<Duration>,
 }
 
-/// A verdict on one action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Allow,
-    /// The statement runs and does nothing.
+    /// The statement runs without effect.
     Ignore,
-    /// Allowed on a connection of the session's own; `keeps`: and it stays the session's.
+    /// Only a connection of the session's own may run it. `keeps`: the session then keeps it.
     Own {
         keeps: bool,
     },
     Deny(String),
 }
 
-/// Functions whose answers depend on the session's earlier statements.
+/// Functions with answers that depend on the session's earlier statements.
 const SESSION_FUNCTIONS: &[&str] = &["last_insert_rowid", "changes", "total_changes"];
 
 const DENIED_FUNCTIONS: &[&str] = &["load_extension", "fts3_tokenizer"];
@@ -71,18 +68,18 @@ fn judge(action: &AuthAction<'_>, shared: bool) -> Verdict {
     }
 }
 
-/// Names that begin so are the node's own: see [`defines_reserved`].
+/// Prefix of the names of the node's own tables: see [`defines_reserved`].
 pub const RESERVED_PREFIX: &str = "_quire_";
 
-/// Whether a table's name is one of the node's own.
+/// True when the table belongs to the node itself.
 pub fn is_reserved(name: &str) -> bool {
     let head = name.as_bytes().get(..RESERVED_PREFIX.len());
     head.is_some_and(|head| head.eq_ignore_ascii_case(RESERVED_PREFIX.as_bytes()))
 }
 
-/// Whether `sql` begins with CREATE or ALTER and any name, or text, in it begins as the node's own
-/// do: it may make such a table, rename one to it, or hang a key or a trigger on it. A name can be
-/// quoted but not escaped, so that looking at the letters is enough.
+/// True when `sql` begins with CREATE or ALTER and has a name, or a text, with the reserved prefix.
+/// Such a statement could create a reserved table, rename a table to one, or attach a key or
+/// trigger. SQL can quote a name but not escape it, so comparing the letters is enough.
 pub fn defines_reserved(sql: &str) -> bool {
     if !matches!(Verb::of(sql), Verb::Create | Verb::Alter) {
         return false;
@@ -95,7 +92,7 @@ pub fn defines_reserved(sql: &str) -> bool {
     })
 }
 
-/// Whether it writes to a table of the node's own. (VACUUM writes its copy elsewhere.)
+/// True when the action writes to a table of the node itself. VACUUM writes elsewhere.
 fn writes_reserved(action: &AuthAction<'_>, database: Option<&str>) -> bool {
     let name = match action {
         AuthAction::Insert { table_name }
@@ -129,7 +126,6 @@ fn judge_function(name: &str) -> Verdict {
     }
 }
 
-/// The authorizer of one connection, and its notes.
 #[derive(Clone)]
 pub struct Guard {
     shared: bool,
@@ -138,24 +134,22 @@ pub struct Guard {
 
 #[derive(Default)]
 struct SeenByAuthorizer {
-    /// Whether the notes say anything: they are looked at around each statement.
+    /// Set while the notes are not empty. This avoids the lock before each statement.
     noted: AtomicBool,
     notes: Mutex<Notes>,
     internal: AtomicBool,
 }
 
 impl Guard {
-    /// For a connection that sessions share, or for one of a session's own.
     pub fn new(shared: bool) -> Guard {
         Guard { shared, seen: Arc::default() }
     }
 
-    /// Whether sessions share the connection.
     pub fn is_shared(&self) -> bool {
         self.shared
     }
 
-    /// Forgets the notes before a statement is prepared.
+    /// Clears the notes before a statement is prepared.
     #[inline]
     pub fn begin(&self) {
         if self.has_notes() {
@@ -164,12 +158,11 @@ impl Guard {
         }
     }
 
-    /// The notes on what was prepared since [`Guard::begin`].
     pub fn notes(&self) -> Notes {
         if self.has_notes() { self.seen.notes.lock().clone() } else { Notes::default() }
     }
 
-    /// Whether what was prepared changes state that outlives the transaction.
+    /// True when the prepared statement changes state that outlives the transaction.
     #[inline]
     pub fn keeps_connection(&self) -> bool {
         self.has_notes() && self.notes().keeps_connection
@@ -185,33 +178,32 @@ impl Guard {
         self.seen.noted.store(true, Ordering::Relaxed);
     }
 
-    /// Notes what was refused by its text alone.
+    /// Notes a statement that was refused by its text alone.
     pub fn note_denied(&self, what: &str) {
         self.note(|notes| {
             notes.denied.get_or_insert(what.to_owned());
         });
     }
 
-    /// Notes `PRAGMA busy_timeout = N`.
     pub fn note_busy_timeout(&self, timeout: Duration) {
         self.note(|notes| notes.busy_timeout = Some(timeout));
     }
 
-    /// While a statement of the node's own is prepared nothing is judged.
+    /// Allows everything while `internal` is set, for statements of the node itself.
     pub fn set_internal(&self, internal: bool) {
         self.seen.internal.store(internal, Ordering::Relaxed);
     }
 
-    /// SQLite's question.
+    /// Answers SQLite's authorizer callback.
     pub fn authorize(&self, context: &AuthContext<'_>) -> Authorization {
         if self.seen.internal.load(Ordering::Relaxed) {
             return Authorization::Allow;
         }
         let verdict = match judge(&context.action, self.shared) {
             Verdict::Allow if writes_reserved(&context.action, context.database_name) => {
-                Verdict::Deny("writing to a table of the node's own".to_owned())
+                Verdict::Deny("writing to a reserved table (_quire_...)".to_owned())
             }
-            // `CREATE TABLE temp.t` is an action of its own kind only with the word TEMP.
+            // For SQLite, `CREATE TABLE temp.t` is a normal CREATE.
             Verdict::Allow if context.database_name == Some("temp") && creates(&context.action) => {
                 Verdict::Own { keeps: true }
             }
@@ -258,7 +250,7 @@ mod tests {
             "alter table t rename to \"_QUIRE_requests\"",
             "/* x */ CREATE TABLE t(a REFERENCES [_Quire_requests])",
             "CREATE TRIGGER r AFTER INSERT ON t BEGIN DELETE FROM main._quire_requests; END",
-            // Byte order marks are blanks.
+            // SQLite treats byte order marks as blanks.
             "\u{feff}CREATE TRIGGER r AFTER INSERT ON _quire_requests BEGIN SELECT 1; END",
             "ALTER TABLE t RENAME TO \u{feff}_quire_requests",
         ] {

@@ -1,16 +1,15 @@
-//! SQLite's allocator. It counts what each SQLite connection has allocated, and takes the bytes from
-//! the account of the client that uses the connection. A client beyond its limit gets SQLITE_NOMEM;
-//! other clients do not notice.
+//! Allocator for SQLite. It counts the memory of each SQLite connection. The account of the client
+//! that uses the connection pays for it. A client beyond its limit gets SQLITE_NOMEM, and other
+//! clients are not affected.
 //!
-//! A [`Heap`] belongs to one SQLite connection. [`Heap::enter`] says that this thread runs statements
-//! of that connection from now on. Each allocation remembers its heap, so that the bytes go back to
-//! it on whatever thread they are freed.
+//! A [`Heap`] belongs to one SQLite connection. [`Heap::enter`] selects it for the current thread.
+//! Each allocation records its heap, so any thread can free it correctly.
 //!
-//! SQLite takes an allocator before its first use only. Where an application has used SQLite before
-//! it started a node, nothing is counted.
+//! SQLite accepts an allocator only before its first use. If an application used SQLite before it
+//! started a node, nothing is counted.
 //!
-//! *Invariant*: a heap's counters live for as long as an allocation that is counted there. Most
-//! allocations change one atomic number, and none takes a lock that another connection uses.
+//! *Invariant*: the counters of a heap exist as long as any allocation that they count. Most
+//! allocations change one atomic number. None takes a lock that another connection uses.
 #![allow(unsafe_code)]
 
 use std::alloc::{Layout, alloc, dealloc, realloc};
@@ -23,20 +22,18 @@ use std::sync::{Arc, LazyLock};
 use parking_lot::Mutex;
 use rusqlite::ffi;
 
-use crate::base::memory::{Account, Exhausted};
+use quire_base::memory::{Account, Exhausted};
 
-/// A heap takes bytes from its account in steps of this size.
+/// Step in which a heap takes bytes from its account.
 const STEP_BYTES: u64 = 64 << 10;
 
-/// `taken` of a heap without an account.
+/// Value of `taken` for a heap without an account.
 const UNCOUNTED: u64 = u64::MAX;
 
-/// Counters of one SQLite connection.
 struct Usage {
-    /// Bytes allocated, and 1 for each [`Heap`] and thread that refers to the counters. They are
-    /// freed when this is 0.
+    /// Bytes allocated, plus 1 for each [`Heap`] and thread that refers to these counters. The
+    /// counters are freed when this is 0.
     used: AtomicU64,
-    /// Bytes taken from the account.
     taken: AtomicU64,
     payer: Mutex<Payer>,
 }
@@ -44,11 +41,10 @@ struct Usage {
 #[derive(Default)]
 struct Payer {
     account: Option<Arc<Account>>,
-    /// Why an allocation failed.
+    /// Reason of the last failed allocation.
     refused: Option<Exhausted>,
 }
 
-/// The memory of one SQLite connection.
 pub struct Heap(NonNull<Usage>);
 
 // SAFETY: the counters are atomic or behind a lock.
@@ -56,13 +52,13 @@ unsafe impl Send for Heap {}
 // SAFETY: as above.
 unsafe impl Sync for Heap {}
 
-/// What SQLite allocates on a thread.
+/// Heap in use on a thread.
 struct Current {
-    /// Null where nothing is counted.
+    /// Null if nothing is counted.
     usage: Cell<*const Usage>,
-    /// The account's limit does not apply.
+    /// Set while the account's limit does not apply.
     unlimited: Cell<bool>,
-    /// Allocations until one fails, for tests; 0 for never.
+    /// Number of the next allocation that fails, for tests. 0: none.
     failing: Cell<u32>,
 }
 
@@ -73,7 +69,7 @@ thread_local! {
 }
 
 impl Usage {
-    /// Counts `bytes` that are about to be allocated. Whether the account has them.
+    /// Counts `bytes` before their allocation. Returns false when the account does not have them.
     fn add(&self, bytes: u64, unlimited: bool) -> bool {
         let used = self.used.fetch_add(bytes, Ordering::Relaxed) + bytes;
         if used <= self.taken.load(Ordering::Relaxed) || self.take_more(used, unlimited) {
@@ -90,7 +86,7 @@ impl Usage {
         let Some(account) = payer.account.as_ref().filter(|_| used > taken) else { return true };
         let more = (used - taken).next_multiple_of(STEP_BYTES);
         if unlimited {
-            account.take_anyway(more);
+            account.take_beyond_limit(more);
         } else if let Err(exhausted) = account.take(more) {
             payer.refused = Some(exhausted);
             return false;
@@ -99,7 +95,7 @@ impl Usage {
         true
     }
 
-    /// Gives back what was taken beyond `used` and a reserve.
+    /// Gives bytes back to the account, except for `used` and a reserve.
     #[cold]
     fn take_less(&self, used: u64) {
         let payer = self.payer.lock();
@@ -112,12 +108,12 @@ impl Usage {
     }
 }
 
-/// Counts `bytes` as freed. Frees the counters with the last of them.
+/// Counts `bytes` as freed. Frees the counters when nothing refers to them any more.
 ///
 /// # Safety
-/// The bytes must have been counted in `usage`, which is not used by the caller afterwards.
+/// The bytes must have been counted in `usage`. The caller must not use `usage` afterwards.
 unsafe fn remove(usage: *const Usage, bytes: u64) {
-    // SAFETY: the counters live until the bytes are removed, below.
+    // SAFETY: the counters exist until the bytes are removed, below.
     let counters = unsafe { &*usage };
     let left = counters.used.load(Ordering::Relaxed).saturating_sub(bytes);
     let taken = counters.taken.load(Ordering::Relaxed);
@@ -125,13 +121,13 @@ unsafe fn remove(usage: *const Usage, bytes: u64) {
         counters.take_less(left);
     }
     if counters.used.fetch_sub(bytes, Ordering::AcqRel) == bytes {
-        // SAFETY: the box of `Heap::new`; nothing refers to it any more.
+        // SAFETY: the pointer is the box of `Heap::new`, and nothing refers to it any more.
         drop(unsafe { Box::from_raw(usage.cast_mut()) });
     }
 }
 
 impl Heap {
-    /// Counters for a connection that is about to be opened. It has no account.
+    /// Creates counters for a connection that is about to be opened. They have no account yet.
     pub fn new() -> Heap {
         let (used, taken) = (AtomicU64::new(1), AtomicU64::new(UNCOUNTED));
         let usage = Box::new(Usage { used, taken, payer: Mutex::default() });
@@ -143,11 +139,11 @@ impl Heap {
         unsafe { self.0.as_ref() }
     }
 
-    /// What SQLite allocates on this thread from now on is this connection's.
+    /// Counts SQLite's allocations on this thread in this heap, from now on.
     #[inline]
     pub fn enter(&self) {
         let ours = self.0.as_ptr().cast_const();
-        // A thread that is ending has no current heap.
+        // This fails on a thread that is ending. Such a thread has no heap.
         let _ = CURRENT.try_with(|current| {
             if current.usage.get() != ours {
                 self.usage().used.fetch_add(1, Ordering::Relaxed);
@@ -156,7 +152,7 @@ impl Heap {
         });
     }
 
-    /// From now on `account` pays, also for what is allocated already; nobody for `None`.
+    /// Makes `account` pay from now on, also for existing allocations. `None`: nothing is charged.
     pub fn charge(&self, account: Option<&Arc<Account>>) {
         let usage = self.usage();
         let mut payer = usage.payer.lock();
@@ -170,7 +166,7 @@ impl Heap {
             }
             (None, Some(to)) => {
                 let used = usage.used.load(Ordering::Relaxed).next_multiple_of(STEP_BYTES);
-                to.take_anyway(used);
+                to.take_beyond_limit(used);
                 usage.taken.store(used, Ordering::Relaxed);
             }
             (None, None) => return,
@@ -178,12 +174,12 @@ impl Heap {
         *payer = Payer { account: account.cloned(), refused: None };
     }
 
-    /// Whether clients have taken much of the node's memory.
+    /// True when clients have taken much of the node's memory.
     pub fn is_scarce(&self) -> bool {
         self.usage().payer.lock().account.as_ref().is_some_and(|account| account.is_scarce())
     }
 
-    /// Why SQLite was refused memory since this was last asked.
+    /// Returns the reason of the last refused allocation since the previous call.
     pub fn take_refused(&self) -> Option<Exhausted> {
         self.usage().payer.lock().refused.take()
     }
@@ -198,7 +194,7 @@ impl Drop for Heap {
 }
 
 impl Current {
-    /// Goes over to other counters, which count this thread already.
+    /// Switches to the counters `to`, which already count this thread.
     fn leave(&self, to: *const Usage) {
         let before = self.usage.replace(to);
         if !before.is_null() {
@@ -220,8 +216,7 @@ impl Drop for Current {
     }
 }
 
-/// Runs `work`, whose allocations are counted and never refused: ending a transaction must not fail
-/// because a client has used up its memory.
+/// Runs `work` without a memory limit: a transaction must be able to end when memory is short.
 pub fn unlimited<T>(work: impl FnOnce() -> T) -> T {
     struct Before(bool);
     let set = |unlimited| CURRENT.try_with(|current| current.unlimited.replace(unlimited));
@@ -234,23 +229,23 @@ pub fn unlimited<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
-/// For tests: the `nth` allocation of SQLite on this thread fails, counted from now; 0 for none.
-/// Returns how many were left until the last one that was asked for.
+/// Makes the `nth` allocation of SQLite on this thread fail, for tests. 0: none fails. Returns the
+/// number that was left from the previous call.
 pub fn fail_allocation(nth: u32) -> u32 {
     CURRENT.with(|current| current.failing.replace(nth))
 }
 
 // ---- SQLite's interface
 
-/// Stands before each allocation.
+/// Header in front of each allocation.
 #[repr(C, align(16))]
 struct Head {
     usage: *const Usage,
-    /// Bytes after the head.
+    /// Bytes after the header.
     size: usize,
 }
 
-/// The layout of an allocation with `size` bytes after its head.
+/// Returns the layout of an allocation with `size` bytes after its header.
 fn layout(size: usize) -> Option<Layout> {
     Layout::from_size_align(size.checked_add(size_of::<Head>())?, align_of::<Head>()).ok()
 }
@@ -259,12 +254,12 @@ fn rounded(size: c_int) -> Option<usize> {
     usize::try_from(size).ok().map(|size| size.next_multiple_of(8))
 }
 
-/// The head of an allocation.
+/// Returns the header of an allocation.
 ///
 /// # Safety
-/// `memory` must come from [`x_malloc`] or [`x_realloc`] and not be freed.
+/// `memory` must come from [`x_malloc`] or [`x_realloc`] and must not be freed yet.
 unsafe fn head(memory: *mut c_void) -> *mut Head {
-    // SAFETY: by the contract above a head stands before it.
+    // SAFETY: by the contract above, a header precedes `memory`.
     unsafe { memory.cast::<Head>().sub(1) }
 }
 
@@ -273,14 +268,14 @@ unsafe extern "C" fn x_malloc(size: c_int) -> *mut c_void {
     let Some(layout) = layout(size) else { return ptr::null_mut() };
     let counted = CURRENT.try_with(|current| {
         let usage = current.usage.get();
-        // SAFETY: the thread's counters live for as long as it refers to them.
+        // SAFETY: the counters exist as long as the thread refers to them.
         let has_room = !current.fails()
             && (usage.is_null()
                 || unsafe { &*usage }.add(layout.size() as u64, current.unlimited.get()));
         has_room.then_some(usage)
     });
     let Some(usage) = counted.unwrap_or(Some(ptr::null())) else { return ptr::null_mut() };
-    // SAFETY: the layout has a head's size at least. What is written is its first part.
+    // SAFETY: the layout is at least as large as a header, which is written at its start.
     unsafe {
         let memory = alloc(layout).cast::<Head>();
         if memory.is_null() {
@@ -298,7 +293,7 @@ unsafe extern "C" fn x_free(memory: *mut c_void) {
     if memory.is_null() {
         return;
     }
-    // SAFETY: SQLite frees what it was given, once.
+    // SAFETY: SQLite frees each allocation of this allocator once.
     unsafe {
         let head = head(memory);
         let Head { usage, size } = head.read();
@@ -312,7 +307,8 @@ unsafe extern "C" fn x_free(memory: *mut c_void) {
 
 unsafe extern "C" fn x_realloc(memory: *mut c_void, size: c_int) -> *mut c_void {
     let Some(new_size) = rounded(size) else { return ptr::null_mut() };
-    // SAFETY: SQLite passes what it was given and has not freed. Its counters live as long.
+    // SAFETY: SQLite passes an allocation of this allocator that is not freed. Its counters exist
+    // as long as the allocation.
     unsafe {
         let head = head(memory);
         let Head { usage, size } = head.read();
@@ -344,7 +340,7 @@ unsafe extern "C" fn x_size(memory: *mut c_void) -> c_int {
     if memory.is_null() {
         return 0;
     }
-    // SAFETY: SQLite passes what it was given and has not freed.
+    // SAFETY: SQLite passes an allocation of this allocator that is not freed.
     c_int::try_from(unsafe { (*head(memory)).size }).unwrap_or(c_int::MAX)
 }
 
@@ -360,7 +356,7 @@ unsafe extern "C" fn x_shutdown(_: *mut c_void) {}
 
 static INSTALLED: LazyLock<bool> = LazyLock::new(install);
 
-/// Gives SQLite its allocator, once in a process and before SQLite's first use. Whether that worked.
+/// Installs the allocator once, before SQLite's first use. Returns false when that failed.
 pub fn ensure_installed() -> bool {
     *INSTALLED
 }
@@ -376,8 +372,8 @@ fn install() -> bool {
         xShutdown: Some(x_shutdown),
         pAppData: ptr::null_mut(),
     };
-    // SAFETY: each option has the argument that it asks for. SQLite copies the methods, and refuses
-    // them once it is in use.
+    // SAFETY: each option gets the argument that it expects. SQLite copies the methods. It refuses
+    // them if it is already in use.
     let installed = unsafe {
         let without_statistics: c_int = 0;
         ffi::sqlite3_config(ffi::SQLITE_CONFIG_MALLOC, &raw const methods) == ffi::SQLITE_OK

@@ -1,80 +1,70 @@
-//! What a connection and its database file share: which store, which view of it, whether the
-//! connection holds the write slot, and what the file has seen and published.
+//! State that a connection shares with its database file: the store, the view, the write slot, and
+//! the versions seen and published.
 //!
-//! *Invariant*: every version that a connection read or made is noted here before SQLite can
-//! return a row of it.
+//! *Invariant*: a version that a connection reads or makes is noted before SQLite returns its rows.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
-use crate::base::planted::{Bug, planted};
-use crate::pages::store::Waiting;
-use crate::pages::{PagesError, Point, Snapshot, Store};
+use quire_base::planted::{Bug, planted};
+use quire_store::pages::{PagesError, Point, Snapshot, Store, Waiting};
 
-/// Where page 1 has the schema version, which SQLite calls the schema cookie.
+/// Offset in page 1 of the schema version, which SQLite calls the schema cookie.
 const SCHEMA_COOKIE_OFFSET: usize = 40;
 
-/// Which version a connection's transactions begin on.
+/// Version that a connection's transactions begin on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum View {
-    /// The head: the leader's own executed, perhaps uncommitted version. May write.
+    /// The head, which Raft may not have committed. Only this view may write.
     Head,
-    /// The applied version. Never writes.
+    /// The applied version. This view never writes.
     Applied,
 }
 
-/// A version seen in an epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// The version.
     pub version: u64,
-    /// The epoch it was seen in.
     pub epoch: u64,
 }
 
-/// A delta that a connection published.
 pub struct Published {
-    /// The version it made.
     pub point: Point,
-    /// In which epoch.
     pub epoch: u64,
-    /// Where its end will be told.
+    /// Receives the outcome of the delta.
     pub waiting: Waiting,
 }
 
 #[derive(Default)]
 struct Notes {
     seen: Option<Seen>,
-    /// The last version that the connection held, for as long as it lives.
+    /// Last version that the connection held. It is never cleared.
     held: Option<Seen>,
-    /// The version of which the connection knows the schema.
+    /// Version with the schema that the connection knows.
     schema: Option<Seen>,
     published: Vec<Published>,
     error: Option<PagesError>,
 }
 
-/// The link between a connection and its database file.
 pub struct Link {
     store: Arc<Store>,
     view: View,
     may_write: AtomicBool,
     transaction_bytes_max: u64,
     notes: Mutex<Notes>,
-    /// The epoch of the version that the connection holds, as in the notes: looked at before each
-    /// statement. None is 0.
+    /// Epoch of `held`, or 0. Each statement checks it without a lock.
     held_epoch: AtomicU64,
-    /// The connection's transaction holds a version now.
+    /// Set while the connection's transaction holds a version.
     holds: AtomicBool,
-    /// Whether the notes have an error.
+    /// Set while the notes contain an error.
     failed: AtomicBool,
-    /// The statement that runs has published.
+    /// Set when the running statement has published.
     committed: AtomicBool,
 }
 
 impl Link {
-    /// A link to `store`. It may write only after [`Link::allow_write`].
+    /// Creates a link to `store`. The link may write only after [`Link::allow_write`].
     pub fn new(store: Arc<Store>, view: View, transaction_bytes_max: u64) -> Arc<Link> {
         Arc::new(Link {
             store,
@@ -89,47 +79,41 @@ impl Link {
         })
     }
 
-    /// The store.
     pub fn store(&self) -> &Arc<Store> {
         &self.store
     }
 
-    /// The view.
     pub fn view(&self) -> View {
         self.view
     }
 
-    /// Bytes in a page.
     pub fn page_size(&self) -> usize {
         self.store.page_size()
     }
 
-    /// A transaction may write this many bytes of pages.
     pub fn transaction_bytes_max(&self) -> u64 {
         self.transaction_bytes_max
     }
 
-    /// Whether the connection holds the write slot now.
+    /// True while the connection holds the write slot.
     pub fn may_write(&self) -> bool {
         self.may_write.load(Ordering::Acquire)
     }
 
-    /// The connection has got (or gives back) the write slot.
     pub fn allow_write(&self, allowed: bool) {
         self.may_write.store(allowed, Ordering::Release);
     }
 
-    /// A transaction began on this snapshot.
+    /// Notes that a transaction began on this snapshot.
     pub fn note_seen(&self, snapshot: &Snapshot) {
         let seen = Seen { version: snapshot.point().version, epoch: snapshot.epoch() };
         self.hold(&mut self.notes.lock(), seen);
     }
 
-    /// A transaction was published.
     pub fn note_published(&self, snapshot: &Snapshot, waiting: Waiting) {
         let (point, epoch) = (snapshot.point(), snapshot.epoch());
         let mut notes = self.notes.lock();
-        // What the transaction has changed of the schema, its connection knows.
+        // The connection knows the schema changes of its own transaction.
         if notes.schema.is_some() && notes.schema == notes.held {
             notes.schema = Some(Seen { version: point.version, epoch });
         }
@@ -138,7 +122,7 @@ impl Link {
         self.committed.store(true, Ordering::Relaxed);
     }
 
-    /// Whether the statement that runs has committed: it is not to be stopped any more.
+    /// True when the running statement has committed. It must not be stopped any more.
     pub fn has_committed(&self) -> bool {
         self.committed.load(Ordering::Relaxed)
     }
@@ -149,17 +133,17 @@ impl Link {
         self.held_epoch.store(seen.epoch, Ordering::Relaxed);
     }
 
-    /// The connection's transaction has ended.
-    pub fn let_go(&self) {
+    /// Notes that the connection's transaction has ended.
+    pub fn transaction_ended(&self) {
         self.holds.store(false, Ordering::Relaxed);
     }
 
-    /// Whether the connection's transaction has taken its snapshot.
+    /// True when the connection's transaction has taken its snapshot.
     pub fn holds_version(&self) -> bool {
         self.holds.load(Ordering::Relaxed)
     }
 
-    /// Schema version of what a transaction would begin on now.
+    /// Returns the schema version that a new transaction would see.
     pub fn newest_schema(&self) -> Result<i64, PagesError> {
         let snapshot = match self.view {
             View::Head => self.store.snapshot_head()?,
@@ -170,18 +154,17 @@ impl Link {
         Ok(i64::from(i32::from_be_bytes(cookie)))
     }
 
-    /// Whether the connection's transaction reads a version that is not the last one any more: it
-    /// can never write.
+    /// True when the open transaction no longer reads the newest version. It can never write.
     pub fn is_overtaken(&self) -> bool {
         self.holds_version() && self.held() != Some(self.newest())
     }
 
-    /// Whether nothing that the connection has held was dropped by a rewind. If not, it is of no
-    /// use any more, for ever: SQLite checks its schema, statements and virtual tables by the
-    /// schema cookie alone, and another leader's history reaches the same cookie.
+    /// True unless a rewind dropped a version that the connection has held. After that the
+    /// connection is useless for good. SQLite checks its schema, statements and virtual tables only
+    /// by the schema cookie. The history of another leader can reach the same cookie.
     #[inline]
     pub fn stands(&self) -> bool {
-        // What was applied is never dropped, nor is anything of the epoch that still is.
+        // Applied versions are never dropped. Neither are versions of the current epoch.
         self.view == View::Applied
             || self.held_epoch.load(Ordering::Relaxed) == self.store.epoch()
             || self.held_stands()
@@ -193,33 +176,33 @@ impl Link {
         held.is_none_or(|held| self.store.stands(held.epoch, held.version))
     }
 
-    /// Why the file refused; SQLite itself only learns a code.
+    /// Notes why the file refused a call. SQLite itself only gets a code.
     pub fn note_error(&self, error: PagesError) {
         let noted = &mut self.notes.lock().error;
-        // What SQLite does after a broken commit fails as well, and says less.
+        // After a broken commit, SQLite's next calls fail with less useful errors.
         if !matches!(noted, Some(PagesError::Ended)) {
             *noted = Some(error);
         }
         self.failed.store(true, Ordering::Relaxed);
     }
 
-    /// The last version that was seen, if nobody took it.
+    /// Returns the last version seen since [`Link::take_seen`].
     pub fn seen(&self) -> Option<Seen> {
         self.notes.lock().seen
     }
 
-    /// The last version that was seen since this was last asked.
+    /// Returns the last version seen since the previous call.
     pub fn take_seen(&self) -> Option<Seen> {
         self.notes.lock().seen.take()
     }
 
-    /// The last version that the connection held: what it knows of the schema is of this one, or of
-    /// one that this one stands on.
+    /// Returns the last version that the connection held. The connection's schema is of this
+    /// version or of an earlier one in the same history.
     pub fn held(&self) -> Option<Seen> {
         self.notes.lock().held
     }
 
-    /// The version that a transaction would begin on now.
+    /// Returns the version that a new transaction would begin on.
     fn newest(&self) -> Seen {
         let epoch = self.store.epoch();
         let point = match self.view {
@@ -229,7 +212,7 @@ impl Link {
         Seen { version: point.version, epoch }
     }
 
-    /// Whether the connection knows the schema of the version that its next statement reads.
+    /// True when the connection knows the schema that its next statement reads.
     pub fn knows_schema(&self) -> bool {
         let (schema, held) = {
             let notes = self.notes.lock();
@@ -239,24 +222,23 @@ impl Link {
         schema == next
     }
 
-    /// The connection knows the schema of the version that it held last.
+    /// Notes that the connection knows the schema of the version that it held last.
     pub fn note_schema(&self) {
         let mut notes = self.notes.lock();
         notes.schema = notes.held;
     }
 
-    /// What was published since this was last asked.
     pub fn take_published(&self) -> Vec<Published> {
         std::mem::take(&mut self.notes.lock().published)
     }
 
-    /// Why the file refused last, since this was last asked.
+    /// Returns the last error of the file since the previous call.
     pub fn take_error(&self) -> Option<PagesError> {
         self.failed.store(false, Ordering::Relaxed);
         self.notes.lock().error.take()
     }
 
-    /// What was not asked for until now is not asked for any more.
+    /// Clears the state of the previous statement.
     #[inline]
     pub fn begin_statement(&self) {
         self.committed.store(false, Ordering::Relaxed);
@@ -265,9 +247,9 @@ impl Link {
         }
     }
 
-    /// Something happened that must not be possible: going on could lose or corrupt data. The node
-    /// serves nothing more from this database, and ends. The process goes on. The statement that
-    /// runs must fail: its outcome is unknown.
+    /// Ends the node after an event that must be impossible, since going on could lose or corrupt
+    /// data. The database is marked as damaged. The process continues. The running statement must
+    /// fail: its outcome is unknown.
     pub fn stop_node(&self, what: &str) {
         let damaged = self.store.set_damaged(format!("{what}: this is a bug"));
         self.store.node_end().fail(&damaged.to_string());

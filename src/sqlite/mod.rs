@@ -1,12 +1,10 @@
-//! SQLite over the page store: the virtual file system, connections on it, what a client's SQL
-//! may do, and errors with SQLite's own codes and texts.
+//! SQLite over the page store: the virtual file system, connections on it, and the rules for SQL.
 //!
-//! It knows neither Raft nor sockets. A connection's commits become deltas of a
-//! [`Store`](crate::pages::Store); who may commit, and when the answer may leave the node, is
-//! decided by `member`.
+//! This module knows neither Raft nor sockets. The commits of a connection become deltas of a
+//! [`Store`](quire_store::pages::Store). `member` decides which session may commit, and when an
+//! answer may leave the node.
 //!
-//! *Invariant*: unsafe code stands in `vfs`, `heap`, `query` and `functions` only; a client's text never names a
-//! file.
+//! *Invariant*: only `vfs`, `heap`, `query` and `functions` have unsafe code. SQL names no files.
 
 pub mod connection;
 mod functions;
@@ -20,7 +18,6 @@ mod stored;
 mod temp;
 mod vfs;
 
-pub use crate::base::value::{Value, ValueRef};
 pub use connection::{
     BatchStatement, Columns, Connection, ConnectionOptions, Delivery, Ran, Request, RequestClock,
     Retention, RowSink, SqlError, Surplus,
@@ -28,6 +25,7 @@ pub use connection::{
 pub use guard::is_reserved;
 pub use heap::fail_allocation;
 pub use link::{Published, Seen, View};
+pub use quire_client::wire::{Value, ValueRef};
 pub use stop::{Cancel, TimeLimit};
 pub use stored::Stored;
 pub use temp::TempSpace;

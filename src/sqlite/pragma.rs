@@ -1,22 +1,23 @@
-//! What a client's PRAGMAs do.
+//! Rules for the PRAGMAs of clients.
 //!
-//! Nearly every SQLite program begins with some: `journal_mode = WAL`, `synchronous = NORMAL`. The
-//! node decides such settings, so these PRAGMAs change nothing and answer with the value in force,
-//! as SQLite does where a setting cannot be changed. They run on any connection.
+//! Most programs begin with PRAGMAs such as `journal_mode = WAL`. The node decides such settings.
+//! So these PRAGMAs change nothing and answer with the value in force, as SQLite does for a fixed
+//! setting. They run on any connection.
 //!
-//! Many PRAGMAs act when they are *prepared*. So SQLite never gets a setting with its argument:
-//! [`replace`] asks for the value instead, and the authorizer ignores the rest ([`judge`]).
+//! Many PRAGMAs act while they are *prepared*. So SQLite never gets such a setting with its
+//! argument. [`replace`] asks for the value instead, and the authorizer ignores the rest
+//! ([`judge`]).
 //!
-//! *Invariant*: pure; what is not known is denied.
+//! *Invariant*: the functions are pure. Unknown PRAGMAs are denied.
 
 use std::borrow::Cow;
 use std::time::Duration;
 
 use super::guard::Verdict;
-use crate::base::limits;
-use crate::base::sql::skip_blank;
+use quire_base::limits;
+use quire_base::sql::skip_blank;
 
-/// PRAGMAs that only tell something, with an argument or without.
+/// PRAGMAs that only read, with or without an argument.
 const INFORMING: &[&str] = &[
     "table_info",
     "table_xinfo",
@@ -36,14 +37,13 @@ const INFORMING: &[&str] = &[
     "pragma_list",
 ];
 
-/// PRAGMAs that have an answer and no argument here.
+/// PRAGMAs that only read, and are denied with an argument.
 const READ_ONLY: &[&str] =
     &["page_count", "max_page_count", "freelist_count", "schema_version", "data_version"];
 
-/// PRAGMAs that write the database.
 const WRITING: &[&str] = &["user_version", "application_id", "incremental_vacuum", "optimize"];
 
-/// Settings that the node decides. The text asks for the value in force, where SQLite answers one.
+/// Settings that the node decides, with the query for the value in force, if SQLite answers one.
 const DECIDED: &[(&str, &str)] = &[
     ("analysis_limit", "PRAGMA analysis_limit"),
     ("automatic_index", ""),
@@ -52,7 +52,7 @@ const DECIDED: &[(&str, &str)] = &[
     ("checkpoint_fullfsync", ""),
     ("encoding", ""),
     ("fullfsync", ""),
-    // SQLite takes `PRAGMA journal_mode` for a statement that writes.
+    // SQLite treats `PRAGMA journal_mode` as a statement that writes.
     ("journal_mode", "SELECT * FROM pragma_journal_mode"),
     ("journal_size_limit", "PRAGMA journal_size_limit"),
     ("locking_mode", "PRAGMA locking_mode"),
@@ -64,11 +64,11 @@ const DECIDED: &[(&str, &str)] = &[
     ("temp_store", ""),
     ("threads", "PRAGMA threads"),
     ("wal_autocheckpoint", "PRAGMA wal_autocheckpoint"),
-    // The answer of a database that has no write-ahead log.
+    // SQLite's answer for a database without a write-ahead log.
     ("wal_checkpoint", "SELECT 0 AS busy, -1 AS log, -1 AS checkpointed"),
 ];
 
-/// Switches that stay as they are, since the other position would change answers or weaken checks.
+/// Fixed switches. The other position would change answers or weaken checks.
 const FIXED: &[(&str, bool)] = &[
     ("cell_size_check", true),
     ("count_changes", false),
@@ -90,14 +90,14 @@ const SESSION: &[(&str, bool)] = &[
     ("recursive_triggers", false),
 ];
 
-/// `PRAGMA cache_size` takes at most this many pages, or KiB where it is negative.
+/// Limit for `PRAGMA cache_size`, in pages, or in KiB for a negative value.
 const CACHE_SIZE_MAX: u64 = 65_536;
 
 fn find<T: Copy>(list: &[(&str, T)], name: &str) -> Option<T> {
     list.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, about)| *about)
 }
 
-/// The authorizer's verdict on a PRAGMA, on a connection that sessions share or on a session's own.
+/// Returns the authorizer's verdict on a PRAGMA. `shared`: several sessions use the connection.
 pub(super) fn judge(name: &str, value: Option<&str>, shared: bool) -> Verdict {
     let is = |list: &[&str]| list.iter().any(|known| known.eq_ignore_ascii_case(name));
     let deny = || Verdict::Deny(format!("PRAGMA {}", name.to_ascii_lowercase()));
@@ -108,7 +108,7 @@ pub(super) fn judge(name: &str, value: Option<&str>, shared: bool) -> Verdict {
         return if value.is_some() { Verdict::Own { keeps: true } } else { Verdict::Allow };
     }
     if name.eq_ignore_ascii_case("busy_timeout") {
-        // Its value is the session's. With an argument it was replaced already.
+        // The timeout belongs to the session. With an argument, `replace` has already handled it.
         return if value.is_some() { Verdict::Ignore } else { Verdict::Own { keeps: false } };
     }
     let (decided, fixed, session) =
@@ -129,7 +129,7 @@ pub(super) fn judge(name: &str, value: Option<&str>, shared: bool) -> Verdict {
     }
 }
 
-/// How SQLite reads the argument of a switch.
+/// Reads the argument of a switch as SQLite does.
 fn is_on(value: &str) -> bool {
     match number(value) {
         Some(number) => number != 0,
@@ -137,7 +137,7 @@ fn is_on(value: &str) -> bool {
     }
 }
 
-/// The number that a text begins with.
+/// Reads the number at the start of `value`.
 fn number(value: &str) -> Option<u64> {
     let end = value.find(|c: char| !c.is_ascii_digit()).unwrap_or(value.len());
     value.get(..end)?.parse().ok()
@@ -147,7 +147,7 @@ fn is_small_cache(value: &str) -> bool {
     value.parse::<i64>().is_ok_and(|size| size.unsigned_abs() <= CACHE_SIZE_MAX)
 }
 
-/// The name of the PRAGMA that `sql` is, without its schema, and the text behind the name.
+/// Splits a PRAGMA into its name, without the schema, and the text after the name.
 fn parse(sql: &str) -> Option<(&str, &str)> {
     let (word, rest) = split_name(sql)?;
     if !word.eq_ignore_ascii_case("PRAGMA") {
@@ -160,7 +160,7 @@ fn parse(sql: &str) -> Option<(&str, &str)> {
     }
 }
 
-/// The name, in quotes or without, that `sql` begins with, and the rest.
+/// Splits `sql` after its first name, which may be quoted.
 fn split_name(sql: &str) -> Option<(&str, &str)> {
     let sql = skip_blank(sql);
     let close = match sql.chars().next()? {
@@ -175,23 +175,22 @@ fn split_name(sql: &str) -> Option<(&str, &str)> {
     sql.get(1..)?.split_once(close)
 }
 
-/// What is prepared in place of a client's PRAGMA.
+/// Statement that is prepared in place of a client's PRAGMA.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replaced {
-    /// The statement.
     pub sql: Cow<'static, str>,
-    /// `PRAGMA busy_timeout = N`: the session's own wait for the write slot.
+    /// Timeout of `PRAGMA busy_timeout = N`: the session's wait for the write slot.
     pub busy_timeout: Option<Duration>,
 }
 
-/// The question for the value in force, where `sql` is a PRAGMA that sets what the node decides and
-/// has an answer. A request that expects no rows drops this answer.
+/// Replaces a PRAGMA that sets a value which the node decides. The new statement asks for the value
+/// in force. A request that expects no rows drops the answer.
 pub fn replace(sql: &str) -> Option<Replaced> {
     let (name, rest) = parse(sql)?;
     if name.eq_ignore_ascii_case("busy_timeout") {
         let argument = rest.trim_start().strip_prefix(['=', '('])?;
         let argument = argument.trim_start_matches([' ', '\t', '\n', '\'', '"', '+']);
-        // A negative number is as good as 0.
+        // SQLite treats a negative timeout as 0.
         let millis = if argument.starts_with('-') { 0 } else { number(argument)? };
         let timeout = Duration::from_millis(millis).min(limits::BUSY_TIMEOUT_MAX);
         let sql = Cow::Owned(format!("SELECT {} AS timeout", timeout.as_millis()));
@@ -201,8 +200,8 @@ pub fn replace(sql: &str) -> Option<Replaced> {
     Some(Replaced { sql: Cow::Borrowed(question), busy_timeout: None })
 }
 
-/// Whether `sql` is a PRAGMA that writes although SQLite may call it read-only: `optimize` runs
-/// ANALYZE. It needs the write slot.
+/// True when `sql` is a PRAGMA that needs the write slot although SQLite may call it read-only.
+/// `optimize` runs ANALYZE.
 pub fn writes(sql: &str) -> bool {
     parse(sql).is_some_and(|(name, _)| name.eq_ignore_ascii_case("optimize"))
 }
@@ -260,7 +259,7 @@ mod tests {
         for off in ["0", "OFF", "no", "what"] {
             assert_eq!(judge("foreign_keys", Some(off), true), own, "{off}");
         }
-        // A shared connection has foreign keys on already.
+        // Foreign keys are already on in a shared connection.
         assert_eq!(judge("foreign_keys", Some("ON"), true), Verdict::Ignore);
         assert_eq!(judge("foreign_keys", Some("ON"), false), own);
         assert_eq!(judge("cache_size", Some("-2000"), true), Verdict::Ignore);
@@ -288,7 +287,7 @@ mod tests {
         for sql in ["PRAGMA journal_mode=WAL", "PRAGMA 'main'.journal_mode ( off )"] {
             assert_eq!(replaced(sql).as_deref(), Some("SELECT * FROM pragma_journal_mode"));
         }
-        // SQLite answers nothing to it.
+        // SQLite answers nothing to this PRAGMA.
         assert_eq!(replaced("PRAGMA synchronous = NORMAL"), None);
         assert_eq!(replaced("PRAGMA busy_timeout"), None);
         for (sql, millis) in [

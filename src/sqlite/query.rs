@@ -1,7 +1,7 @@
-//! Prepared statements of clients. rusqlite's own borrow their connection, copy each parameter, and
-//! panic where SQLite has no memory for a value.
+//! Prepared statements of clients. Those of rusqlite borrow their connection and copy each
+//! parameter. They also panic when SQLite has no memory for a value.
 //!
-//! *Invariant*: a statement is used with, and ends before, the connection that it was prepared on.
+//! *Invariant*: a statement is used only with the connection that prepared it, and ends before it.
 #![allow(unsafe_code)]
 
 use std::ffi::{CStr, c_char, c_int};
@@ -9,24 +9,22 @@ use std::ffi::{CStr, c_char, c_int};
 use rusqlite::ffi;
 use smallvec::SmallVec;
 
-use crate::base::limits;
-use crate::base::value::{Value, ValueRef};
+use quire_base::limits;
+use quire_client::wire::{Value, ValueRef};
 
 use super::connection::{Column, SqlError};
 
-/// A row's values, valid until the next step.
+/// Values of a row, valid until the next step.
 pub type Row<'a> = SmallVec<[ValueRef<'a>; 16]>;
 
-/// A prepared statement.
 pub struct Statement(*mut ffi::sqlite3_stmt);
 
-// SAFETY: SQLite lets any thread use a statement, one at a time; the type has no shared methods that
-// two threads could call, since it is not Sync.
+// SAFETY: SQLite lets any thread use a statement, one at a time. The type is not Sync, so two
+// threads cannot share it.
 unsafe impl Send for Statement {}
 
-/// The error of a call that answered `code`.
 fn error_of(db: *mut ffi::sqlite3, code: c_int) -> SqlError {
-    // SAFETY: the connection is open, or null, which SQLite answers with an error; both messages are
+    // SAFETY: the connection is open or null. SQLite answers null with an error. Both messages are
     // C strings until the next use of the connection.
     unsafe {
         let is_last = !db.is_null() && ffi::sqlite3_errcode(db) == code;
@@ -39,23 +37,23 @@ fn no_memory() -> SqlError {
     SqlError::new(ffi::SQLITE_NOMEM, "out of memory")
 }
 
-/// A C string of SQLite's; `None` for null.
+/// Reads a C string of SQLite. `None` for null.
 ///
 /// # Safety
-/// `text` must be null or a C string that stays as long as the statement is not stepped.
+/// `text` must be null or a C string that is valid until the statement is stepped.
 unsafe fn text<'a>(text: *const c_char) -> Option<&'a str> {
     // SAFETY: by the contract above.
     (!text.is_null()).then(|| unsafe { CStr::from_ptr(text) }.to_str().unwrap_or_default())
 }
 
 impl Statement {
-    /// Prepares one statement.
     pub fn prepare(connection: &rusqlite::Connection, sql: &str) -> Result<Statement, SqlError> {
         let too_big = |_| SqlError::new(ffi::SQLITE_TOOBIG, "string or blob too big");
         let len = c_int::try_from(sql.len()).map_err(too_big)?;
         let mut statement = std::ptr::null_mut();
         let keeps = ffi::SQLITE_PREPARE_PERSISTENT;
-        // SAFETY: the connection is open and borrowed by this thread; `sql` is `len` readable bytes.
+        // SAFETY: the connection is open and borrowed by this thread. `sql` is `len` readable
+        // bytes.
         let (db, code) = unsafe {
             let db = connection.handle();
             let start: *const c_char = sql.as_ptr().cast();
@@ -65,25 +63,21 @@ impl Statement {
         if code == ffi::SQLITE_OK { Ok(Statement(statement)) } else { Err(error_of(db, code)) }
     }
 
-    /// Parameters that it has.
     pub fn parameters(&self) -> usize {
         // SAFETY: the statement is open, or null, which has none.
         usize::try_from(unsafe { ffi::sqlite3_bind_parameter_count(self.0) }).unwrap_or(0)
     }
 
-    /// Whether it changes nothing in the database.
     pub fn is_readonly(&self) -> bool {
         // SAFETY: the statement is open, or null, which changes nothing.
         unsafe { ffi::sqlite3_stmt_readonly(self.0) != 0 }
     }
 
-    /// Whether it is EXPLAIN.
     pub fn is_explain(&self) -> bool {
         // SAFETY: the statement is open, or null, which is none.
         unsafe { ffi::sqlite3_stmt_isexplain(self.0) != 0 }
     }
 
-    /// Bytes of memory that it takes.
     fn bytes(&self) -> usize {
         if self.0.is_null() {
             return 0;
@@ -93,8 +87,7 @@ impl Statement {
         usize::try_from(unsafe { ffi::sqlite3_stmt_status(self.0, used, 0) }).unwrap_or(usize::MAX)
     }
 
-    /// Binds `params`, runs `work` and resets the statement. Missing parameters are NULL. Nothing is
-    /// copied.
+    /// Binds `params` without a copy, runs `work`, resets the statement. Missing values are NULL.
     pub fn with_params<T>(
         &mut self,
         params: &[Value],
@@ -109,15 +102,15 @@ impl Statement {
             }
         }
         let bound = Bound(self);
-        // SAFETY: the parameters outlive `bound`, which takes them off the statement.
+        // SAFETY: the parameters outlive `bound`, which clears the bindings.
         unsafe { bound.0.bind(params) }?;
         work(bound.0)
     }
 
-    /// Binds as many of `params` as there are parameters.
+    /// Binds `params`. Surplus ones are ignored.
     ///
     /// # Safety
-    /// The values must stay where they are until they are cleared or the statement ends.
+    /// The values must not move until the bindings are cleared or the statement ends.
     unsafe fn bind(&self, params: &[Value]) -> Result<(), SqlError> {
         for (number, value) in (1..).zip(params.iter().take(self.parameters())) {
             // SAFETY: by the contract above.
@@ -133,8 +126,8 @@ impl Statement {
     /// As [`Statement::bind`].
     unsafe fn bind_one(&self, number: c_int, value: &Value) -> c_int {
         let (statement, keep) = (self.0, ffi::SQLITE_STATIC());
-        // SAFETY: the bytes stay, by the contract above; an empty slice's pointer is not null, so that
-        // it is no NULL.
+        // SAFETY: by the contract above, the bytes do not move. The pointer of an empty slice is
+        // not null, so SQLite does not read it as NULL.
         unsafe {
             match value.as_ref().stored() {
                 ValueRef::Integer(integer) => ffi::sqlite3_bind_int64(statement, number, integer),
@@ -158,9 +151,9 @@ impl Statement {
         error_of(unsafe { ffi::sqlite3_db_handle(self.0) }, code)
     }
 
-    /// Goes to the next row. Whether there is one.
+    /// Goes to the next row. Returns false when there is none.
     pub fn step(&mut self) -> Result<bool, SqlError> {
-        // SAFETY: the statement is open; null is misuse, which SQLite answers as an error.
+        // SAFETY: the statement is open or null. SQLite answers null with an error.
         match unsafe { ffi::sqlite3_step(self.0) } {
             ffi::SQLITE_ROW => Ok(true),
             ffi::SQLITE_DONE => Ok(false),
@@ -168,24 +161,21 @@ impl Statement {
         }
     }
 
-    /// Ends what [`Statement::step`] has begun.
     pub fn reset(&mut self) {
-        // The error of the last step is told again.
+        // The result only repeats the error of the last step.
         // SAFETY: the statement is open, or null, which is ignored.
         let _ = unsafe { ffi::sqlite3_reset(self.0) };
     }
 
-    /// Result columns.
     pub fn column_count(&self) -> usize {
         // SAFETY: the statement is open, or null, which has no columns.
         usize::try_from(unsafe { ffi::sqlite3_column_count(self.0) }).unwrap_or(0)
     }
 
-    /// The columns, after the first step: that prepares the statement again where the schema has
-    /// changed.
+    /// Returns the columns. The first step may change them, if the schema has changed.
     pub fn columns(&self) -> impl Iterator<Item = Column<'_>> {
         self.column_numbers().map(|at| {
-            // SAFETY: `at` is below the count; names stay until the next step.
+            // SAFETY: `at` is below the count. Names are valid until the next step.
             unsafe {
                 let name = text(ffi::sqlite3_column_name(self.0, at)).unwrap_or_default();
                 Column { name, declared: text(ffi::sqlite3_column_decltype(self.0, at)) }
@@ -197,7 +187,6 @@ impl Statement {
         0..c_int::try_from(self.column_count()).unwrap_or(0)
     }
 
-    /// Adds the values of the row that [`Statement::step`] has found.
     pub fn read_row<'a>(&'a self, row: &mut Row<'a>) -> Result<(), SqlError> {
         for at in self.column_numbers() {
             row.push(self.value(at).ok_or_else(no_memory)?);
@@ -205,13 +194,13 @@ impl Statement {
         Ok(())
     }
 
-    /// A value; `None` where SQLite had no memory for it.
+    /// Returns a value, or `None` if SQLite had no memory for it.
     fn value(&self, at: c_int) -> Option<ValueRef<'_>> {
-        // SAFETY: `at` is below the count and a row was found; text and blob are read before their
-        // length, as SQLite demands, and stay until the next step.
+        // SAFETY: `at` is below the count, and there is a row. Text and blob are read before their
+        // length, as SQLite demands. They are valid until the next step.
         unsafe {
             let bytes = |start: *const u8| match start.is_null() {
-                // An empty blob is null, too.
+                // SQLite also returns null for an empty blob.
                 true => (!self.lacks_memory()).then_some(&[][..]),
                 false => {
                     let len = usize::try_from(ffi::sqlite3_column_bytes(self.0, at)).unwrap_or(0);
@@ -230,7 +219,7 @@ impl Statement {
         }
     }
 
-    /// Whether the last call failed for want of memory.
+    /// True when the last call failed because memory was short.
     fn lacks_memory(&self) -> bool {
         // SAFETY: the statement is open, and so is its connection.
         let code = unsafe { ffi::sqlite3_errcode(ffi::sqlite3_db_handle(self.0)) };
@@ -240,45 +229,40 @@ impl Statement {
 
 impl Drop for Statement {
     fn drop(&mut self) {
-        // SAFETY: finalized once; its connection is still open.
+        // SAFETY: the statement is finalized once, and its connection is still open.
         unsafe { ffi::sqlite3_finalize(self.0) };
     }
 }
 
-/// A statement that keeps its parameters, to be read slice by slice.
+/// A statement with its parameters, which is read slice by slice.
 pub struct OpenQuery {
-    /// Declared before its parameters, to end before them.
+    /// Declared before its parameters, so that it is dropped first.
     statement: Statement,
     _params: Vec<Value>,
 }
 
 impl OpenQuery {
-    /// Binds `params`; missing ones are NULL.
     pub fn new(statement: Statement, params: Vec<Value>) -> Result<OpenQuery, SqlError> {
         let query = OpenQuery { statement, _params: params };
-        // SAFETY: nothing changes the parameters, which outlive the statement.
+        // SAFETY: the parameters do not change, and they outlive the statement.
         unsafe { query.statement.bind(&query._params) }?;
         Ok(query)
     }
 
-    /// Its statement.
     pub fn statement(&mut self) -> &mut Statement {
         &mut self.statement
     }
 }
 
-/// A prepared statement with its text.
 pub struct Prepared {
     sql: Box<str>,
-    /// The statement.
     pub statement: Statement,
-    /// Bytes of both.
+    /// Memory of the text and the statement.
     bytes: usize,
 }
 
-/// Statements of a connection that are kept for the next time, the last used one at the end.
-///
-/// *Invariant*: they have a bound, in number and in bytes.
+/// Prepared statements that a connection keeps for reuse, the last used one at the end. Their
+/// number and their bytes are bounded.
 #[derive(Default)]
 pub struct StatementCache {
     kept: Vec<Prepared>,
@@ -286,7 +270,6 @@ pub struct StatementCache {
 }
 
 impl StatementCache {
-    /// Takes the statement of this text out.
     pub fn take(&mut self, sql: &str) -> Option<Prepared> {
         let at = self.kept.iter().rposition(|prepared| &*prepared.sql == sql)?;
         let prepared = self.kept.remove(at);
@@ -294,7 +277,7 @@ impl StatementCache {
         Some(prepared)
     }
 
-    /// Keeps a statement, and drops the oldest ones that are too many then.
+    /// Keeps a statement, and drops the oldest ones beyond the limits.
     pub fn put(&mut self, prepared: Prepared) {
         if prepared.bytes > limits::CACHED_STATEMENTS_BYTES_MAX {
             return;
@@ -308,14 +291,12 @@ impl StatementCache {
         }
     }
 
-    /// Drops all.
     pub fn clear(&mut self) {
         *self = StatementCache::default();
     }
 }
 
 impl Prepared {
-    /// Prepares `sql`, one statement.
     pub fn new(connection: &rusqlite::Connection, sql: &str) -> Result<Prepared, SqlError> {
         let statement = Statement::prepare(connection, sql)?;
         let bytes = statement.bytes() + sql.len();

@@ -1,8 +1,8 @@
-//! What stops a running statement: the client's wish ([`Cancel`]), a limit of time, and, where it
-//! was to be quick, a budget of steps. SQLite asks from time to time, from its progress handler.
+//! Reasons to stop a running statement: a client's [`Cancel`], a time limit, or a budget of steps.
+//! SQLite's progress handler checks them from time to time.
 //!
-//! *Invariant*: a statement that is not quick is watched from its first step to its last; one that
-//! is ends by itself within its budget, so nobody need watch it.
+//! *Invariant*: a quick statement ends within its budget of steps. Every other statement is watched
+//! from its first step to its last.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -12,41 +12,40 @@ use std::time::Duration;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 
-use crate::base::Clock;
+use quire_base::Clock;
 
-/// SQLite asks after this many steps of its virtual machine.
-pub const STEPS_BETWEEN_LOOKS: i32 = 1000;
+/// Steps of SQLite's virtual machine between two checks.
+pub const STEPS_BETWEEN_CHECKS: i32 = 1000;
 
-/// A quick statement is asked about so many times at most: well below a millisecond.
+/// Budget of a quick statement, in checks. It lasts well below a millisecond.
 const QUICK_LOOKS_MAX: i64 = 8;
 
 const NOT_QUICK: i64 = i64::MAX;
 
-/// Asks a running statement to stop. Clones share it.
+/// Asks a running statement to stop. Clones share the request.
 #[derive(Clone, Debug, Default)]
 pub struct Cancel(Arc<Cancelled>);
 
 #[derive(Debug, Default)]
 struct Cancelled {
     asked: AtomicBool,
-    /// Who waits for it: a statement waits in one place at a time.
+    /// Waker of the place where the statement waits. It waits in one place at a time.
     waiting: AtomicWaker,
 }
 
 impl Cancel {
-    /// Stops the statement at the progress handler's next look, or where it waits for its turn;
-    /// too late once it commits.
+    /// Stops the statement at the next check, or while it waits for its turn. Has no effect once
+    /// the statement commits.
     pub fn cancel(&self) {
         self.0.asked.store(true, Ordering::Release);
         self.0.waiting.wake();
     }
 
-    /// Whether somebody asked.
     pub fn is_cancelled(&self) -> bool {
         self.0.asked.load(Ordering::Acquire)
     }
 
-    /// Waits until somebody asks. One future of it at a time is woken.
+    /// Waits until [`Cancel::cancel`] is called. Only one such future is woken at a time.
     pub async fn cancelled(&self) {
         std::future::poll_fn(|context| {
             self.0.waiting.register(context.waker());
@@ -56,54 +55,50 @@ impl Cancel {
     }
 }
 
-/// How long a statement may run.
 #[derive(Clone)]
 pub struct TimeLimit {
-    /// What measures it.
     pub clock: Arc<dyn Clock>,
-    /// The longest time, that in which its rows are taken included.
+    /// Limit, including the time in which the client takes the rows.
     pub max: Duration,
 }
 
-/// The statement that runs.
 struct Watched {
     cancel: Cancel,
-    /// On the limit's clock.
+    /// Deadline on the limit's clock.
     until: Duration,
 }
 
-/// What a connection and its progress handler share. One thread at a time uses both.
+/// State that a connection and its progress handler share. One thread at a time uses both.
 pub struct Stop {
     limit: Option<TimeLimit>,
-    /// Looks that a quick statement has left.
-    quick_looks: AtomicI64,
+    /// Checks that a quick statement has left.
+    checks_left: AtomicI64,
     watched: Mutex<Option<Watched>>,
     timed_out: AtomicBool,
 }
 
 impl Stop {
-    /// For a connection whose statements may run for as long as `limit` says.
     pub fn new(limit: Option<TimeLimit>) -> Arc<Stop> {
         Arc::new(Stop {
             limit,
-            quick_looks: AtomicI64::new(NOT_QUICK),
+            checks_left: AtomicI64::new(NOT_QUICK),
             watched: Mutex::default(),
             timed_out: AtomicBool::new(false),
         })
     }
 
-    /// When a statement that begins now must have ended, on the limit's clock.
+    /// Returns the deadline of a statement that begins now, on the limit's clock.
     pub fn deadline(&self) -> Duration {
         let limit = self.limit.as_ref();
         limit.map_or(Duration::MAX, |limit| limit.clock.monotonic().saturating_add(limit.max))
     }
 
-    /// Runs a statement that `cancel` or the time may stop.
+    /// Runs a statement that `cancel` or the time limit may stop.
     pub fn watch<T>(&self, cancel: &Cancel, work: impl FnOnce() -> T) -> T {
         self.watch_until(self.deadline(), cancel, work)
     }
 
-    /// Runs a part of a statement that has a deadline already.
+    /// Runs a part of a statement that already has a deadline.
     pub fn watch_until<T>(&self, until: Duration, cancel: &Cancel, work: impl FnOnce() -> T) -> T {
         *self.watched.lock() = Some(Watched { cancel: cancel.clone(), until });
         let result = work();
@@ -111,19 +106,19 @@ impl Stop {
         result
     }
 
-    /// Runs a statement that stops when it has used up its budget.
+    /// Runs a statement that stops when its budget of steps is used up.
     pub fn quickly<T>(&self, work: impl FnOnce() -> T) -> T {
-        self.quick_looks.store(QUICK_LOOKS_MAX, Ordering::Relaxed);
+        self.checks_left.store(QUICK_LOOKS_MAX, Ordering::Relaxed);
         let result = work();
-        self.quick_looks.store(NOT_QUICK, Ordering::Relaxed);
+        self.checks_left.store(NOT_QUICK, Ordering::Relaxed);
         result
     }
 
-    /// SQLite's question: whether what runs is to stop.
+    /// Answers SQLite's progress handler: true when the running statement must stop.
     pub fn is_due(&self) -> bool {
-        let left = self.quick_looks.load(Ordering::Relaxed);
+        let left = self.checks_left.load(Ordering::Relaxed);
         if left != NOT_QUICK {
-            self.quick_looks.store(left - 1, Ordering::Relaxed);
+            self.checks_left.store(left - 1, Ordering::Relaxed);
             return left <= 0;
         }
         let watched = self.watched.lock();
@@ -138,8 +133,7 @@ impl Stop {
         late
     }
 
-    /// How long the statement that was stopped last might have run, if that was the reason; asked
-    /// once.
+    /// Returns the time limit if the last statement was stopped by it. Resets that state.
     pub fn take_timed_out(&self) -> Option<Duration> {
         let timed_out = self.timed_out.swap(false, Ordering::Relaxed);
         self.limit.as_ref().filter(|_| timed_out).map(|limit| limit.max)

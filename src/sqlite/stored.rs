@@ -1,20 +1,19 @@
-//! What is remembered of a request that had an id, as bytes: the answer that a repeat gets.
+//! Encoding of the stored answer to a request with an id. A repeat of the request gets this answer.
+//! docs/format.md shows the bytes.
 //!
-//! Drawn in docs/format.md.
-//!
-//! *Invariant*: pure; whatever [`Stored::encode`] writes, [`Stored::decode`] reads back; other
-//! bytes are an error, never a panic.
+//! *Invariant*: the functions are pure. [`Stored::decode`] reads everything that [`Stored::encode`]
+//! writes. Other bytes cause an error, never a panic.
 
 use bytes::Bytes;
 use rusqlite::ffi;
 
-use crate::base::limits;
-use crate::codec::{Malformed, Reader, put_bytes_u32};
+use quire_base::codec::{Malformed, Reader, put_bytes_u32};
+use quire_base::limits;
 
 use super::connection::{Column, Columns, Ran, RowSink, SqlError};
 use super::{Value, ValueRef};
 
-/// The layout, first byte of all.
+/// Number of the layout, in the first byte.
 const LAYOUT: u8 = 1;
 
 const STATEMENT: u8 = 1;
@@ -24,44 +23,39 @@ const TRANSACTION: u8 = 3;
 const ROW: u8 = 1;
 const END: u8 = 0;
 
-/// What became of a request.
+/// Result of a request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Stored {
-    /// A statement ran.
+    /// The statement succeeded.
     Statement {
-        /// Of its text and parameters.
+        /// Hash of the text and parameters.
         fingerprint: u64,
-        /// `last_insert_rowid()` afterwards.
         last_insert_rowid: i64,
-        /// `changes()` afterwards.
         changes: u64,
-        /// How much `total_changes()` grew.
+        /// Growth of `total_changes()`.
         total_changes: u64,
-        /// Columns and rows, as a [`Recorder`] writes them.
+        /// Columns and rows in the form that [`Recorder`] writes.
         rows: Vec<u8>,
     },
-    /// A statement failed and kept rows all the same (`INSERT OR FAIL`).
+    /// The statement failed but kept rows (`INSERT OR FAIL`).
     Failure {
-        /// Of its text and parameters.
+        /// Hash of the text and parameters.
         fingerprint: u64,
         /// SQLite's extended code.
         code: i32,
-        /// SQLite's message.
         message: String,
     },
-    /// A transaction was committed.
+    /// The transaction was committed.
     Transaction {
-        /// `last_insert_rowid()` afterwards.
         last_insert_rowid: i64,
-        /// `changes()` afterwards.
         changes: u64,
-        /// What its client wants to be told.
+        /// Bytes that the client chose as the answer to a repeat.
         outcome: Vec<u8>,
     },
 }
 
 impl Stored {
-    /// As bytes; an error where they are too many to be remembered.
+    /// Encodes the result. Fails if it is too large to be stored.
     pub fn encode(&self) -> Result<Vec<u8>, SqlError> {
         let mut out = vec![LAYOUT];
         let put = match self {
@@ -93,7 +87,6 @@ impl Stored {
         }
     }
 
-    /// Reads it back.
     pub fn decode(bytes: &[u8]) -> Result<Stored, Malformed> {
         let mut reader = Reader::new(bytes);
         let (layout, kind) = (reader.u8()?, reader.u8()?);
@@ -133,26 +126,25 @@ impl Stored {
 
 fn too_large() -> SqlError {
     let text = format!(
-        "the result of a request with an id has at most {} bytes; nothing was kept: let it answer \
-         less, or send it without an id",
+        "the result of a request with an id can have at most {} bytes, so nothing was kept: read \
+         less, or send the request without an id",
         limits::REQUEST_RESULT_BYTES_MAX
     );
     SqlError::new(ffi::SQLITE_TOOBIG, &text)
 }
 
-/// Passes rows on and keeps them as bytes.
+/// Sink that passes rows on and also records them as bytes.
 pub struct Recorder<'a> {
     sink: &'a mut dyn RowSink,
     rows: Vec<u8>,
 }
 
 impl<'a> Recorder<'a> {
-    /// Passes on to `sink`.
     pub fn new(sink: &'a mut dyn RowSink) -> Recorder<'a> {
         Recorder { sink, rows: Vec::new() }
     }
 
-    /// What came; nothing where there were no columns.
+    /// Returns the recorded bytes. They are empty if there were no columns.
     pub fn finish(mut self) -> Vec<u8> {
         if !self.rows.is_empty() {
             self.rows.push(END);
@@ -221,7 +213,7 @@ impl RowSink for Recorder<'_> {
     }
 }
 
-/// Gives recorded rows to `sink`; how many columns and rows.
+/// Gives recorded rows to `sink`. Returns the numbers of columns and rows.
 pub fn replay(rows: &[u8], sink: &mut dyn RowSink) -> Result<(usize, u64), SqlError> {
     if rows.is_empty() {
         return Ok((0, 0));
@@ -268,14 +260,13 @@ fn read_value(reader: &mut Reader<'_>) -> Result<Value, SqlError> {
     read().map_err(from_malformed)
 }
 
-/// The error for a stored result that is none: nobody else writes there.
+/// Converts a decoding error. It means corruption, because only the node writes stored results.
 pub fn from_malformed(malformed: Malformed) -> SqlError {
     let text = format!("the stored result of a request cannot be read: {malformed}");
     SqlError::new(ffi::SQLITE_CORRUPT, &text)
 }
 
 impl Stored {
-    /// What a statement left behind, for one that ran.
     pub fn statement(fingerprint: u64, ran: &Ran, rows: Vec<u8>) -> Stored {
         let Ran { last_insert_rowid, changes, total_changes, .. } = *ran;
         Stored::Statement { fingerprint, last_insert_rowid, changes, total_changes, rows }
@@ -292,7 +283,6 @@ mod tests {
         bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// Takes anything.
     struct Anything;
 
     impl RowSink for Anything {

@@ -1,12 +1,12 @@
-//! Temporary files of SQLite: sorters, temp tables, statement journals, the copy that VACUUM
-//! makes. Small ones stay in memory; larger ones move to an unlinked file in the data directory.
-//! Their total over a node is bounded.
+//! Temporary files of SQLite: sorters, temp tables, statement journals, and the copy that VACUUM
+//! makes. Small files stay in memory. Larger ones move to an unlinked file in the data directory.
+//! The total size on a node is bounded.
 //!
-//! SQLite opens them without a name, so whose they are is told by the thread: a connection says
-//! whose statement it runs with [`TempSpace::enter`]. (No statement of another node runs inside of
-//! it, so nobody need say when it has ended.)
+//! SQLite opens these files without a name, so the thread tells which node a file belongs to. A
+//! connection calls [`TempSpace::enter`] before it runs a statement. The space stays set
+//! afterwards, because the next statement sets its own.
 //!
-//! *Invariant*: a temporary file has no name, and its bytes are given back when it is closed.
+//! *Invariant*: a temporary file has no name, and closing the file gives its bytes back.
 
 use std::cell::RefCell;
 use std::ffi::c_int;
@@ -15,13 +15,13 @@ use std::sync::{Arc, Weak};
 
 use rusqlite::ffi;
 
-use crate::disk::{Disk, DiskFile, Room};
+use quire_disk::{Disk, DiskFile, Room};
 
 thread_local! {
     static CURRENT: RefCell<Weak<TempSpace>> = const { RefCell::new(Weak::new()) };
 }
 
-/// The room for temporary files of one node.
+/// Space for the temporary files of one node.
 pub struct TempSpace {
     disk: Arc<dyn Disk>,
     used_bytes: AtomicU64,
@@ -30,21 +30,20 @@ pub struct TempSpace {
 }
 
 impl TempSpace {
-    /// Room for `bytes_max` bytes of temporary files on `disk`.
     pub fn new(disk: Arc<dyn Disk>, bytes_max: u64) -> Arc<TempSpace> {
         TempSpace::with_room(disk, bytes_max, Arc::default())
     }
 
-    /// The same, as long as `room` says that the disk has them.
+    /// Creates a space that also refuses to write files while `room` is short.
     pub fn with_room(disk: Arc<dyn Disk>, bytes_max: u64, room: Arc<Room>) -> Arc<TempSpace> {
         Arc::new(TempSpace { disk, used_bytes: AtomicU64::new(0), bytes_max, room })
     }
 
-    /// Temporary files that SQLite opens on this thread from now on are this node's.
+    /// Assigns the temporary files that SQLite opens on this thread to this node, from now on.
     #[inline]
     pub fn enter(self: &Arc<TempSpace>) {
         CURRENT.with_borrow_mut(|current| {
-            // Nearly always the same one as before.
+            // The space rarely changes, so this skips most updates.
             if current.as_ptr() != Arc::as_ptr(self) {
                 *current = Arc::downgrade(self);
             }
@@ -68,12 +67,11 @@ impl TempSpace {
     }
 }
 
-/// One temporary file.
 pub struct TempFile {
     space: Option<Arc<TempSpace>>,
     content: Content,
     size: u64,
-    /// Up to this size it stays in memory.
+    /// Size up to which the file stays in memory.
     heap_bytes_max: u64,
 }
 
@@ -83,19 +81,18 @@ enum Content {
 }
 
 impl TempFile {
-    /// An empty one, of the node whose statement this thread runs (or ran last).
+    /// Creates an empty file for the node that last called [`TempSpace::enter`] on this thread.
     pub fn new(heap_bytes_max: usize) -> TempFile {
         let space = CURRENT.with_borrow(Weak::upgrade);
         let heap_bytes_max = heap_bytes_max as u64;
         TempFile { space, content: Content::Heap(Vec::new()), size: 0, heap_bytes_max }
     }
 
-    /// Its size in bytes.
     pub fn size(&self) -> i64 {
         i64::try_from(self.size).unwrap_or(i64::MAX)
     }
 
-    /// Reads; `false` when the file ends before, the rest filled with zeros.
+    /// Reads into `out` and fills the rest with zeros. Returns false when the file ends before.
     pub fn read(&self, offset: i64, out: &mut [u8]) -> Result<bool, c_int> {
         let offset = u64::try_from(offset).map_err(|_| ffi::SQLITE_IOERR_READ)?;
         let got = match &self.content {
@@ -111,7 +108,7 @@ impl TempFile {
         Ok(got == out.len())
     }
 
-    /// Writes, growing the file where needed.
+    /// Writes `data`, and grows the file if needed.
     pub fn write(&mut self, offset: i64, data: &[u8]) -> Result<(), c_int> {
         let offset = u64::try_from(offset).map_err(|_| ffi::SQLITE_IOERR_WRITE)?;
         let end = offset + data.len() as u64;
@@ -126,7 +123,7 @@ impl TempFile {
         self.move_to_disk_if_large()?;
         match &mut self.content {
             Content::Heap(bytes) => {
-                // Small: it would be on disk otherwise.
+                // The sizes are small: a larger file would be on disk.
                 let (start, end) = (offset as usize, end as usize);
                 if bytes.len() < end {
                     bytes.resize(end, 0);
@@ -154,7 +151,6 @@ impl TempFile {
         Ok(())
     }
 
-    /// Cuts the file.
     pub fn truncate(&mut self, size: i64) -> Result<(), c_int> {
         let size = u64::try_from(size).map_err(|_| ffi::SQLITE_IOERR_TRUNCATE)?;
         if size >= self.size {

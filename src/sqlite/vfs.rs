@@ -1,44 +1,41 @@
-//! The virtual file system that SQLite runs on: a database file is a [`Snapshot`] of a
-//! [`Store`] plus the pages that the open transaction has written; every other file is temporary.
-//! This is the one file of the crate with unsafe code: SQLite's C interface is pointers.
+//! Virtual file system (VFS) that SQLite runs on. A database file is a [`Snapshot`] of a
+//! [`Store`](quire_store::pages::Store) plus the pages that the open transaction has written. Every
+//! other file is temporary.
 //!
-//! How a commit passes through, in SQLite's order of calls: `xWrite`..., `FCNTL_SYNC` (freeze:
-//! the delta is built, checked, and holds the publish permit), `xSync`, `xTruncate` (VACUUM),
-//! `FCNTL_COMMIT_PHASETWO` (publish: cannot fail), `xUnlock`. An unlock without phase two drops
-//! what was frozen: a rollback.
+//! SQLite commits with these calls, in this order: `xWrite`..., `FCNTL_SYNC`, `xSync`, `xTruncate`
+//! (VACUUM), `FCNTL_COMMIT_PHASETWO`, `xUnlock`. `FCNTL_SYNC` freezes: it builds and checks the
+//! delta and takes the publish permit. `FCNTL_COMMIT_PHASETWO` publishes, which cannot fail. An
+//! unlock without it drops the frozen delta: a rollback.
 //!
-//! Opening: a connection's [`Link`] is registered under a number, and the number is the file
-//! name that SQLite is given; a client's text never reaches `xOpen`. No shared memory is offered,
-//! so SQLite itself declines WAL.
+//! Each [`Link`] is registered under a number, and SQLite gets this number as the file name. So a
+//! client's text never reaches `xOpen`. The VFS offers no shared memory, so SQLite refuses WAL.
 //!
-//! *Invariant*: nothing here waits while the publish permit is held; `xLock` never waits; a panic
-//! never crosses into C; a main database opens only under the number of its own link, once.
+//! *Invariant*: nothing waits while the publish permit is held, and `xLock` never waits. A panic
+//! never crosses into C. A database opens once, under the number of its own link.
 #![allow(unsafe_code)]
 
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
-use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
 use rusqlite::ffi;
 
-use crate::base::planted::{Bug, planted};
-use crate::base::{Clock, limits};
-use crate::pages::{Freeze, Frozen, PagesError, Snapshot};
+use quire_base::planted::{Bug, planted};
+use quire_base::{Clock, limits};
+use quire_store::pages::{Freeze, Frozen, PagesError, Snapshot};
 
 use super::heap;
 use super::link::{Link, View};
 use super::temp::TempFile;
 
-/// The name that the VFS is registered under.
 pub const VFS_NAME: &str = "quire";
 
-/// Where the pager reads the 16 bytes that tell it whether its cache is still valid.
+/// Offset of the 16 bytes by which the pager checks its cache.
 const PROBE_OFFSET: i64 = 24;
 const PROBE_BYTES: usize = 16;
 
@@ -49,7 +46,7 @@ thread_local! {
     static CLOCK: RefCell<Option<Arc<dyn Clock>>> = const { RefCell::new(None) };
 }
 
-/// From now on SQL on this thread is told the time of `clock`, not the machine's: for simulations.
+/// Makes SQL on this thread use the time of `clock`, for simulations.
 pub fn set_thread_clock(clock: Arc<dyn Clock>) {
     CLOCK.set(Some(clock));
 }
@@ -58,35 +55,33 @@ static LINKS: LazyLock<Mutex<HashMap<u64, Arc<Link>>>> = LazyLock::new(Mutex::de
 static NEXT_LINK: AtomicU64 = AtomicU64::new(1);
 static REGISTERED: LazyLock<bool> = LazyLock::new(register);
 
-/// Makes a link openable once; returns the file name to open.
+/// Registers a link, so that SQLite can open it once. Returns its file name.
 pub fn announce(link: Arc<Link>) -> String {
     let id = NEXT_LINK.fetch_add(1, Ordering::Relaxed);
     LINKS.lock().insert(id, link);
     id.to_string()
 }
 
-/// Takes back what was announced, if nobody opened it.
+/// Removes a registered link that was not opened.
 pub fn withdraw(name: &str) {
     if let Ok(id) = name.parse::<u64>() {
         LINKS.lock().remove(&id);
     }
 }
 
-/// Registers the VFS with SQLite, once in a process. Whether that worked.
+/// Registers the VFS with SQLite, once in a process. Returns false when that failed.
 pub fn ensure_registered() -> bool {
     *REGISTERED
 }
 
-/// How many bytes of `sql` its first statement takes, with its `;`. `None` when SQLite cannot
-/// compile it.
+/// Returns the length of the first statement in `sql`. `None` if SQLite cannot compile it.
 pub fn first_statement_bytes(connection: &rusqlite::Connection, sql: &[u8]) -> Option<usize> {
     let len = c_int::try_from(sql.len()).ok()?;
     let start: *const c_char = sql.as_ptr().cast();
     let mut statement = std::ptr::null_mut();
     let mut tail = std::ptr::null();
-    // SAFETY: `sql` is `len` readable bytes for the whole call; the connection is open, and
-    // borrowed by this thread; the statement is finalized before anything else happens, null
-    // included.
+    // SAFETY: `sql` is `len` readable bytes for the whole call. The connection is open, and
+    // borrowed by this thread. The statement, which may be null, is finalized at once.
     let consumed = unsafe {
         let db = connection.handle();
         let code = ffi::sqlite3_prepare_v2(db, start, len, &raw mut statement, &raw mut tail);
@@ -99,36 +94,31 @@ pub fn first_statement_bytes(connection: &rusqlite::Connection, sql: &[u8]) -> O
     usize::try_from(consumed).ok().filter(|bytes| *bytes <= sql.len())
 }
 
-/// Gives memory that nobody uses back to the machine: the allocator keeps what a large transaction
-/// or a burst of page images has left in it. Takes some milliseconds. (It is not SQLite's; it is
-/// here because this is the one file that calls C.)
+/// Returns unused memory to the machine. The allocator keeps memory after large transactions and
+/// bursts of page images. The call takes some milliseconds.
 pub fn give_back_memory() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    // SAFETY: it takes no pointer, is safe on any thread, and leaves what is allocated alone.
+    // SAFETY: the call takes no pointer, works on any thread, and leaves allocated memory alone.
     unsafe {
         nix::libc::malloc_trim(0);
     }
 }
 
-/// What `last_insert_rowid()` says from now on.
 pub fn set_last_insert_rowid(connection: &rusqlite::Connection, rowid: i64) {
     // SAFETY: the connection is open and borrowed by this thread.
     unsafe { ffi::sqlite3_set_last_insert_rowid(connection.handle(), rowid) }
 }
 
-/// What a connection has changed since it was opened.
+/// Changes of a connection since it was opened.
 pub struct Counts {
-    /// `sqlite3_last_insert_rowid`.
     pub last_insert_rowid: i64,
-    /// `sqlite3_changes64`.
     pub changes: i64,
-    /// `sqlite3_total_changes64`.
     pub total_changes: i64,
 }
 
-/// The counts of the connection that a function is being called on.
+/// Returns the counts of the connection that calls an SQL function.
 pub fn counts_of(context: &rusqlite::functions::Context<'_>) -> rusqlite::Result<Counts> {
-    // SAFETY: the connection is only asked for its counts; nothing is prepared, run or closed.
+    // SAFETY: only the counts of the connection are read. Nothing is prepared, run or closed.
     let connection = unsafe { context.get_connection()? };
     Ok(Counts {
         last_insert_rowid: connection.last_insert_rowid(),
@@ -145,13 +135,13 @@ struct MainFile {
     level: c_int,
     snapshot: Option<Snapshot>,
     written: Option<Freeze>,
-    /// FCNTL_SYNC has passed over exactly what is in `written`.
+    /// Set after FCNTL_SYNC, until `written` changes.
     synced: bool,
-    /// What it made of that, holding the publish permit; `None` where nothing differs.
+    /// Delta of `written`, with the publish permit. `None` if no page differs.
     frozen: Option<Frozen>,
-    /// The store, version and epoch that the pager's cache belongs to.
+    /// Store, version and epoch that the pager's cache belongs to.
     cached: Option<CacheKey>,
-    /// What the pager's probe was answered last, if it holds for `cached`.
+    /// Last answer to the pager's check of its cache, if it is valid for `cached`.
     probed: Option<[u8; PROBE_BYTES]>,
 }
 
@@ -200,7 +190,7 @@ impl MainFile {
         taken.map_err(|error| self.fail(error))
     }
 
-    /// Runs `with` on the snapshot of the open transaction, or on a passing one.
+    /// Runs `with` on the snapshot of the open transaction, or else on a temporary one.
     fn with_snapshot<T>(
         &self,
         with: impl FnOnce(&Snapshot) -> Result<T, PagesError>,
@@ -219,7 +209,7 @@ impl MainFile {
         Ok((page, within))
     }
 
-    /// Reads; `false` when the file ends before, and the buffer was filled with zeros.
+    /// Reads into `out`. If the file ends before, fills the rest with zeros and returns false.
     fn read(&mut self, offset: i64, out: &mut [u8]) -> Result<bool, c_int> {
         let (page, within) = self.page_of(offset)?;
         let end = within + out.len();
@@ -243,9 +233,9 @@ impl MainFile {
         Ok(found)
     }
 
-    /// The pager asks whether its cache is valid by reading 16 bytes that every commit changes.
-    /// After a rewind another history can have the same ones: so they are inverted once whenever
-    /// the version or epoch is not the one the cache was filled from, which resets the cache.
+    /// Answers the pager's check of its cache. The pager reads 16 bytes that every commit changes.
+    /// After a rewind, another history can have the same bytes. So they are inverted once if the
+    /// cache is of another version or epoch. That resets the cache.
     fn probe(&mut self, out: &mut [u8]) -> Result<bool, c_int> {
         let now = self.snapshot.as_ref().map(|snapshot| {
             let store = Arc::as_ptr(snapshot.store()).addr();
@@ -257,7 +247,7 @@ impl MainFile {
             out.copy_from_slice(probed);
             return Ok(true);
         }
-        // Asked when a transaction begins: nothing is written yet.
+        // SQLite checks at the start of a transaction, when nothing is written yet.
         let within = PROBE_OFFSET as usize;
         if !self.with_snapshot(|snapshot| snapshot.read(1, within, out))? {
             out.fill(0);
@@ -279,7 +269,7 @@ impl MainFile {
             return Err(ffi::SQLITE_IOERR_WRITE);
         }
         if data.len() != self.link.page_size() {
-            return Err(self.fail(PagesError::Refused("a write that is not one whole page")));
+            return Err(self.fail(PagesError::Refused("SQLite did not write one whole page")));
         }
         self.thaw();
         let bytes_max = self.link.transaction_bytes_max();
@@ -293,7 +283,6 @@ impl MainFile {
         Ok(())
     }
 
-    /// What the open transaction has written.
     fn written(&mut self) -> Result<&mut Freeze, c_int> {
         if self.written.is_none() {
             let page_count = self.page_count()?;
@@ -318,8 +307,8 @@ impl MainFile {
         Ok(())
     }
 
-    /// The file changes after FCNTL_SYNC: the commit failed elsewhere (a full temporary disk) and
-    /// SQLite plays the old pages back. What was frozen is not what will be published.
+    /// Drops the frozen delta because the file changes after FCNTL_SYNC. SQLite writes old pages
+    /// back when the commit fails elsewhere, such as on a full temporary disk.
     fn thaw(&mut self) {
         self.synced = false;
         self.frozen = None;
@@ -336,9 +325,8 @@ impl MainFile {
     fn lock(&mut self, level: c_int) -> Code {
         if self.level == ffi::SQLITE_LOCK_NONE && level >= ffi::SQLITE_LOCK_SHARED {
             let snapshot = self.take_snapshot()?;
-            // Only now: a rewind between the two would give a snapshot of the next epoch to a
-            // connection that knows the schema of the one that ended, and with that noted as what
-            // it holds nobody would ever see the difference again.
+            // This check must follow the snapshot. A rewind between the two would otherwise go
+            // unnoticed. The snapshot would then be of a newer epoch than the connection's schema.
             if !self.link.stands() {
                 return Err(self.fail(PagesError::Rewound));
             }
@@ -365,48 +353,50 @@ impl MainFile {
 
     fn unlock(&mut self, level: c_int) {
         if level <= ffi::SQLITE_LOCK_SHARED && self.level >= ffi::SQLITE_LOCK_RESERVED {
-            // Not published: a rollback.
+            // Pages that are still here were not published: this is a rollback.
             self.thaw();
             self.written = None;
         }
         if level == ffi::SQLITE_LOCK_NONE {
-            self.link.let_go();
+            self.link.transaction_ended();
             self.snapshot = None;
         }
         self.level = level;
     }
 
-    /// FCNTL_SYNC: the transaction is complete; from here on it can only be published or dropped.
+    /// Handles FCNTL_SYNC: from here on the transaction can only be published or dropped.
     fn freeze(&mut self) -> Code {
-        // A rollback syncs what it played back: the permit must be free before it is taken again.
+        // SQLite also syncs after it has written old pages back. The old permit must be free before
+        // this call takes a new one.
         self.thaw();
         let (Some(written), Some(snapshot)) = (&mut self.written, &self.snapshot) else {
             return Ok(());
         };
         // VACUUM announces in page 1 the size that it will cut the file to.
         let written_count = written.page_count();
-        let announced = written.announce().map_err(PagesError::from).and_then(|()| {
-            if written.page_count() > written_count {
-                let refused = "the page count in the header is beyond the file";
-                return Err(PagesError::Refused(refused));
-            }
-            Ok(())
-        });
+        let announced =
+            written.take_page_count_from_header().map_err(PagesError::from).and_then(|()| {
+                if written.page_count() > written_count {
+                    let refused = "the page count in the header exceeds the file";
+                    return Err(PagesError::Refused(refused));
+                }
+                Ok(())
+            });
         let frozen = announced.and_then(|()| snapshot.store().freeze(snapshot, written));
         self.frozen = frozen.map_err(|error| self.fail(error))?;
         self.synced = true;
         Ok(())
     }
 
-    /// FCNTL_COMMIT_PHASETWO: fails only by a bug, which ends the node. Without FCNTL_SYNC before it
-    /// there is nothing to do.
+    /// Handles FCNTL_COMMIT_PHASETWO. Only a bug can make it fail, and the node then ends. Without
+    /// FCNTL_SYNC before it, there is nothing to publish.
     fn publish(&mut self) -> Code {
         if self.written.is_some() && !self.synced {
-            self.link.stop_node("a transaction commits what was never frozen");
+            self.link.stop_node("SQLite committed a transaction without FCNTL_SYNC");
             return Err(ffi::SQLITE_IOERR);
         }
         (self.written, self.synced) = (None, false);
-        // Pages that were written but equal to the old ones replicate nothing.
+        // There is no delta if the written pages equal the old ones.
         let Some(frozen) = self.frozen.take() else { return Ok(()) };
         let Some(store) = self.snapshot.as_ref().map(|s| s.store().clone()) else { return Ok(()) };
         let (snapshot, waiting) = store.publish(frozen);
@@ -421,17 +411,17 @@ impl MainFile {
 
 // ---- SQLite's interface
 
-/// What SQLite allocates for an open file; the first field is SQLite's own.
+/// Memory that SQLite allocates for an open file. The first field is SQLite's own.
 #[repr(C)]
 struct RawFile {
     base: ffi::sqlite3_file,
     file: *mut File,
 }
 
-/// The file behind SQLite's pointer.
+/// Returns the file behind SQLite's pointer.
 ///
 /// # Safety
-/// `raw` must be a file that [`x_open`] opened and [`x_close`] has not closed; SQLite calls the
+/// `raw` must be a file that [`x_open`] opened and [`x_close`] has not closed. SQLite calls the
 /// methods of one file from one thread at a time.
 unsafe fn file<'a>(raw: *mut ffi::sqlite3_file) -> &'a mut File {
     // SAFETY: by the contract above `file` points to the box that x_open leaked.
@@ -443,7 +433,9 @@ fn guard(call: impl FnOnce() -> Code) -> c_int {
         Ok(Ok(())) => ffi::SQLITE_OK,
         Ok(Err(code)) => code,
         Err(_) => {
-            tracing::error!("a panic in the virtual file system; the statement fails");
+            tracing::error!(
+                "the virtual file system panicked, and the statement fails: this is a bug"
+            );
             ffi::SQLITE_INTERNAL
         }
     }
@@ -456,8 +448,8 @@ unsafe extern "C" fn x_open(
     flags: c_int,
     flags_out: *mut c_int,
 ) -> c_int {
-    // SAFETY: SQLite hands over szOsFile bytes for `raw`, a null or NUL-terminated `name`, and a
-    // null or valid `flags_out`. A null pMethods tells it not to close a file that did not open.
+    // SAFETY: SQLite passes szOsFile bytes for `raw`, a null or NUL-terminated `name`, and a null
+    // or valid `flags_out`. A null pMethods tells SQLite not to close a file that did not open.
     unsafe { (*raw).pMethods = std::ptr::null() };
     guard(|| {
         let opened = if flags & ffi::SQLITE_OPEN_MAIN_DB != 0 && !name.is_null() {
@@ -467,14 +459,14 @@ unsafe extern "C" fn x_open(
             let link = id.and_then(|id| LINKS.lock().remove(&id));
             File::Main(Box::new(MainFile::new(link.ok_or(ffi::SQLITE_CANTOPEN)?)))
         } else if flags & ffi::SQLITE_OPEN_MAIN_JOURNAL != 0 {
-            // It is of use to its own connection only.
+            // Only its own connection uses the journal.
             File::Temp(TempFile::new(limits::JOURNAL_HEAP_BYTES_MAX))
         } else if name.is_null() {
             File::Temp(TempFile::new(limits::TEMP_HEAP_BYTES_MAX))
         } else {
             return Err(ffi::SQLITE_CANTOPEN);
         };
-        // SAFETY: as above; the box is given back in x_close.
+        // SAFETY: as above. x_close frees the box.
         unsafe {
             (*raw.cast::<RawFile>()).file = Box::into_raw(Box::new(opened));
             (*raw).pMethods = &raw const METHODS;
@@ -488,7 +480,7 @@ unsafe extern "C" fn x_open(
 
 unsafe extern "C" fn x_close(raw: *mut ffi::sqlite3_file) -> c_int {
     guard(|| {
-        // SAFETY: the box of x_open, given back exactly once.
+        // SAFETY: this is the box of x_open, and it is freed once.
         unsafe {
             drop(Box::from_raw((*raw.cast::<RawFile>()).file));
             (*raw).pMethods = std::ptr::null();
@@ -543,7 +535,7 @@ unsafe extern "C" fn x_truncate(raw: *mut ffi::sqlite3_file, size: i64) -> c_int
 }
 
 unsafe extern "C" fn x_sync(_: *mut ffi::sqlite3_file, _: c_int) -> c_int {
-    // Durability is the Raft log's.
+    // The Raft log makes commits durable.
     ffi::SQLITE_OK
 }
 
@@ -583,7 +575,7 @@ unsafe extern "C" fn x_unlock(raw: *mut ffi::sqlite3_file, level: c_int) -> c_in
 
 unsafe extern "C" fn x_check_reserved_lock(raw: *mut ffi::sqlite3_file, out: *mut c_int) -> c_int {
     guard(|| {
-        // A hot journal is what SQLite would look for; there is none, ever.
+        // SQLite asks this when it looks for a hot journal. There is never one.
         // SAFETY: the file is open and SQLite's pointer is valid.
         unsafe {
             *out = match file(raw) {
@@ -610,7 +602,7 @@ unsafe extern "C" fn x_file_control(
             ffi::SQLITE_FCNTL_COMMIT_PHASETWO => {
                 let link = main.link.clone();
                 catch_unwind(AssertUnwindSafe(|| main.publish())).unwrap_or_else(|_| {
-                    // Nobody knows whether the store has committed.
+                    // The store may have committed or not.
                     link.stop_node("publishing a transaction panicked");
                     Err(ffi::SQLITE_IOERR)
                 })
@@ -663,7 +655,7 @@ unsafe extern "C" fn x_access(
     _: c_int,
     out: *mut c_int,
 ) -> c_int {
-    // No journal, no WAL: nothing lies beside a database.
+    // A database never has a journal or a WAL file.
     // SAFETY: SQLite's pointer is valid.
     unsafe { *out = 0 };
     ffi::SQLITE_OK
@@ -689,13 +681,13 @@ unsafe extern "C" fn x_full_pathname(
     })
 }
 
-/// SQLite's busy handler sleeps between its attempts to lock a file. Nothing here waits: who has
-/// not got the write slot is told so at once, and waits for it outside of SQLite.
+/// Returns at once. SQLite's busy handler calls it between attempts to lock a file. A session waits
+/// for the write slot outside of SQLite.
 unsafe extern "C" fn x_sleep(_: *mut ffi::sqlite3_vfs, microseconds: c_int) -> c_int {
     microseconds
 }
 
-/// What CURRENT_TIMESTAMP and its like are made from.
+/// Returns the time for CURRENT_TIMESTAMP and similar functions.
 unsafe extern "C" fn x_current_time_int64(
     _: *mut ffi::sqlite3_vfs,
     out: *mut ffi::sqlite3_int64,
@@ -705,18 +697,18 @@ unsafe extern "C" fn x_current_time_int64(
         let unix: Duration =
             CLOCK.with_borrow(|clock| clock.as_ref().map_or_else(machine, |clock| clock.unix()));
         let since_epoch = i64::try_from(unix.as_millis()).unwrap_or_default();
-        // SAFETY: SQLite hands over a valid place for the time.
+        // SAFETY: SQLite passes a valid pointer for the time.
         unsafe { *out = EPOCH_JULIAN_MS + since_epoch };
         Ok(())
     })
 }
 
-/// Registers the VFS, with randomness from SQLite's own.
+/// Registers the VFS. Its randomness comes from SQLite's own VFS.
 fn register() -> bool {
-    // Before SQLite's first use. A node works without it.
+    // This must come before SQLite's first use. A node also works without the allocator.
     let _ = heap::ensure_installed();
-    // SAFETY: sqlite3_vfs_find returns null or a VFS that lives as long as the process; the
-    // structure that is registered is leaked, so it does too.
+    // SAFETY: sqlite3_vfs_find returns null or a VFS that is valid until the process ends. The
+    // registered structure is leaked, so it stays valid, too.
     unsafe {
         let own = ffi::sqlite3_vfs_find(std::ptr::null());
         if own.is_null() {
@@ -735,7 +727,7 @@ fn register() -> bool {
         vfs.xRandomness = (*own).xRandomness;
         vfs.xSleep = Some(x_sleep);
         vfs.xCurrentTime = (*own).xCurrentTime;
-        // The one that SQLite asks, of a VFS that has both.
+        // SQLite prefers this function to `xCurrentTime`.
         vfs.xCurrentTimeInt64 = Some(x_current_time_int64);
         vfs.xGetLastError = (*own).xGetLastError;
         let leaked = Box::into_raw(Box::new(vfs));

@@ -1,13 +1,12 @@
-//! A disk that calls back before reads and writes of a database's file, so that a test can do
-//! something exactly there.
+//! A disk that calls a test's function before each use of a database's file.
 
 use std::io;
 use std::sync::Arc;
 use std::sync::Mutex;
 
-use quire::disk::{Disk, DiskFile, FakeDisk, SqliteLock};
+use quire_disk::{Disk, DiskFile, SqliteLock};
+use quire_fake_disk::FakeDisk;
 
-/// What is about to happen to a `databases/NAME.db`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
     Read(u64),
@@ -35,7 +34,7 @@ impl HookDisk {
         HookDisk { inner, hook: Arc::default() }
     }
 
-    /// From now on `call` is called, but not for what it does itself.
+    /// Sets the function. The disk does not call it for operations of the function itself.
     pub fn set(&self, call: impl FnMut(Event) + Send + 'static) {
         *self.hook.lock().unwrap() = Some(Box::new(call));
     }

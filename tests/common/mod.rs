@@ -1,28 +1,25 @@
-//! Two members without a network: what one publishes is applied on both, in order, as Raft would
-//! have it. Tests take leadership away, hold deltas back, cut the power and look at both copies.
+//! Two members without a network: both apply the leader's deltas in order, as under Raft. Tests
+//! change the leader, delay deltas, cut the power and compare both copies.
 #![allow(dead_code)]
 
 pub mod hook;
 
 use std::sync::Arc;
 
-use quire::base::DatabaseName;
-use quire::codec;
-use quire::disk::{Disk, FakeDisk};
-use quire::log::LogId;
-use quire::pages::catalog::Applied;
-use quire::pages::delta::DeltaHeader;
-use quire::pages::store::{ApplyOutcome, Outgoing, Place};
-use quire::pages::{Catalog, PagesError, Part, Snapshot, Store};
 use quire::sqlite::{
     Cancel, Columns, Connection, ConnectionOptions, Ran, RowSink, SqlError, Surplus, TempSpace,
     Value, ValueRef, View,
 };
+use quire_base::{DatabaseName, codec};
+use quire_disk::Disk;
+use quire_fake_disk::FakeDisk;
+use quire_store::log::LogId;
+use quire_store::pages::{
+    Applied, ApplyOutcome, Catalog, DeltaHeader, Outgoing, PagesError, Part, Place, Snapshot, Store,
+};
 
-/// The database of most tests.
 pub const NAME: &str = "db";
 
-/// One member's data directory and what is opened from it.
 pub struct Member {
     pub disk: FakeDisk,
     pub catalog: Catalog,
@@ -30,12 +27,12 @@ pub struct Member {
 }
 
 impl Member {
-    /// A member with one empty database.
+    /// Creates a member with one empty database.
     pub fn new(disk: FakeDisk, page_size: usize) -> Member {
         Member::on(disk.clone(), Arc::new(disk), page_size)
     }
 
-    /// As [`Member::new`], its files opened through a hook.
+    /// Like [`Member::new`], but a hook sees each use of its files.
     pub fn hooked(page_size: usize) -> (Member, hook::HookDisk) {
         let disk = FakeDisk::unrecorded();
         let hooked = hook::HookDisk::new(disk.clone());
@@ -50,14 +47,13 @@ impl Member {
         Member { disk, catalog, store }
     }
 
-    /// What a new process finds on the disk.
+    /// Opens a disk as a new process does.
     pub fn open(disk: FakeDisk) -> Member {
         let catalog = Catalog::open(Arc::new(disk.clone())).unwrap();
         let store = catalog.by_id(1).unwrap();
         Member { disk, catalog, store }
     }
 
-    /// Applies a committed delta as entry `index`.
     pub fn apply(&self, outgoing: &Outgoing, index: u64) -> ApplyOutcome {
         let mut applied = self.catalog.applied();
         let outcome = apply(&self.store, outgoing, index);
@@ -65,13 +61,11 @@ impl Member {
         outcome
     }
 
-    /// What a checkpoint covers.
     pub fn checkpoint(&self) -> Applied {
         self.catalog.checkpoint().unwrap()
     }
 }
 
-/// Applies a delta to a store.
 pub fn apply(store: &Store, outgoing: &Outgoing, index: u64) -> ApplyOutcome {
     let place = Place { index, ordinal: 1 };
     let Some((parts, number)) = &outgoing.part else {
@@ -84,12 +78,10 @@ pub fn apply(store: &Store, outgoing: &Outgoing, index: u64) -> ApplyOutcome {
     store.apply_part(&part, place, &Applied::default()).unwrap()
 }
 
-/// A leader and a follower that only applies deltas.
 pub struct Replicas {
     pub space: Arc<TempSpace>,
     pub leader: Member,
     pub follower: Member,
-    /// The last entry.
     pub index: u64,
     pub transaction_bytes_max: u64,
 }
@@ -119,24 +111,24 @@ impl Replicas {
         }
     }
 
-    /// A session's own connection to the leader's head, holding the write slot.
+    /// Opens a session's own connection to the leader's head, with the write slot.
     pub fn writer(&self) -> Connection {
         let connection = self.connect(&self.leader.store, View::Head, false);
         connection.link().allow_write(true);
         connection
     }
 
-    /// A session's own connection to the leader's head, without the write slot.
+    /// Opens a session's own connection to the leader's head, without the write slot.
     pub fn deferred(&self) -> Connection {
         self.connect(&self.leader.store, View::Head, false)
     }
 
-    /// A connection that sessions share, at the applied version.
+    /// Opens a connection that sessions share, at the applied version.
     pub fn reader(&self, store: &Arc<Store>) -> Connection {
         self.connect(store, View::Applied, true)
     }
 
-    /// A session's own connection at the applied version.
+    /// Opens a session's own connection at the applied version.
     pub fn own_reader(&self, store: &Arc<Store>) -> Connection {
         self.connect(store, View::Applied, false)
     }
@@ -145,13 +137,11 @@ impl Replicas {
         Connection::open(store.clone(), &self.options(view, shared)).unwrap()
     }
 
-    /// Commits what the leader published, on both, and compares them.
     pub fn replicate(&mut self) {
         self.commit();
         self.compare();
     }
 
-    /// Commits what the leader published, on both.
     pub fn commit(&mut self) {
         while let Some(outgoing) = self.leader.store.take_outgoing() {
             self.index += 1;
@@ -163,7 +153,6 @@ impl Replicas {
         }
     }
 
-    /// Both members hold the same, and it is sound.
     pub fn compare(&self) {
         let (leader, follower) = (&self.leader.store, &self.follower.store);
         assert_eq!(leader.applied(), follower.applied());
@@ -175,20 +164,20 @@ impl Replicas {
         }
     }
 
-    /// What a query answers on both members, which must be the same.
+    /// Returns the rows of a query, which must be equal on both members.
     pub fn both(&self, sql: &str) -> Vec<Vec<String>> {
         let leader = query(&self.reader(&self.leader.store), sql);
         assert_eq!(leader, query(&self.reader(&self.follower.store), sql));
         leader
     }
 
-    /// The first value that a query answers, on both members.
+    /// Returns the first value of a query, which must be equal on both members.
     pub fn one(&self, sql: &str) -> String {
         self.both(sql).swap_remove(0).swap_remove(0)
     }
 }
 
-/// A snapshot and what it must show for as long as it lives.
+/// A snapshot and the pages that it must show.
 pub struct Reader {
     pub snapshot: Snapshot,
     pub pages: Vec<Vec<u8>>,
@@ -216,7 +205,6 @@ fn contents(snapshot: &Snapshot) -> Result<Vec<Vec<u8>>, PagesError> {
     Ok(pages)
 }
 
-/// Rows as text.
 #[derive(Default)]
 pub struct Collected(pub Vec<Vec<String>>);
 
@@ -241,7 +229,6 @@ fn show(value: &ValueRef<'_>) -> String {
     }
 }
 
-/// Runs each statement of `sql`.
 pub fn try_run(
     connection: &Connection,
     sql: &str,
@@ -250,7 +237,7 @@ pub fn try_run(
     let mut rows = Collected::default();
     let mut rest = sql;
     let mut ran = Ran::default();
-    while !quire::base::sql::is_blank(rest) {
+    while !quire_base::sql::is_blank(rest) {
         let bytes = connection.first_statement_bytes(rest);
         ran =
             connection.run(&rest[..bytes], params, Surplus::Kept, &Cancel::default(), &mut rows)?;
@@ -267,12 +254,10 @@ pub fn query(connection: &Connection, sql: &str) -> Vec<Vec<String>> {
     try_run(connection, sql, &[]).unwrap().1.0
 }
 
-/// The first value of the first row.
 pub fn one(connection: &Connection, sql: &str) -> String {
     query(connection, sql).swap_remove(0).swap_remove(0)
 }
 
-/// The error of a statement that must fail.
 pub fn fails(connection: &Connection, sql: &str) -> SqlError {
     match try_run(connection, sql, &[]) {
         Ok(_) => panic!("this must fail: {sql}"),
@@ -280,12 +265,11 @@ pub fn fails(connection: &Connection, sql: &str) -> SqlError {
     }
 }
 
-/// Numbers 1 to `count` in a column `i` of a table expression `c`.
+/// Returns the SQL of a table `c` with the numbers 1 to `count` in its column `i`.
 pub fn numbers(count: usize) -> String {
     format!("WITH RECURSIVE c(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM c WHERE i<{count}) ")
 }
 
-/// What lies in a file of a disk.
 pub fn file(disk: &FakeDisk, path: &str) -> Vec<u8> {
     assert!(disk.exists(path).unwrap(), "{path}");
     disk.bytes(path).unwrap()

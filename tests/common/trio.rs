@@ -1,8 +1,7 @@
-//! Three whole nodes in this process and on this one thread: no lane and no pool has a thread of
-//! its own, connections are pipes in memory that can be cut, disks are recording ones, and the
-//! clock stands still for as long as anybody has something to do.
+//! Three whole nodes on one thread. Jobs run inline, connections are pipes in memory that a test
+//! can cut, and disks are fake. The clock moves only while no task has work.
 
-// Each test uses a part of it.
+// Each test uses only a part of this module.
 #![allow(dead_code)]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,14 +12,14 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use quire::base::{Clock, DatabaseName, Env, Executor, NodeId, SplitMix};
-use quire::disk::FakeDisk;
-use quire::driver::{Client, Dial, Options, Stream};
 use quire::member::Member;
 use quire::node::{Config, Node, NodeError, Surroundings};
-use quire::pages::Store;
 use quire::raft::connection::{Dialer, PeerStream};
 use quire::server::Listener;
+use quire_base::{Clock, DatabaseName, Env, Executor, NodeId, SplitMix};
+use quire_client::{Client, Dial, Options, Stream};
+use quire_fake_disk::FakeDisk;
+use quire_store::pages::Store;
 use tokio::io::{DuplexStream, copy_bidirectional, duplex};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -28,10 +27,8 @@ use tokio::time::{Instant, sleep};
 
 const PIPE_BYTES: usize = 64 << 10;
 
-/// How long anything may take, by the clock that stands still.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The clock of the runtime, which a test has stopped.
 pub struct Stopped(pub Instant);
 
 impl Clock for Stopped {
@@ -44,13 +41,12 @@ impl Clock for Stopped {
     }
 }
 
-/// The pipes between nodes, and from clients to nodes.
 #[derive(Default)]
 pub struct Net {
     doors: Mutex<BTreeMap<String, mpsc::Sender<Box<dyn PeerStream>>>>,
-    /// Nodes that their peers cannot reach, nor they them.
+    /// Nodes without a connection to their peers.
     cut: Mutex<BTreeSet<String>>,
-    /// Between peers.
+    /// Pipes between peers: from, to, and the copying task.
     pipes: Mutex<Vec<(String, String, JoinHandle<()>)>>,
 }
 
@@ -74,7 +70,7 @@ impl Net {
         let door = self.doors.lock().get(to).cloned().ok_or_else(refused)?;
         door.try_send(Box::new(far)).map_err(|_| refused())?;
         let pipe = tokio::spawn(async move {
-            // Ends with either side.
+            // Ends when either side closes.
             let _ = copy_bidirectional(&mut a, &mut b).await;
         });
         if let Some(from) = from {
@@ -83,7 +79,7 @@ impl Net {
         Ok(near)
     }
 
-    /// Cuts a node off from its peers; clients still reach it.
+    /// Cuts a node off from its peers. Clients still reach the node.
     pub fn cut(&self, address: &str) {
         self.cut.lock().insert(address.to_owned());
         self.pipes.lock().retain(|(from, to, pipe)| {
@@ -100,7 +96,6 @@ impl Net {
     }
 }
 
-/// The way from one node to its peers.
 pub struct From(Arc<Net>, String);
 
 impl Dialer for From {
@@ -110,7 +105,6 @@ impl Dialer for From {
     }
 }
 
-/// The way from a client.
 pub struct Outside(pub Arc<Net>);
 
 impl Dial for Outside {
@@ -123,13 +117,12 @@ impl Dial for Outside {
     }
 }
 
-/// Three nodes, or as many as there are disks.
+/// One node for each disk, usually three.
 pub struct Trio {
     pub net: Arc<Net>,
     pub clock: Arc<Stopped>,
     pub disks: BTreeMap<NodeId, FakeDisk>,
     pub nodes: BTreeMap<NodeId, Node>,
-    /// What is not as by default in each node's configuration.
     pub configure: fn(&mut Config),
 }
 
@@ -147,14 +140,14 @@ impl Trio {
         trio
     }
 
-    /// Nodes that do not run yet, by their disks.
+    /// Prepares nodes on their disks without starting them.
     pub fn on(disks: BTreeMap<NodeId, FakeDisk>) -> Trio {
         let clock = Arc::new(Stopped(Instant::now()));
         let (net, nodes) = (Arc::default(), BTreeMap::new());
         Trio { net, clock, disks, nodes, configure: |_| {} }
     }
 
-    /// Waits until as many vote as there are disks.
+    /// Waits until each disk's node votes.
     pub async fn all_vote(&self) {
         until("all to vote", || {
             let member = self.nodes.values().find(|node| node.member().leading_term().is_ok())?;
@@ -165,19 +158,17 @@ impl Trio {
         .await;
     }
 
-    /// Starts a node on what its disk has.
     pub async fn run(&mut self, id: NodeId) {
         self.try_run(id).await.unwrap();
     }
 
-    /// The same; why it did not start, if it did not.
     pub async fn try_run(&mut self, id: NodeId) -> Result<(), NodeError> {
         let started = self.start_of(id).await?;
         self.nodes.insert(id, started);
         Ok(())
     }
 
-    /// A node that starts, beside others.
+    /// Returns the start of a node as a future, which a test can run next to other work.
     pub fn start_of(&self, id: NodeId) -> BoxFuture<'static, Result<Node, NodeError>> {
         let join = if id == 1 { vec![] } else { (1..=3).map(address).collect() };
         let mut config = Config {
@@ -216,7 +207,6 @@ impl Trio {
         Client::new((1..=3).map(address), self.options()).unwrap()
     }
 
-    /// A client's options, with the way to these nodes.
     pub fn options(&self) -> Options {
         let dial = Arc::new(Outside(self.net.clone()));
         Options { dial, random: Arc::new(SplitMix::new(7)), ..Options::default() }
@@ -226,7 +216,6 @@ impl Trio {
         self.nodes[&id].member()
     }
 
-    /// The node that takes writes.
     pub async fn leader(&self) -> NodeId {
         until("a leader", || {
             let leads = |node: &&Node| node.member().leading_term().is_ok();
@@ -239,7 +228,7 @@ impl Trio {
         self.member(id).catalog().by_name(&shop()).unwrap()
     }
 
-    /// Waits until all have applied the same version, and it is the same to the byte.
+    /// Waits until all nodes have applied the same version, and checks that their copies are equal.
     pub async fn agree(&self) {
         until("all to have applied the same", || {
             let mut points = self.nodes.keys().map(|id| {
@@ -255,7 +244,7 @@ impl Trio {
         assert_eq!(digests.len(), 1);
     }
 
-    /// Cuts the leader off, nobody else campaigning, until its lease has run out. It still leads.
+    /// Cuts the leader off until its lease has run out. It still leads: no other node may campaign.
     pub async fn without_a_lease(&self, leader: NodeId) -> u64 {
         let term = self.member(leader).leading_term().unwrap();
         for id in self.nodes.keys().filter(|id| **id != leader) {
@@ -279,7 +268,7 @@ pub async fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
         if let Some(found) = look() {
             return found;
         }
-        assert!(Instant::now() < deadline, "waited in vain for {what}");
+        assert!(Instant::now() < deadline, "timed out while waiting for {what}");
         sleep(Duration::from_millis(5)).await;
     }
 }

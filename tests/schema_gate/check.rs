@@ -1,21 +1,22 @@
-//! EnsureSchema where its database fails, and what it says then.
+//! EnsureSchema with a failing database, and its error messages.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use quire::cluster::{
+use quire_client::params;
+use quire_client::{MemoryStore, Options, ServerStore, Value};
+use quire_disk::Disk;
+use quire_fake_disk::{FakeDisk, Fault};
+use quire_schema::{
     Cluster, Database, DatabaseErrorKind, Error, Local, Opener, RETRIES_MAX, RETRY_DELAY, Schema,
     SchemaProvider, StandardSchema, Status, Update, count,
 };
-use quire::disk::{Disk, FakeDisk, Fault};
-use quire::driver::{MemoryStore, Options, ServerStore, Value};
-use quire::params;
 
 use crate::support::{
     Awake, Fixed, On, Scripted, add_node, builder, dir, execute, migrate, module, nodes, tables,
 };
 
-/// A cluster at level (2, 1) over a database whose calls can be made to fail.
+/// Returns a cluster at level (2, 1) over a database with scripted errors.
 fn over(database: &Arc<Scripted>) -> (Cluster, Arc<Awake>) {
     let sleeper = Arc::new(Awake::default());
     let database: Arc<dyn Database> = database.clone();
@@ -27,7 +28,7 @@ async fn ensure(database: &Arc<Scripted>) -> Result<Status, String> {
     ensured.map_err(|error| error.to_string())
 }
 
-/// At schema 2, with one row.
+/// Returns a database at schema 2 with one row in `nodes`.
 async fn with_row(address: &str, level: (u64, u64)) -> Arc<Scripted> {
     let database = Arc::new(Scripted::new());
     migrate(&*database).await;
@@ -48,7 +49,7 @@ impl Opener for Failing {
     }
 }
 
-/// Opening asks nobody, may be done again, and leaves the old handle where it fails.
+/// Opening makes no call and can be repeated. After a failure the old handle remains.
 #[tokio::test]
 async fn open() {
     let store = || Arc::new(MemoryStore::default());
@@ -80,8 +81,7 @@ async fn the_provider() {
     assert!(twice.schema_version().is_err());
 }
 
-/// The order of what happens on a fresh database: all of the migration in one transaction, then
-/// the first row in another.
+/// A fresh database gets the whole migration in one transaction, and the first row in another.
 #[tokio::test]
 async fn the_order_of_calls() {
     let database = Arc::new(Scripted::new());
@@ -107,7 +107,7 @@ async fn the_order_of_calls() {
     assert_eq!(nodes(&*database).await, ["0.0.0.0|2|1"]);
 }
 
-/// The original retried what would never succeed, eleven times, and took what might for success.
+/// The original program retried only permanent errors, and took transient ones for success.
 #[tokio::test]
 async fn only_transient_errors_are_retried() {
     use DatabaseErrorKind::{Busy, Lost, NoLeader, OutcomeUnknown, Refused};
@@ -124,7 +124,7 @@ async fn only_transient_errors_are_retried() {
         assert_eq!(sleeper.pauses(), vec![Duration::from_millis(250); calls - 1]);
     }
     assert_eq!((RETRIES_MAX, RETRY_DELAY), (10, Duration::from_millis(250)));
-    // One that goes away is no error at all.
+    // A short transient error does not reach the caller.
     let database = Arc::new(Scripted::new());
     database.fail(On::Sql("CREATE TABLE nodes"), 3, Lost, "the leader went away");
     database.fail(On::Commit, 2, Busy, "database is locked");
@@ -132,7 +132,7 @@ async fn only_transient_errors_are_retried() {
     assert_eq!(nodes(&*database).await, ["0.0.0.0|2|1"]);
 }
 
-/// A commit whose answer is lost: whether it was executed or not, the next try finds out.
+/// The answer of a commit is lost. The next attempt finds out if the commit happened.
 #[tokio::test]
 async fn an_unknown_outcome_is_resolved() {
     for on in [On::Commit, On::Committed] {
@@ -159,7 +159,7 @@ async fn the_initial_row_fails() {
         database.refuse(on, "boom");
         assert_eq!(ensure(&database).await, Err(expected.to_owned()));
         assert!(nodes(&*database).await.is_empty());
-        // The original was stuck for good here: the schema was there, and no row.
+        // The original program never recovered here, because the schema existed without a row.
         assert_eq!(ensure(&database).await, Ok(Status::Ready));
         assert_eq!(nodes(&*database).await, ["0.0.0.0|2|1"]);
     }
@@ -168,11 +168,10 @@ async fn the_initial_row_fails() {
     database.refuse(On::Rollback, "worse");
     let merged = "boom; and the rollback failed: worse".to_owned();
     assert_eq!(ensure(&database).await, Err(merged));
-    // The second begin, the second commit.
     for on in [On::Begin, On::Commit] {
         let database = Arc::new(Scripted::new());
         migrate(&*database).await;
-        // The first transaction only looks; the fault is for the one after it.
+        // The first transaction only reads, so the error is for the second.
         database.script.skip_one(on, "boom");
         assert_eq!(ensure(&database).await, Err("boom".to_owned()), "{on:?}");
         assert!(nodes(&*database).await.is_empty());
@@ -219,11 +218,11 @@ async fn the_check_fails() {
         assert_eq!(ensure(&database).await, Err(expected));
         assert_eq!(nodes(&*database).await, ["1|1|0"], "rolled back");
     }
-    // A row that is no level.
+    // A row without a valid level.
     let database = with_row("1", (2, 1)).await;
     database.answer("WHERE nodes.pending = 0", vec![text()]);
     assert!(ensure(&database).await.unwrap_err().starts_with(versions));
-    // This address is nobody's.
+    // No row has this node's address.
     let database = with_row("2", (2, 1)).await;
     assert_eq!(ensure(&database).await, Err(format!("{update}updated 0 rows instead of 1")));
 }
@@ -235,10 +234,10 @@ async fn check_with_current_equal_zero() {
     let before_commit: Vec<String> =
         database.calls().into_iter().take_while(|call| call != "COMMIT").collect();
     let asks = |call: &&String| call.contains("FROM nodes") || call.contains("UPDATE nodes");
-    assert_eq!(before_commit.iter().find(asks), None, "nobody is asked");
+    assert_eq!(before_commit.iter().find(asks), None, "the table nodes was used");
 }
 
-/// A database of one node that is not clustered, in a file, with a table of its own.
+/// A database file of one node without a cluster, with a table of its own.
 struct Alone {
     _dir: tempfile::TempDir,
     database: Arc<Scripted>,
@@ -272,7 +271,6 @@ impl Alone {
         cluster.ensure_schema("1", dir()).await.map_err(|error| error.to_string())
     }
 
-    /// The tables of the copy.
     fn copied(&self) -> Vec<String> {
         let path = self.path.with_extension("copied");
         std::fs::write(&path, self.disk.bytes("global.bak").unwrap()).unwrap();
@@ -286,8 +284,7 @@ impl Alone {
     }
 }
 
-/// The copy is the database of before; an older copy is replaced; nothing is copied
-/// where nothing changes.
+/// The copy has the state before the migration. Without a migration there is no copy.
 #[tokio::test]
 async fn backup() {
     let alone = alone().await;
@@ -295,7 +292,7 @@ async fn backup() {
     let before = std::fs::read(&alone.path).unwrap();
     assert!(!alone.disk.exists("global.bak").unwrap());
     assert_eq!(alone.ensure(2).await, Ok(Status::Ready));
-    // But for SQLite's own counters in the header.
+    // Equal except for SQLite's counters in the header.
     let copy = alone.disk.bytes("global.bak").unwrap();
     assert!(copy.len() == before.len() && copy[100..] == before[100..]);
     assert_eq!(alone.database.count("COPY"), 1, "once for both updates");
@@ -309,11 +306,11 @@ async fn backup() {
 #[tokio::test]
 async fn backup_before_a_patch_and_before_a_fresh_schema() {
     let mut alone = alone().await;
-    quire::disk::replace(&alone.disk, "patch.global.sql", b"DROP TABLE precious").unwrap();
+    quire_disk::replace(&alone.disk, "patch.global.sql", b"DROP TABLE precious").unwrap();
     assert_eq!(alone.ensure(0).await, Ok(Status::Ready));
     assert!(alone.copied().contains(&"precious".to_owned()));
     assert!(!tables(&*alone.database).await.contains(&"precious".to_owned()));
-    // An application's database of before the gate.
+    // A database that is older than the gate.
     let path = alone.path.with_extension("old");
     let old = Local::open(&path, Duration::ZERO).unwrap();
     execute(&old, "CREATE TABLE older(x)").await;
@@ -353,7 +350,7 @@ async fn the_hook_fails() {
         ),
     ] {
         let alone = alone().await;
-        // The check asks the same before: its answer is the true one.
+        // The check runs the same query earlier, and gets the true answer.
         alone.database.script.skip_one_answer(sql, rows);
         assert_eq!(alone.ensure(1).await, Err(expected));
         assert!(!tables(&*alone.database).await.contains(&"more_0".to_owned()));
@@ -366,7 +363,7 @@ async fn the_hook_fails() {
     copy.database.refuse(On::Copy, "boom");
     assert_eq!(copy.ensure(1).await, Err(format!("{backup}boom")));
     assert!(!tables(&*copy.database).await.contains(&"more_0".to_owned()));
-    // Each call to the disk fails once: no change without a copy.
+    // Each disk call fails once. Without a copy, no migration runs.
     for call in 0..5 {
         let alone = alone().await;
         alone.disk.fail_call(call, Fault::Io);
@@ -380,7 +377,6 @@ async fn the_hook_fails() {
     assert_eq!(plain.disk.calls(), 5, "{:?}", plain.disk.transcript());
 }
 
-/// Transactions: committed, rolled back, and their errors.
 #[tokio::test]
 async fn transactions() {
     use DatabaseErrorKind::{Busy, OutcomeUnknown};
@@ -390,7 +386,7 @@ async fn transactions() {
     let keys = async || crate::support::select(&*database, "SELECT key FROM config").await.len();
     let put = async || {
         let work =
-            |mut tx: quire::cluster::Work| async move { Ok(tx.execute(insert, vec![]).await?) };
+            |mut tx: quire_schema::Work| async move { Ok(tx.execute(insert, vec![]).await?) };
         cluster.transaction(work).await.map_err(|error| error.to_string())
     };
     for (on, text) in [(On::Begin, "begin"), (On::Sql(insert), "func"), (On::Commit, "commit")] {
@@ -405,7 +401,7 @@ async fn transactions() {
     assert_eq!(put().await, Ok(1));
     assert_eq!((keys().await, sleeper.pauses().len()), (1, 1));
     execute(&*database, "DELETE FROM config").await;
-    // Nobody knows what the closure does: it is not run again.
+    // The closure does not run again, because a repetition may be wrong.
     database.fail(On::Committed, 1, OutcomeUnknown, "no answer");
     assert_eq!(put().await, Err("no answer".to_owned()));
     assert_eq!((keys().await, sleeper.pauses().len()), (1, 1));
@@ -416,17 +412,17 @@ async fn transactions() {
         async { Ok(()) }
     };
     let error = cluster.transaction(keep).await.unwrap_err().to_string();
-    assert!(error.starts_with("a closure returned and kept its transaction"), "{error}");
+    assert!(error.starts_with("the closure kept its transaction"), "{error}");
     kept.lock().take();
 }
 
-/// Dropped in the middle of a pause, nothing is tried again.
+/// After a caller drops the future during a pause, no further attempt follows.
 #[tokio::test(start_paused = true)]
 async fn what_is_cancelled_is_not_retried() {
     let database = Arc::new(Scripted::new());
     database.fail(On::Begin, 100, DatabaseErrorKind::Busy, "busy");
     let shared: Arc<dyn Database> = database.clone();
-    let cluster = builder().sleeper(Arc::new(quire::cluster::RealSleeper)).database(shared).build();
+    let cluster = builder().sleeper(Arc::new(quire_schema::RealSleeper)).database(shared).build();
     let ensure = cluster.ensure_schema("1", dir());
     assert!(tokio::time::timeout(Duration::from_millis(600), ensure).await.is_err());
     tokio::time::sleep(Duration::from_secs(60)).await;
@@ -451,9 +447,9 @@ async fn the_exclusive_lock() {
     waits.await.unwrap().unwrap();
 }
 
-/// The original's lock was taken after all by whoever had given up waiting for it, for ever.
+/// In the original program, a caller that had timed out could still get the lock, and kept it.
 #[tokio::test(start_paused = true)]
-async fn the_exclusive_lock_in_vain() {
+async fn the_exclusive_lock_times_out() {
     let database = with_row("1", (2, 1)).await;
     let cluster = over(&database).0;
     let (other, (held, release)) = (cluster.clone(), tokio::sync::oneshot::channel::<()>());
@@ -480,7 +476,7 @@ async fn the_exclusive_lock_in_vain() {
     cluster.transaction(|_| async { Ok(()) }).await.unwrap();
 }
 
-/// A schema without the table `nodes` cannot stand behind the gate.
+/// The gate refuses a schema without the table `nodes`.
 #[tokio::test]
 async fn a_schema_without_nodes() {
     let database = Arc::new(Scripted::new());

@@ -1,17 +1,17 @@
-//! Power cuts around the patch file and the copy: what is in the file happens once, whenever the
-//! machine stops.
+//! Power cuts around the patch file and the backup copy. The patch must run exactly once.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use quire::cluster::{Cluster, Database, DatabaseErrorKind, Local, Status};
-use quire::disk::{Disk, FakeDisk, Fault, replace};
+use quire_disk::{Disk, replace};
+use quire_fake_disk::{FakeDisk, Fault};
+use quire_schema::{Cluster, Database, DatabaseErrorKind, Local, Status};
 
 use crate::support::{On, Scripted, add_node, builder, dir, execute, migrate, module, select};
 
 const PATCH: &str = "patch.global.sql";
 
-/// A database in a file, which outlives the machine's disk in these tests, and the disk.
+/// A fake disk, and a database file that power cuts do not affect.
 struct Machine {
     _dir: tempfile::TempDir,
     path: std::path::PathBuf,
@@ -32,7 +32,6 @@ async fn machine() -> Machine {
 }
 
 impl Machine {
-    /// As a program that has just started sees it.
     fn database(&self) -> Arc<Scripted> {
         Arc::new(Scripted::over(Arc::new(Local::open(&self.path, Duration::ZERO).unwrap())))
     }
@@ -46,7 +45,7 @@ impl Machine {
             .build()
     }
 
-    /// Starts again and again until it comes up, and looks at what happened.
+    /// Starts twice after a cut, and checks that the patch has run once.
     async fn ends_well(mut self, cut: u64, seed: u64) {
         self.disk = self.disk.after_cut(cut, seed);
         let why = format!("cut after {cut}, seed {seed}");
@@ -61,7 +60,7 @@ impl Machine {
     }
 }
 
-/// Every call to the disk is the last: the copy's, and the removal of the patch file.
+/// Cuts the power at every disk call of the copy and of the patch file's removal.
 #[tokio::test]
 async fn the_patch_runs_once_whenever_the_power_fails() {
     let first = machine().await;
@@ -78,7 +77,7 @@ async fn the_patch_runs_once_whenever_the_power_fails() {
                 machine.disk.fail_from(cut, Fault::Io);
             }
             let database = machine.database();
-            // The program ends with the machine, whatever it was told.
+            // The program ends here, whatever its result.
             let told = machine.cluster(&database).ensure_schema("", dir()).await;
             let copied = cut >= begin + 5;
             assert_eq!(told.is_ok(), copied, "cut {cut}: {told:?}");
@@ -91,7 +90,7 @@ async fn the_patch_runs_once_whenever_the_power_fails() {
     }
 }
 
-/// The machine stops before the commit, and after the commit before the file is removed.
+/// The machine stops before the commit, or between the commit and the removal of the file.
 #[tokio::test]
 async fn the_patch_runs_once_around_the_commit() {
     for (on, ran) in [(On::Commit, "0"), (On::Committed, "1")] {
@@ -108,7 +107,6 @@ async fn the_patch_runs_once_around_the_commit() {
     }
 }
 
-/// The copy is whole, or the one of before, whenever the power fails.
 #[tokio::test]
 async fn the_copy_is_whole_or_the_one_of_before() {
     let first = machine().await;

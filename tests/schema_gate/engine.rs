@@ -1,14 +1,13 @@
-//! The schema engine.
-
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quire::cluster::{
+use quire_disk::Disk;
+use quire_fake_disk::{FakeDisk, Fault};
+use quire_schema::{
     Change, Check, Database, DatabaseErrorKind, Error, Hook, Local, Module, Schema, SchemaProvider,
     StandardSchema, Update, fresh_schema,
 };
-use quire::disk::{Disk, FakeDisk, Fault};
 
 use crate::support::{On, Scripted, boom, builder, dir, execute, module, select, tables};
 
@@ -29,7 +28,7 @@ async fn fails(schema: &Schema, database: &dyn Database) -> String {
 }
 
 fn write(disk: &FakeDisk, path: &str, text: &str) {
-    quire::disk::replace(disk, path, text.as_bytes()).unwrap();
+    quire_disk::replace(disk, path, text.as_bytes()).unwrap();
 }
 
 #[tokio::test]
@@ -44,9 +43,8 @@ async fn new_from_map() {
     assert_eq!(missing, "updates map misses version 2: u is number 3");
 }
 
-/// In a simulation a node was upgraded while links broke, an answer to its gate was lost, and the node
-/// would have waited for it for an hour, which a statement of an update may take: no client was let in
-/// anywhere, though all nodes ran and had a leader.
+/// Only an update's statements may take an hour. Past bug: a gate waited that long for a lost
+/// answer, so no node let clients in although all ran.
 #[tokio::test]
 async fn only_an_update_is_waited_for_patiently() {
     const SHORT: Duration = Duration::from_secs(60);
@@ -59,7 +57,7 @@ async fn only_an_update_is_waited_for_patiently() {
     // The commit of a large change may take long, too.
     let behind = &patient[updates.unwrap()..];
     assert!(behind.iter().all(|(_, limit)| *limit > SHORT), "{behind:?}");
-    // With nothing to change nothing is waited for.
+    // Without a change, no statement may take long.
     schema(2).ensure(&database).await.unwrap();
     fails(&schema(1), &database).await;
     let patient = std::mem::take(&mut *database.script.patient.lock());
@@ -72,7 +70,7 @@ async fn version_more_recent_than_expected() {
     schema(3).ensure(&database).await.unwrap();
     let error = fails(&schema(1), &database).await;
     assert_eq!(error, "schema version '3' is more recent than expected '1'");
-    // The sums do not show it, a module does.
+    // The sum of the versions is equal, but one module is newer.
     let two = |a, b| Schema::of([module("a", a), module("b", b)]).unwrap();
     let database = local();
     two(2, 1).ensure(&database).await.unwrap();
@@ -131,7 +129,7 @@ async fn apply_after_initial_dump_creation() {
     assert_eq!(flat.dump(&database).await.unwrap(), text);
     assert_eq!(schema(3).ensure(&database).await.unwrap(), 2);
     assert_eq!(versions(&database).await, ["2", "3"]);
-    // A flattened text may be older than the updates: the rest is applied.
+    // The fresh schema may be older than the updates. Then the missing updates follow.
     let (mut flat, database) = (schema(3), local());
     flat.fresh(text);
     flat.ensure(&database).await.unwrap();
@@ -147,7 +145,7 @@ async fn failing_update() {
     assert!(tables(&database).await.is_empty());
 }
 
-/// A wrong file names itself, the statement and what SQLite says, and changes nothing.
+/// The error for a wrong file names the file, the statement and SQLite's reason. Nothing changes.
 #[tokio::test]
 async fn a_wrong_file_names_the_statement() {
     let wrong =
@@ -164,7 +162,10 @@ async fn a_wrong_file_names_the_statement() {
     assert!(tables(&database).await.is_empty());
     let ends = Module::files("app", [("0001_ends.sql", "CREATE TABLE a(x); COMMIT;")]).unwrap();
     let error = fails(&Schema::of([ends]).unwrap(), &database).await;
-    assert!(error.contains("(line 1, `COMMIT;`): it runs in a transaction already"), "{error}");
+    assert!(
+        error.contains("(line 1, `COMMIT;`): the file already runs in a transaction"),
+        "{error}"
+    );
     assert!(tables(&database).await.is_empty());
 }
 
@@ -185,7 +186,7 @@ async fn hooks_are_called_before_each_change() {
     assert_eq!(*seen.lock(), [Change::Update(0), Change::Update(1)]);
     first.ensure(&database).await.unwrap();
     assert_eq!(seen.lock().len(), 2, "nothing was changed");
-    // The original called none before a flattened schema, so there was no backup either.
+    // The original program called no hook before a fresh schema, so it made no backup.
     let (seen, mut flat) = (Arc::default(), schema(1));
     flat.hook(noting(&seen));
     flat.fresh("CREATE TABLE t_1(x)");
@@ -201,7 +202,7 @@ async fn failing_hook() {
     assert!(tables(&database).await.is_empty());
 }
 
-/// A check that makes a table and then says this.
+/// Returns a check that creates a table and then returns `answer`.
 fn check(answer: Result<(), Error>) -> Check {
     Arc::new(move |_, tx| {
         let answer = answer.clone();
@@ -271,12 +272,11 @@ async fn what_cannot_be_dumped() {
     assert_eq!(dump(&schema(3)).await, "missing updates: 1 -> 3");
 }
 
-/// `schema/fresh.sql` is what the updates of `schema/` make. Where they differ: write the text that
-/// this test shows.
+/// If `schema/fresh.sql` differs from the updates in `schema/`, copy the text that the test prints.
 #[tokio::test]
 async fn the_projects_own_schema_is_flattened() {
     let (schema, database) = (StandardSchema.schema().unwrap(), local());
-    let updates = Schema::of([quire::cluster::standard_module().unwrap()]).unwrap();
+    let updates = Schema::of([quire_schema::standard_module().unwrap()]).unwrap();
     assert_eq!(updates.len(), 2);
     updates.ensure(&database).await.unwrap();
     let text = updates.dump(&database).await.unwrap();
@@ -293,7 +293,7 @@ async fn the_projects_own_schema_is_flattened() {
 #[tokio::test]
 async fn patch_file() {
     let (disk, database) = (FakeDisk::new(), local());
-    // It runs before the updates, and is removed; one that is not there is fine.
+    // The patch file runs before the updates and is then removed. It may be missing.
     let mut patched = schema(1);
     patched.file(Arc::new(disk.clone()), "patch.sql", "dir/patch.sql");
     patched.ensure(&database).await.unwrap();
@@ -306,14 +306,14 @@ async fn patch_file() {
     assert!(tables(&database).await.contains(&"patched".to_owned()));
     assert!(!disk.exists("patch.sql").unwrap());
     assert_eq!(select(&database, "SELECT count(*) FROM schema_patches").await, ["1"]);
-    // The same text is not run again; with another comment it is.
+    // The same text does not run again. With another comment it does.
     write(&disk, "patch.sql", "CREATE TABLE t_2(old); DROP TABLE t_2; CREATE TABLE patched(x)");
     patched.ensure(&database).await.unwrap();
     assert!(!disk.exists("patch.sql").unwrap());
     write(&disk, "patch.sql", "DROP TABLE patched -- again");
     patched.ensure(&database).await.unwrap();
     assert!(!tables(&database).await.contains(&"patched".to_owned()));
-    // An empty path is no file.
+    // An empty path means no file.
     let mut nowhere = schema(2);
     nowhere.file(Arc::new(disk), "", "");
     nowhere.ensure(&database).await.unwrap();
@@ -349,7 +349,7 @@ async fn patch_file_failures() {
     assert!(error.starts_with(&format!("{around}failed to read file: invalid utf-8")), "{error}");
     assert!(tables(&database).await.is_empty());
     assert!(disk.exists("patch.sql").unwrap());
-    // One that cannot be removed has run, and does not run again.
+    // When the file cannot be removed, its patch has run and does not run again.
     write(&disk, "patch.sql", "CREATE TABLE patched(x)");
     disk.fail_from(disk.calls(), Fault::Io);
     with(None).ensure(&database).await.unwrap();
@@ -392,7 +392,7 @@ async fn exercise_update() {
     assert_eq!(none.err().unwrap().to_string(), "there is no update 4: there are 3");
 }
 
-/// What the engine says when its own statements fail, and that nothing is left.
+/// Errors of the engine's own statements. They leave no table behind.
 #[tokio::test]
 async fn the_engines_own_statements_fail() {
     for (on, expected) in [
@@ -409,7 +409,7 @@ async fn the_engines_own_statements_fail() {
         assert_eq!(fails(&schema(1), &database).await, expected, "{on:?}");
         assert!(tables(&database).await.is_empty(), "{on:?}");
     }
-    // A rollback that fails as well is told.
+    // The error also contains a failed rollback.
     let database = Scripted::new();
     database.refuse(On::Sql("SELECT version FROM schema"), "boom");
     database.fail(On::Rollback, 1, DatabaseErrorKind::Lost, "gone");
@@ -418,7 +418,7 @@ async fn the_engines_own_statements_fail() {
     assert!(tables(&database).await.is_empty());
 }
 
-/// Several modules: `schema` counts all updates, `schema_modules` those of each.
+/// `schema` counts the updates of all modules, `schema_modules` those of each.
 #[tokio::test]
 async fn modules() {
     let of = |a, b| Schema::of([module("a", a), module("b", b)]).unwrap();
@@ -433,7 +433,7 @@ async fn modules() {
     assert_eq!(versions(&database).await, ["1", "2", "3", "4", "5"]);
     assert_eq!(parts().await, ["a|2", "b|3"]);
     assert_eq!(select(&database, "SELECT count(*) FROM b_2").await, ["1"], "once");
-    // A database of before there were modules: all of it is the first one's.
+    // An old database without modules. All its updates count for the first module.
     let old = local();
     Schema::of([module("a", 2)]).unwrap().ensure(&old).await.unwrap();
     execute(&old, "DELETE FROM schema_modules").await;
@@ -443,14 +443,13 @@ async fn modules() {
         Schema::of([module("a", 1), module("a", 1)]).err().unwrap().to_string(),
         "there are two modules of updates named a"
     );
-    // Somebody wrote to one table and not to the other.
+    // Another program has changed only one of the two tables.
     execute(&old, "UPDATE schema_modules SET version = 0 WHERE module = 'b'").await;
     let error = fails(&of(3, 1), &old).await;
     assert!(error.contains("do not agree"), "{error}");
 }
 
-/// Two modules that stand anywhere and grow in any way: twelve upgrades, each of which applies what
-/// is missing of each, once, and counts it there.
+/// Twelve upgrades of two modules. Each applies the missing updates of each module once.
 #[tokio::test]
 async fn modules_that_grow() {
     let of = |(a, b)| Schema::of([module("a", a), module("b", b)]).unwrap();
@@ -476,7 +475,7 @@ async fn modules_that_grow() {
     }
 }
 
-/// docs/format.md draws the tables of the engine and the gate.
+/// The tables in docs/format.md must equal those of the engine and the gate.
 #[tokio::test]
 async fn the_drawn_tables_are_the_codes() {
     let database = Arc::new(local());

@@ -1,18 +1,16 @@
-//! Which errors are worth another attempt.
-
-use quire::base::Fate;
-use quire::cluster::{Database, DatabaseError, DatabaseErrorKind, Error, Local};
-use quire::driver::DriverError;
+use quire_base::Fate;
+use quire_client::DriverError;
+use quire_schema::{Database, DatabaseError, DatabaseErrorKind, Error, Local};
 
 fn transient(error: impl Into<DatabaseError>) -> bool {
-    Error::from(error.into()).within("around").is_transient()
+    Error::from(error.into()).context("around").is_transient()
 }
 
 fn sqlite(code: u64, message: &str) -> DriverError {
     DriverError::Sqlite { code, message: message.to_owned() }
 }
 
-/// The original looked for words in the text; here the kind decides.
+/// The original program searched the text for words. Here the kind of the error decides.
 #[tokio::test]
 async fn which_errors_are_transient() {
     assert!(!transient(sqlite(1, "bad")), "bad");
@@ -22,11 +20,10 @@ async fn which_errors_are_transient() {
     let cause = || "the connection broke off".to_owned();
     assert!(transient(DriverError::TransactionLost { cause: cause() }), "bad connection");
     assert!(transient(DriverError::NoLeader { why: cause(), attempts: vec![] }));
-    // What dqlite called "disk I/O error" when leadership was lost.
+    // dqlite reports a loss of leadership as "disk I/O error".
     assert!(transient(DriverError::TransactionLost { cause: "leadership lost".to_owned() }));
     assert!(transient(sqlite(10, "disk I/O error")));
-    // A node that waits is a voter: it does not stop because a disk is full, a copy damaged, or a
-    // transaction was rolled back for having stood still.
+    // A waiting node is a voter, so a full disk, damage or an ended transaction must not end it.
     assert!(transient(sqlite(13, "database or disk is full")));
     assert!(transient(sqlite(11, "database shop is damaged on this member")));
     assert!(transient(sqlite(516, "the transaction was idle for too long")));
@@ -47,7 +44,7 @@ async fn which_errors_are_transient() {
     assert_eq!(Error::SomeNodesAreBehind.fate(), Fate::RetryHere);
 }
 
-/// Two programs at one SQLite file: the second is told that it is busy.
+/// Two programs open one SQLite file, and the second gets "busy".
 #[tokio::test]
 async fn a_file_that_another_program_writes() {
     let dir = tempfile::tempdir().unwrap();
@@ -57,7 +54,7 @@ async fn a_file_that_another_program_writes() {
     let error = other.begin().await.err().unwrap();
     assert_eq!(error.kind, DatabaseErrorKind::Busy);
     assert!(transient(error));
-    // One that is dropped is rolled back, and lets go.
+    // A dropped transaction is rolled back and releases its lock.
     drop(held);
     other.begin().await.unwrap().commit().await.unwrap();
 }

@@ -1,17 +1,17 @@
-//! The cluster schema gate. What the originals' tests were called, and where the same is asserted
-//! here; "corrected" where the original did something else.
+//! The cluster schema gate. The table maps the tests of the original programs to those here.
+//! "Corrected" marks different behaviour.
 //!
 //! | original | here |
 //! |---|---|
 //! | **thermionic, integration** | on a replicated cluster and on an SQLite file |
 //! | TestEnsureSchema_NoClustered | `real::not_clustered` |
 //! | TestEnsureSchema_ClusterNotUpgradable, five cases | `real::cluster_not_upgradable` |
-//! | TestEnsureSchema_UpdateNodeVersion, two cases | `real::update_node_version`; corrected: the second case is really set up, and the level stays |
+//! | TestEnsureSchema_UpdateNodeVersion, two cases | `real::update_node_version`; corrected: the second case really runs, and the level stays |
 //! | **thermionic, mocks** | |
-//! | New, Open, OpenWithEmptyName, OpenWithErrorFromOpening | `check::open`; corrected: may be opened again, a failure leaves the old handle. No names of drivers here |
+//! | New, Open, OpenWithEmptyName, OpenWithErrorFromOpening | `check::open`; corrected: can open again, and keeps the old handle after a failure. No driver names |
 //! | EnsureSchema | `check::the_order_of_calls` |
-//! | EnsureSchemaWithRetrySemanticsAroundEnsure | `check::only_transient_errors_are_retried`; corrected: it was the other way round |
-//! | .. WithTxBeginFailure, TxExecFailure, TxRollbackFailure, CommitFailure | `check::the_initial_row_fails`; corrected: the next start mends it |
+//! | EnsureSchemaWithRetrySemanticsAroundEnsure | `check::only_transient_errors_are_retried`; corrected: it retried the opposite errors |
+//! | .. WithTxBeginFailure, TxExecFailure, TxRollbackFailure, CommitFailure | `check::the_initial_row_fails`; corrected: the next start repairs it |
 //! | Hook | `check::backup`, `check::backup_before_a_patch_and_before_a_fresh_schema` |
 //! | HookWithNoUpdates | `check::nothing_is_copied_where_it_is_fresh_or_clustered` |
 //! | Hook: failures of query, rows, scan, count; backup failure; more than one unclustered | `check::the_hook_fails` |
@@ -19,8 +19,8 @@
 //! | CheckWithCurrentEqualsZero | `check::check_with_current_equal_zero` |
 //! | Check: failures of count, scan, update, affected rows, select | `check::the_check_fails` |
 //! | CheckWithFallenBehindNode, InconsistentVersions, FallenComrades | `real::cluster_not_upgradable`, `real::the_order_of_rows_decides_nothing`; the text of the last: `engine::checks` |
-//! | Updates: provider, two updates, update 1 | `check::the_provider`, `engine::the_projects_own_schema_is_flattened`; "executes one statement": falls away, it is a file of four |
-//! | iteration errors | fall away: a result is collected, or is an error |
+//! | Updates: provider, two updates, update 1 | `check::the_provider`, `engine::the_projects_own_schema_is_flattened`; "executes one statement": not needed, the file has four |
+//! | iteration errors | not needed: a result is collected, or is an error |
 //! | **schema package** | |
 //! | NewFromMap, NewFromMap_MissingVersions | `engine::new_from_map`: an error, no panic |
 //! | VersionMoreRecentThanExpected | `engine::version_more_recent_than_expected` |
@@ -39,9 +39,9 @@
 //! | units: hooks | `engine::hooks_are_called_before_each_change`; corrected: before a flattened schema too |
 //! | **query helpers** | |
 //! | IsRetriableError, six | `errors::which_errors_are_transient`; by kind, not by text |
-//! | Transaction: begin, func, rollback, commit | `check::transactions`; "tx done" falls away: a transaction ends once, by type |
+//! | Transaction: begin, func, rollback, commit | `check::transactions`; "tx done": not needed, the type allows only one end |
 //! | Count | `check::the_check_fails` (its errors), everywhere else |
-//! | SelectStrings, SelectIntegers, UpsertObject, DeleteObject | fall away: rows become Rust types in the driver, and statements are written out |
+//! | SelectStrings, SelectIntegers, UpsertObject, DeleteObject | not needed: the driver returns Rust types, and the SQL is written out |
 //! | config: select, update, delete on empty value | `nodes::heartbeats_and_thresholds` |
 //! | **db.Cluster** | |
 //! | Open, OpenWithMultipleNodes, NoMatchingAddress, OpenWithVersionMissmatch, EnsureSchemaFailure | `nodes::start` |
@@ -51,28 +51,28 @@
 //! | NodeIsOutdated, four | `nodes::node_is_outdated` |
 //! | NodeHeartbeat, IsOffline | `nodes::heartbeats_and_thresholds` |
 //! | nodeinfo Version | `real::side_rows` |
-//! | EnterExclusive, ExitExclusive | `check::the_exclusive_lock`, `check::the_exclusive_lock_in_vain`; corrected |
+//! | EnterExclusive, ExitExclusive | `check::the_exclusive_lock`, `check::the_exclusive_lock_times_out`; corrected |
 //! | Accept's preconditions, five | `real::the_join_gate`, `real::clustering_is_enabled_by_the_first_node`, `nodes::accepted` |
 //! | Upgraded | `wait::a_node_that_notifies_unblocks_one_that_waits` |
 //! | **LXD extras** | |
 //! | EnsureSchema_*, "behind" as 412 | `wait::a_node_that_is_behind`: a policy |
 //! | NotifyUpgradeCompleted | `wait::the_others_are_told_of_a_migration` |
-//! | MaybeUpdate_*, TriggerUpdate_* | fall away: the gate starts no programs |
-//! | DqliteVersionTooNew | falls away: there is one protocol |
+//! | MaybeUpdate_*, TriggerUpdate_* | not needed: the gate starts no programs |
+//! | DqliteVersionTooNew | not needed: there is one protocol |
 //! | **microcluster** | |
 //! | Test_waitUpgradeSchema, 20 rows | `tables::wait_upgrade_schema` |
 //! | Test_waitUpgradeAPI, 7 rows | `tables::wait_upgrade_api` |
 //! | Test_waitUpgradeSchemaAndAPI, 4 rows | `tables::wait_upgrade_schema_and_api` |
-//! | Test_updateFromV1, twelve; Test_updateFromV1ClusterMembers | `engine::modules_that_grow`; `engine::modules`, `real::side_rows`: a database of before there were modules |
+//! | Test_updateFromV1, twelve; Test_updateFromV1ClusterMembers | `engine::modules_that_grow`; `engine::modules`, `real::side_rows`: a database without modules |
 //! | extensions: names, registry, same version, 10,000 | `tables::names_of_extensions`, `tables::a_registry_of_extensions` |
 //! | extensions: JSON, DB value | `real::side_rows` |
 //! | **additions** | |
-//! | the wait is lossless, cancellable | `wait::a_notification_before_the_wait_is_not_lost`, `wait::the_wait_can_be_cancelled` |
+//! | the wait is lossless and cancellable | `wait::a_notification_before_the_wait_is_not_lost`, `wait::the_wait_can_be_cancelled` |
 //! | two nodes migrate together | `real::two_nodes_migrate_together` |
 //! | leader change during Ensure | `real::the_leader_changes_during_the_migration`, `cluster-tests/tests/schema.rs` |
 //! | patch file crash points | `crash` |
 //! | a pending row is ignored; ahead and behind in every order | `real::the_order_of_rows_decides_nothing` |
-//! | the backup is the database of before | `check::backup`, `real::backup_of_a_replicated_database` |
+//! | the backup has the state before the migration | `check::backup`, `real::backup_of_a_replicated_database` |
 
 mod check;
 mod crash;

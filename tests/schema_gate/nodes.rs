@@ -1,10 +1,10 @@
-//! The table `nodes`, and a node's start.
+//! The table `nodes`, and the start of a node.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use quire::cluster::nodes::{self, NodeRow};
-use quire::cluster::{
+use quire_schema::nodes::{self, NodeRow};
+use quire_schema::{
     Cluster, Database, DatabaseErrorKind, Error, Gate, Level, Local, NodeStatus, RealSleeper, Work,
     accept, config, set_config,
 };
@@ -81,7 +81,7 @@ async fn node_operations() {
     };
     assert_eq!(update(2).await, Ok(()));
     assert_eq!(update(9).await, Err("query updated 0 rows instead of 1".into()));
-    // What hangs on a node goes with it.
+    // A node's dependent rows are removed with it.
     execute(&*database, "INSERT INTO operations(uuid, node_id, type) VALUES ('u', 2, 't')").await;
     let remove = |id| ask(&cluster, move |mut tx| async move { nodes::remove(&mut *tx, id).await });
     assert_eq!(remove(2).await, Ok(()));
@@ -93,7 +93,7 @@ async fn node_operations() {
 async fn more_than_one_node_matches() {
     let database = Arc::new(Scripted::new());
     migrate(&*database).await;
-    // Names are unique, so the table itself cannot do it: without that, two rows of one name.
+    // Names are unique, so this replaces the table by one without that constraint.
     execute(
         &*database,
         "PRAGMA foreign_keys = OFF; DROP TABLE operations; DROP TABLE tasks; DROP TABLE nodes; \
@@ -143,7 +143,7 @@ async fn heartbeats_and_thresholds() {
     let shown = select(&*database, "SELECT heartbeat FROM nodes WHERE address = 'a'").await;
     assert_eq!(shown, ["2023-11-14 22:13:20"]);
     assert!(all[1].heartbeat > 1_700_000_000, "when it was added");
-    // Strictly older.
+    // A node is offline only when its heartbeat is strictly older than the threshold.
     let threshold = nodes::OFFLINE_THRESHOLD;
     assert!(!all[0].is_offline(1_700_000_030, threshold));
     assert!(all[0].is_offline(1_700_000_031, threshold));
@@ -170,12 +170,12 @@ async fn heartbeats_and_thresholds() {
     assert!(select(&*database, "SELECT * FROM config").await.is_empty());
 }
 
-/// The join gate by hand: a row that is pending.
+/// Tests the join gate directly. An accepted node gets a pending row.
 #[tokio::test]
 async fn accepted() {
     let (cluster, database) = clustered(&[("a", (2, 1))]).await;
     let join = |level: Level| {
-        let own = quire::cluster::Registration { id: 7, name: "x".into(), address: "y".into() };
+        let own = quire_schema::Registration { id: 7, name: "x".into(), address: "y".into() };
         ask(&cluster, move |mut tx| {
             let (own, level) = (own.clone(), level.clone());
             async move { accept(&mut *tx, &own, &level).await }
@@ -223,21 +223,21 @@ async fn starting(database: &Arc<Scripted>, address: &str) -> (Cluster, Result<u
     (cluster, started.map_err(|error| error.to_string()))
 }
 
-/// A node's start: who it is, and what keeps it from it.
+/// A node's start finds the node's row, or returns the reason for its failure.
 #[tokio::test(start_paused = true)]
 async fn start() {
-    // Not clustered.
+    // A node without a cluster.
     let database = Arc::new(Scripted::new());
     let (cluster, started) = starting(&database, "whatever").await;
     assert_eq!((started, cluster.node_id()), (Ok(1), Some(1)));
     assert_eq!(*cluster.gate().borrow(), Gate::Ready);
-    // Clustered, by its address.
+    // A node of a cluster, found by its address.
     let database = Arc::new(Scripted::new());
     migrate(&*database).await;
     add_node(&*database, "a", (2, 1)).await;
     add_node(&*database, "b", (2, 1)).await;
     assert_eq!(starting(&database, "b").await.1, Ok(2));
-    // Nobody has this address: the gate says so; where a pending row has it, the search.
+    // Without a row for the address, the gate fails. With a pending row, the later search fails.
     let error = starting(&database, "c").await.1.unwrap_err();
     let gate = "failed to ensure schema: failed to update node version info: \
                 updated 0 rows instead of 1";
@@ -245,7 +245,7 @@ async fn start() {
     execute(&*database, "UPDATE nodes SET pending = 1 WHERE address = 'b'").await;
     let error = starting(&database, "b").await.1.unwrap_err();
     assert_eq!(error, "no node registered with address \"b\"");
-    // Others are behind: it is open all the same.
+    // The gate opens the database although other nodes are behind.
     execute(&*database, "UPDATE nodes SET pending = 0, schema = 1 WHERE address = 'b'").await;
     let (cluster, started) = starting(&database, "a").await;
     assert_eq!(started, Err("some nodes are behind this node's version".into()));
@@ -253,7 +253,7 @@ async fn start() {
     assert_eq!(*cluster.gate().borrow(), Gate::Waiting(1));
     let beat = |mut tx: Work| async move { nodes::heartbeat(&mut *tx, "a", 5).await };
     cluster.transaction(beat).await.unwrap();
-    // The gate fails.
+    // The gate refuses the node.
     execute(&*database, "UPDATE nodes SET schema = 9 WHERE address = 'b'").await;
     let (cluster, started) = starting(&database, "a").await;
     let behind = "this node's version is behind, please upgrade";
@@ -262,19 +262,19 @@ async fn start() {
     assert_eq!(cluster.gate().borrow().to_string(), format!("Database is not ready yet: {behind}"));
 }
 
-/// Nobody leads: it is asked every two seconds, until the patience ends. Any other error at once.
+/// Without a leader, the start retries every two seconds until its limit. Other errors end it.
 #[tokio::test(start_paused = true)]
 async fn start_without_a_leader() {
     use DatabaseErrorKind::{NoLeader, Refused};
     let begun = tokio::time::Instant::now();
     let database = Arc::new(Scripted::new());
-    database.fail(On::Ping, 3, NoLeader, "nobody leads");
+    database.fail(On::Ping, 3, NoLeader, "no leader");
     assert_eq!(starting(&database, "a").await.1, Ok(1));
     assert_eq!(begun.elapsed().as_secs(), 6);
     let database = Arc::new(Scripted::new());
-    database.fail(On::Ping, 100, NoLeader, "nobody leads");
+    database.fail(On::Ping, 100, NoLeader, "no leader");
     let error = starting(&database, "a").await.1.unwrap_err();
-    assert_eq!(error, "failed to connect to cluster database: nobody leads");
+    assert_eq!(error, "failed to connect to cluster database: no leader");
     assert_eq!(database.count("PING"), 5);
     let database = Arc::new(Scripted::new());
     database.fail(On::Ping, 1, Refused, "the door is shut");

@@ -1,16 +1,17 @@
-//! EnsureSchema on a replicated cluster of three nodes, and the same on an SQLite file: what other
-//! nodes' levels mean, and how nodes get their rows.
+//! EnsureSchema on a replicated cluster of three nodes, and on an SQLite file. Tests the levels of
+//! other nodes, and the rows of joining nodes.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quire::base::DatabaseName;
-use quire::cluster::{
+use quire_base::DatabaseName;
+use quire_disk::Disk;
+use quire_fake_disk::FakeDisk;
+use quire_schema::{
     BasicApiExtensions, Cluster, Database, Error, Extensions, Level, Local, Module, Registration,
     Replicated, Schema, Status, Update,
 };
-use quire::disk::{Disk, FakeDisk};
 
 use crate::support::{add_node, builder, dir, execute, migrate, module, nodes, select, tables};
 use crate::trio::{Trio, until};
@@ -18,7 +19,6 @@ use crate::trio::{Trio, until};
 const BEHIND: &str = "this node's version is behind, please upgrade";
 const INCONSISTENT: &str = "nodes have inconsistent versions";
 
-/// A database of the trio, and one in memory.
 fn both(trio: &Trio, name: &str) -> [Arc<dyn Database>; 2] {
     let replicated = Replicated::new(trio.client(), name);
     [Arc::new(replicated), Arc::new(Local::in_memory().unwrap())]
@@ -67,8 +67,8 @@ async fn cluster_not_upgradable() {
     trio.stop_all().await;
 }
 
-/// The own level is published whether or not the gate is open, nobody else's is touched, and
-/// while it is closed nothing is migrated. (The second case of the original's test never ran.)
+/// A node publishes its own level even when the gate is closed, and changes no other row. A closed
+/// gate migrates nothing. (The second case of the original test never ran.)
 #[tokio::test(start_paused = true)]
 async fn update_node_version() {
     let trio = Trio::start().await;
@@ -77,8 +77,7 @@ async fn update_node_version() {
     {
         for database in both(&trio, &format!("u{at}")) {
             // At schema 1 of 2.
-            let mut first =
-                quire::cluster::Schema::of([quire::cluster::standard_module().unwrap()]);
+            let mut first = quire_schema::Schema::of([quire_schema::standard_module().unwrap()]);
             first.as_mut().unwrap().trim(1);
             first.unwrap().ensure(&*database).await.unwrap();
             add_node(&*database, "1", (1, 0)).await;
@@ -90,7 +89,7 @@ async fn update_node_version() {
             assert_eq!(migrated, expected == Ok(Status::Ready));
             let versions = select(&*database, "SELECT max(version) FROM schema").await;
             assert_eq!(versions, [if migrated { "2" } else { "1" }]);
-            // Again: nothing is written, or nodes that wait would wake each other.
+            // A repetition writes nothing, or waiting nodes would wake each other without end.
             let before = digest(&trio, &format!("u{at}"));
             assert_eq!(ensure(&database, "1").await, expected);
             assert_eq!(digest(&trio, &format!("u{at}")), before);
@@ -99,7 +98,7 @@ async fn update_node_version() {
     trio.stop_all().await;
 }
 
-/// The versions of a database, by node.
+/// Returns the newest applied version of a database.
 fn digest(trio: &Trio, name: &str) -> Option<u64> {
     let name = DatabaseName::new(name).unwrap();
     let applied = |node: &quire::node::Node| {
@@ -108,7 +107,7 @@ fn digest(trio: &Trio, name: &str) -> Option<u64> {
     trio.nodes.values().filter_map(applied).max()
 }
 
-/// On an error nothing of this node is written: who is behind stays as it was.
+/// After an error the node's row stays unchanged.
 #[tokio::test]
 async fn an_error_publishes_nothing() {
     let database: Arc<dyn Database> = Arc::new(Local::in_memory().unwrap());
@@ -119,8 +118,7 @@ async fn an_error_publishes_nothing() {
     assert_eq!(nodes(&*database).await, ["1|1|0", "2|3|1"]);
 }
 
-/// One behind, one ahead, one that is neither: whatever the order of the rows, and whatever
-/// pending rows say.
+/// The result does not depend on the order of the rows, nor on pending rows.
 #[tokio::test]
 async fn the_order_of_rows_decides_nothing() {
     let (behind, ahead, neither) = (("b", (1, 1)), ("a", (3, 1)), ("n", (3, 0)));
@@ -151,7 +149,7 @@ fn registered(id: u64) -> Registration {
     Registration { id, name: format!("n{id}"), address: format!("a{id}") }
 }
 
-/// A node of a cluster, with `app` updates of an application's.
+/// Returns a node of a cluster, with `app` updates of its application.
 fn node(database: &Arc<dyn Database>, own: Registration, app: u64) -> Cluster {
     builder().module(module("app", app)).registration(own).database(database.clone()).build()
 }
@@ -166,7 +164,6 @@ async fn rows(database: &Arc<dyn Database>) -> Vec<String> {
     select(&**database, sql).await
 }
 
-/// A cluster from its first node to its first upgrade, node by node (A.9).
 #[tokio::test(start_paused = true)]
 async fn a_rolling_upgrade() {
     let trio = Trio::start().await;
@@ -179,7 +176,7 @@ async fn a_rolling_upgrade() {
         let version = async || select(&*database, "SELECT max(version) FROM schema").await;
         assert_eq!(join(&database, registered(3), 1).await, Ok(Status::Waiting(2)));
         assert_eq!(join(&database, registered(2), 1).await, Ok(Status::Waiting(1)));
-        // An old program does not start any more.
+        // An old program cannot start any more.
         assert_eq!(join(&database, registered(2), 0).await, Err(BEHIND.to_owned()));
         assert_eq!(join(&database, registered(1), 0).await, Err(BEHIND.to_owned()));
         assert_eq!(version().await, ["2"]);
@@ -194,7 +191,7 @@ async fn a_rolling_upgrade() {
     trio.stop_all().await;
 }
 
-/// The join gate's refusals, and a node that comes back elsewhere.
+/// Refusals of the join gate, and a node that returns with another address.
 #[tokio::test]
 async fn the_join_gate() {
     let database: Arc<dyn Database> = Arc::new(Local::in_memory().unwrap());
@@ -228,20 +225,19 @@ async fn the_join_gate() {
     let error = api.ensure_schema("", dir()).await.unwrap_err().to_string();
     assert_eq!(error, "api version mismatch: cluster has 1, expects 2");
     assert_eq!(join(&database, registered(2), 1).await, Ok(Status::Ready));
-    // Another address, another name; not those of another node.
+    // A node may change its address and name, but not to those of another node.
     assert_eq!(join(&database, like(2, "n2", "moved"), 1).await, Ok(Status::Ready));
     assert_eq!(join(&database, like(2, "renamed", "moved"), 1).await, Ok(Status::Ready));
     let taken = join(&database, like(2, "renamed", "a1"), 1).await;
     assert_eq!(taken, Err("cluster already has node with address a1".to_owned()));
     assert_eq!(rows(&database).await, ["1|n1|a1|3|1|0", "2|renamed|moved|3|1|0"]);
-    // Pending until its gate has let it through.
+    // The row stays pending until the node has passed its gate.
     execute(&*database, "UPDATE nodes SET pending = 1 WHERE id = 2").await;
     assert_eq!(join(&database, like(2, "renamed", "moved"), 1).await, Ok(Status::Ready));
     assert_eq!(rows(&database).await[1], "2|renamed|moved|3|1|0");
 }
 
-/// A database of one node that is not clustered: others are refused, that one may give itself a
-/// name and is clustered.
+/// A single node founds a cluster by taking a name. Before that, it refuses other nodes.
 #[tokio::test]
 async fn clustering_is_enabled_by_the_first_node() {
     let database: Arc<dyn Database> = Arc::new(Local::in_memory().unwrap());
@@ -253,7 +249,7 @@ async fn clustering_is_enabled_by_the_first_node() {
     assert_eq!(rows(&database).await, ["1|n1|a1|2|1|0", "2|n2|a2|2|1|0"]);
 }
 
-/// Two nodes arrive together, on a fresh database and at the end of an upgrade: one migrates.
+/// Of two nodes that start together, one migrates: on a fresh database, and after an upgrade.
 #[tokio::test(start_paused = true)]
 async fn two_nodes_migrate_together() {
     let trio = Trio::start().await;
@@ -279,7 +275,6 @@ async fn two_nodes_migrate_together() {
     trio.stop_all().await;
 }
 
-/// The copy of a replicated database is what it was before the migration.
 #[tokio::test(start_paused = true)]
 async fn backup_of_a_replicated_database() {
     let trio = Trio::start().await;
@@ -304,8 +299,8 @@ async fn backup_of_a_replicated_database() {
     trio.stop_all().await;
 }
 
-/// A migration that others waited for was rolled back after 30 s in all, or after 3 s without a
-/// statement, and each further attempt ended in the same way.
+/// Past bug: a migration that blocked other writers was rolled back after 30 s, or after 3 s
+/// without a statement. Every retry failed in the same way.
 #[tokio::test(start_paused = true)]
 async fn a_migration_takes_as_long_as_it_takes() {
     let trio = Trio::start().await;
@@ -314,11 +309,11 @@ async fn a_migration_takes_as_long_as_it_takes() {
     let others = trio.client().database("long");
     let writing = tokio::spawn(async move {
         loop {
-            // It is refused again and again: busy.
+            // Each attempt fails: busy.
             let _ = others.execute("INSERT INTO busy VALUES(1)", vec![]).await;
         }
     });
-    // Any other transaction is ended.
+    // The node ends any other idle transaction.
     let mut idle = database.begin().await.unwrap();
     idle.execute("CREATE TABLE idle(x)", vec![]).await.unwrap();
     tokio::time::sleep(Duration::from_secs(4)).await;
@@ -342,15 +337,14 @@ async fn a_migration_takes_as_long_as_it_takes() {
     trio.stop_all().await;
 }
 
-/// The defaults: files of the machine, the driver.
 #[tokio::test(start_paused = true)]
 async fn everything_has_a_default() {
     let trio = Trio::start().await;
     let temporary = tempfile::tempdir().unwrap();
     let dir: PathBuf = temporary.path().join("new");
     let dial = trio.options();
-    let servers = (1..=3).map(|id| quire::driver::Server::at(crate::trio::address(id)));
-    let store = Arc::new(quire::driver::MemoryStore::new(servers.collect()));
+    let servers = (1..=3).map(|id| quire_client::Server::at(crate::trio::address(id)));
+    let store = Arc::new(quire_client::MemoryStore::new(servers.collect()));
     let cluster = Cluster::builder().build();
     cluster.open(store.clone(), dial.clone()).unwrap();
     let id = cluster.start("ignored", &dir, Duration::from_secs(60)).await.unwrap();
@@ -363,7 +357,7 @@ async fn everything_has_a_default() {
     trio.stop_all().await;
 }
 
-/// The leader goes away at each statement of a migration in turn: it happens once, wholly.
+/// The leader is cut off at each statement in turn. The migration must happen exactly once.
 #[tokio::test(start_paused = true)]
 async fn the_leader_changes_during_the_migration() {
     let trio = Trio::start().await;
@@ -375,8 +369,8 @@ async fn the_leader_changes_during_the_migration() {
         let net = trio.net.clone();
         let runs = Arc::new(std::sync::atomic::AtomicU64::new(0));
         let count = runs.clone();
-        let mut app = quire::cluster::Module::new("app");
-        app.add(quire::cluster::Update::function("ten steps", move |tx| {
+        let mut app = quire_schema::Module::new("app");
+        app.add(quire_schema::Update::function("ten steps", move |tx| {
             let (net, first) =
                 (net.clone(), count.fetch_add(1, std::sync::atomic::Ordering::SeqCst) == 0);
             Box::pin(async move {
@@ -395,7 +389,7 @@ async fn the_leader_changes_during_the_migration() {
             })
         }));
         let cluster = builder()
-            .sleeper(Arc::new(quire::cluster::RealSleeper))
+            .sleeper(Arc::new(quire_schema::RealSleeper))
             .module(app)
             .registration(registered(1))
             .database(database.clone())
@@ -414,7 +408,7 @@ async fn the_leader_changes_during_the_migration() {
     trio.stop_all().await;
 }
 
-/// What a level is made of stands beside the pair; a pair that somebody changed alone counts.
+/// `node_levels` has the details of a level. A changed pair in `nodes` takes precedence.
 #[tokio::test]
 async fn side_rows() {
     let database: Arc<dyn Database> = Arc::new(Local::in_memory().unwrap());
@@ -433,11 +427,11 @@ async fn side_rows() {
     let side = async || select(&*database, "SELECT * FROM node_levels").await;
     assert_eq!(side().await, [r#"1|{"app":1,"quire":2}|["one","two"]"#]);
     let rows = first
-        .transaction(|mut tx| async move { quire::cluster::nodes::all(&mut *tx).await })
+        .transaction(|mut tx| async move { quire_schema::nodes::all(&mut *tx).await })
         .await
         .unwrap();
     assert_eq!(rows[0].level, first.level().unwrap());
-    // A node that has as many, but others.
+    // A node with equally many, but different extensions.
     let mut others = Extensions::new();
     others.register(["one", "three"]).unwrap();
     execute(
@@ -455,7 +449,7 @@ async fn side_rows() {
     assert_eq!(told, Err(Error::Inconsistent));
     execute(&*database, "UPDATE nodes SET api_extensions = 3 WHERE id = 2").await;
     assert_eq!(first.ensure_schema("", dir()).await, Err(Error::NodeBehind));
-    // The side row goes with its node.
+    // The details are removed with their node.
     execute(&*database, "DELETE FROM nodes WHERE id = 2").await;
     assert_eq!(side().await.len(), 1);
     assert_eq!(Level::pair(3, 2).compare(&rows[0].level), Some(std::cmp::Ordering::Equal));

@@ -1,5 +1,4 @@
-//! What the tests of the gate share: a database whose calls can be made to fail, a sleeper that
-//! does not sleep, small schemas, rows of nodes.
+//! Helpers of the gate's tests, among them a database with scripted errors.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,23 +7,23 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use quire::cluster::{
+use quire_client::{Rows, Value};
+use quire_fake_disk::FakeDisk;
+use quire_schema::{
     Answer, BasicApiExtensions, Builder, Cluster, Database, DatabaseError, DatabaseErrorKind,
     Error, Local, Module, Pieces, Schema, SchemaProvider, Sleeper, Tx, Update,
 };
-use quire::disk::FakeDisk;
-use quire::driver::{Rows, Value};
 
-/// The call that a fault is for.
+/// Call that a scripted fault replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum On {
     Ping,
     Begin,
-    /// The statement holds this text.
+    /// A statement that contains this text.
     Sql(&'static str),
     /// Instead of the commit.
     Commit,
-    /// After the commit: its answer is lost.
+    /// After the commit, so its answer is lost.
     Committed,
     Rollback,
     Copy,
@@ -38,7 +37,6 @@ enum Told {
 struct Fault {
     on: On,
     told: Told,
-    /// So many calls go well before.
     skip: u32,
     left: u32,
 }
@@ -47,13 +45,12 @@ struct Fault {
 pub struct Script {
     faults: Mutex<Vec<Fault>>,
     log: Mutex<Vec<String>>,
-    /// How long a statement may take from here on.
+    /// Time limit of the next statements.
     patience: Mutex<Duration>,
-    /// Each statement, and how long it might have taken.
+    /// Each statement with its time limit.
     pub patient: Mutex<Vec<(String, Duration)>>,
 }
 
-/// A database of SQLite's whose calls fail as told.
 pub struct Scripted {
     inner: Arc<dyn Database>,
     pub script: Arc<Script>,
@@ -68,18 +65,17 @@ impl Scripted {
         Scripted { inner, script: Arc::default() }
     }
 
-    /// The next `times` calls of that kind fail.
     pub fn fail(&self, on: On, times: u32, kind: DatabaseErrorKind, text: &str) {
         let told = Told::Error(DatabaseError::new(kind, text));
         self.script.faults.lock().push(Fault { on, told, skip: 0, left: times });
     }
 
-    /// The next call of that kind is refused.
+    /// Makes the next call of this kind fail with `Refused`.
     pub fn refuse(&self, on: On, text: &str) {
         self.fail(on, 1, DatabaseErrorKind::Refused, text);
     }
 
-    /// The next query with that text answers these rows.
+    /// Sets the rows of the next query with this text.
     pub fn answer(&self, sql: &'static str, rows: Vec<Vec<Value>>) {
         let told = Told::Rows(rows);
         self.script.faults.lock().push(Fault { on: On::Sql(sql), told, skip: 0, left: 1 });
@@ -95,13 +91,13 @@ impl Scripted {
 }
 
 impl Script {
-    /// The call of that kind after the next is refused.
+    /// Refuses the second call of this kind.
     pub fn skip_one(&self, on: On, text: &str) {
         let told = Told::Error(DatabaseError::refused(text));
         self.faults.lock().push(Fault { on, told, skip: 1, left: 1 });
     }
 
-    /// The query with that text after the next answers these rows.
+    /// Sets the rows of the second query with this text.
     pub fn skip_one_answer(&self, sql: &'static str, rows: Vec<Vec<Value>>) {
         let on = On::Sql(sql);
         self.faults.lock().push(Fault { on, told: Told::Rows(rows), skip: 1, left: 1 });
@@ -186,12 +182,12 @@ impl Tx for ScriptedTx {
         Box::pin(async move {
             match self.script.call(On::Sql(""), sql) {
                 None => self.inner.query(sql, params).await,
-                Some(told) => told.map(|rows| Rows { columns: Vec::new(), rows }),
+                Some(told) => told.map(|rows| Rows::new(Vec::new(), rows)),
             }
         })
     }
 
-    fn set_patience(&mut self, limit: Duration) {
+    fn set_statement_timeout(&mut self, limit: Duration) {
         *self.script.patience.lock() = limit;
     }
 
@@ -211,7 +207,6 @@ impl Tx for ScriptedTx {
     }
 }
 
-/// Notes the pauses and makes none.
 #[derive(Default)]
 pub struct Awake(pub Mutex<Vec<Duration>>);
 
@@ -228,7 +223,6 @@ impl Sleeper for Awake {
     }
 }
 
-/// A schema that is always this one.
 pub struct Fixed(pub Schema);
 
 impl SchemaProvider for Fixed {
@@ -237,7 +231,7 @@ impl SchemaProvider for Fixed {
     }
 }
 
-/// The level (2, 1) of the project's own two updates and one extension, with files in memory.
+/// Returns a builder at level (2, 1): two updates, one extension, and files in memory.
 pub fn builder() -> Builder {
     Cluster::builder()
         .api_extensions(Arc::new(BasicApiExtensions(1)))
@@ -249,7 +243,7 @@ pub fn dir() -> &'static Path {
     Path::new("dir")
 }
 
-/// Modules with so many updates each, which make tables `NAME_1`, `NAME_2`, ...
+/// Returns a module with `updates` updates, which create the tables `NAME_1`, `NAME_2`, ...
 pub fn module(name: &str, updates: u64) -> Module {
     let mut module = Module::new(name);
     for at in 1..=updates {
@@ -261,19 +255,18 @@ pub fn module(name: &str, updates: u64) -> Module {
     module
 }
 
-/// An update that fails.
 pub fn boom() -> Update {
     Update::function("boom", |_| Box::pin(async { Err(Error::other("boom")) }))
 }
 
 pub async fn execute(database: &dyn Database, sql: &str) {
     let mut tx = database.begin().await.unwrap();
-    let changed = quire::cluster::script(&mut *tx, "test", sql).await;
+    let changed = quire_schema::script(&mut *tx, "test", sql).await;
     changed.unwrap_or_else(|error| panic!("{error}"));
     tx.commit().await.unwrap();
 }
 
-/// The rows of a query, `|` between values.
+/// Returns the rows of a query, with `|` between values.
 pub async fn select(database: &dyn Database, sql: &str) -> Vec<String> {
     let mut tx = database.begin().await.unwrap();
     let rows = tx.query(sql, vec![]).await.unwrap_or_else(|error| panic!("{sql}: {error}"));
@@ -287,19 +280,17 @@ pub async fn select(database: &dyn Database, sql: &str) -> Vec<String> {
     rows.rows.iter().map(|row| row.iter().map(shown).collect::<Vec<_>>().join("|")).collect()
 }
 
-/// The tables that are there, but SQLite's own.
+/// Returns all tables except those of SQLite and Quire.
 pub async fn tables(database: &dyn Database) -> Vec<String> {
     let sql = "SELECT name FROM sqlite_master WHERE type = 'table' \
                AND name NOT LIKE 'sqlite%' AND name NOT LIKE '_quire%' ORDER BY name";
     select(database, sql).await
 }
 
-/// All rows of `nodes`: address, level.
 pub async fn nodes(database: &dyn Database) -> Vec<String> {
     select(database, "SELECT address, schema, api_extensions FROM nodes ORDER BY id").await
 }
 
-/// Adds a node with a level.
 pub async fn add_node(database: &dyn Database, address: &str, level: (u64, u64)) {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let n = NEXT.fetch_add(1, Ordering::Relaxed);
@@ -311,8 +302,8 @@ pub async fn add_node(database: &dyn Database, address: &str, level: (u64, u64))
     execute(database, &sql).await;
 }
 
-/// A database at the project's own schema, without a row in `nodes`.
+/// Applies the project's own schema, without a row in `nodes`.
 pub async fn migrate(database: &dyn Database) {
-    let schema = quire::cluster::StandardSchema.schema().unwrap();
+    let schema = quire_schema::StandardSchema.schema().unwrap();
     schema.ensure(database).await.unwrap();
 }

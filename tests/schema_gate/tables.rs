@@ -1,11 +1,10 @@
-//! Levels of two modules and of named extensions, as tables: who waits, who refuses, who goes on,
-//! and what is in every node's row afterwards. The rows are microcluster's, where "internal" is
-//! the module `quire` and "external" the module `app`.
+//! Tables of levels of two modules and named extensions, with the expected result. They come from
+//! microcluster, where the module `quire` is "internal" and `app` "external".
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quire::cluster::{
+use quire_schema::{
     ApiExtensions, Builder, Database, Extensions, Level, Registration, Replicated, Status, nodes,
 };
 
@@ -21,7 +20,7 @@ enum Expected {
 }
 use Expected::{Behind, Inconsistent, Ready, Waits};
 
-/// One row: this node's level of before, that of its program, the peers'.
+/// A case: this node's old level, its program's level, and the levels of its peers.
 struct Row<'a, T> {
     name: &'a str,
     before: T,
@@ -34,7 +33,7 @@ fn row<T>(name: &str, before: T, own: T, peers: Vec<T>, expected: Expected) -> R
     Row { name, before, own, peers, expected }
 }
 
-/// What a row of a table says of a level.
+/// Versions of `quire` and `app`, and the extensions.
 type Parts = (u64, u64, &'static [&'static str]);
 
 fn level((internal, external, names): Parts) -> Level {
@@ -49,12 +48,11 @@ fn extensions(names: &[&str]) -> Extensions {
 }
 
 fn program((internal, external, names): Parts) -> Builder {
-    // The module `quire` has two updates: more of them are written into rows only.
+    // The module `quire` has two updates. Other versions exist only in rows.
     assert_eq!(internal, 2);
     builder().api_extensions(Arc::new(extensions(names))).module(module("app", external))
 }
 
-/// Gives a node a row with this level.
 async fn put(database: &dyn Database, id: u64, parts: Parts) {
     let level = level(parts);
     let detail = level.detail.clone().unwrap();
@@ -110,7 +108,6 @@ async fn play(trio: &Trio, at: usize, row: Row<'_, Parts>) {
     assert_eq!(applied, [migrated.to_string()], "{name}: the schema");
 }
 
-/// The levels of a table of schemas alone.
 fn schemas(row: Row<'_, (u64, u64)>) -> Row<'_, Parts> {
     let parts = |(internal, external): (u64, u64)| (internal, external, &[][..]);
     Row {
@@ -152,7 +149,7 @@ async fn wait_upgrade_schema() {
     for (at, row) in rows.into_iter().enumerate() {
         play(&trio, at, schemas(row)).await;
     }
-    // Not in the original: internally behind us, externally ahead.
+    // Not in the original: one module is behind, the other ahead.
     let split = row("one behind and ahead", own, own, vec![(1, 3)], Inconsistent);
     play(&trio, 20, schemas(split)).await;
     trio.stop_all().await;
@@ -176,7 +173,7 @@ async fn wait_upgrade_api() {
     for (at, row) in rows.into_iter().enumerate() {
         play(&trio, at, row).await;
     }
-    // Not in the original, which took every other list for one that is ahead.
+    // Not in the original, which treated every other list as newer.
     let parts: Parts = (2, 1, &["a", "x"]);
     play(&trio, 7, row("lists that part", old, new, vec![parts], Inconsistent)).await;
     trio.stop_all().await;

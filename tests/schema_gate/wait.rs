@@ -1,5 +1,4 @@
-//! Waiting for other nodes, by a clock that stands still while anybody has work: so how long a
-//! wait took says what ended it.
+//! Waiting for other nodes. The clock moves only while no task has work, so times are exact.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,8 +6,8 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use quire::cluster::nodes::NodeRow;
-use quire::cluster::{
+use quire_schema::nodes::NodeRow;
+use quire_schema::{
     Builder, Cluster, Database, DatabaseErrorKind, Error, Gate, Notify, Polling, RealSleeper,
     Replicated, Signal, Status, WaitOptions, Watch, WhenBehind,
 };
@@ -19,10 +18,9 @@ use crate::support::{
 };
 use crate::trio::Trio;
 
-/// A pause between two looks.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// This node at (2, 1), another at a level of before.
+/// Returns this node at level (2, 1), and another one at an older level.
 async fn waiting() -> (Arc<Scripted>, Cluster) {
     let database = Arc::new(Scripted::new());
     migrate(&*database).await;
@@ -36,8 +34,7 @@ async fn upgrade(database: &dyn Database) {
     execute(database, "UPDATE nodes SET schema = 2 WHERE address = '2'").await;
 }
 
-/// A watch that is told of the other node's upgrade between the look and the wait: when the wait
-/// begins, it is over already.
+/// A watch that reports the other node's upgrade between the check and the wait.
 struct Between {
     signal: Signal,
     database: Arc<Scripted>,
@@ -60,8 +57,7 @@ impl Watch for Between {
     }
 }
 
-/// The originals' notifications went through a channel without room: one that came when nobody
-/// waited yet was lost, and the node slept on.
+/// Past bug of the originals: a notification before the wait was lost, and the node slept on.
 #[tokio::test(start_paused = true)]
 async fn a_notification_before_the_wait_is_not_lost() {
     let (database, cluster) = waiting().await;
@@ -72,7 +68,7 @@ async fn a_notification_before_the_wait_is_not_lost() {
     assert_eq!(*cluster.gate().borrow(), Gate::Ready);
 }
 
-/// A node that was told while it looked: `Upgraded`, a notifying node unblocks a waiting one.
+/// A notification of another node ends the wait.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_notifies_unblocks_one_that_waits() {
     let (database, cluster) = waiting().await;
@@ -95,7 +91,6 @@ async fn a_node_that_notifies_unblocks_one_that_waits() {
     seen.await.unwrap();
 }
 
-/// A watch that never tells anything.
 struct Silent;
 
 impl Watch for Silent {
@@ -123,7 +118,6 @@ async fn it_looks_every_thirty_seconds_all_the_same() {
     assert_eq!(database.count("UPDATE nodes"), 2, "the test's, and this node's side row");
 }
 
-/// A watch that never stops telling.
 struct Restless(AtomicU64);
 
 impl Watch for Restless {
@@ -166,18 +160,18 @@ async fn the_wait_can_be_cancelled() {
     let ended = cluster.wait_ready("1", dir(), &Silent, &options).await;
     assert_eq!((ended, begun.elapsed().as_secs()), (Err(Error::Cancelled), 2));
     assert_eq!(Error::Cancelled.to_string(), "the wait for other nodes was cancelled");
-    // The level stays published; and a wait that is cancelled before it begins asks nobody.
+    // The node's level stays published. A wait that is already cancelled makes no call.
     assert_eq!(nodes(&*database).await, ["1|2|1", "2|1|1"]);
     let calls = database.count("BEGIN");
     let ended = cluster.wait_ready("1", dir(), &Silent, &options).await;
     assert_eq!((ended, database.count("BEGIN")), (Err(Error::Cancelled), calls));
-    // By dropping it.
+    // Dropping the future also cancels the wait.
     let wait = WaitOptions::default();
     let wait = cluster.wait_ready("1", dir(), &Silent, &wait);
     assert!(tokio::time::timeout(Duration::from_secs(5), wait).await.is_err());
 }
 
-/// A node that is behind gives up, or waits, as it is told; then its level is not published.
+/// The option `when_behind` decides if a node that is behind waits. Its level stays unpublished.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_is_behind() {
     let (database, cluster) = waiting().await;
@@ -188,7 +182,7 @@ async fn a_node_that_is_behind() {
     let other = database.clone();
     tokio::spawn(async move {
         sleep(Duration::from_secs(20)).await;
-        // The operator takes the other one back.
+        // The operator takes the other node back to its old version.
         upgrade(&*other).await;
     });
     let options = WaitOptions { when_behind: WhenBehind::Wait, ..Default::default() };
@@ -201,19 +195,18 @@ async fn a_node_that_is_behind() {
     assert_eq!(gave_up, Err(Error::Inconsistent));
 }
 
-/// No leader for a while is no reason to give up.
 #[tokio::test(start_paused = true)]
 async fn trouble_while_waiting() {
     let (database, cluster) = waiting().await;
     upgrade(&*database).await;
-    database.fail(On::Begin, 15, DatabaseErrorKind::NoLeader, "nobody leads");
+    database.fail(On::Begin, 15, DatabaseErrorKind::NoLeader, "no leader");
     cluster.wait_ready("1", dir(), &Silent, &WaitOptions::default()).await.unwrap();
     database.refuse(On::Begin, "the disk is gone");
     let ended = cluster.wait_ready("1", dir(), &Silent, &WaitOptions::default()).await;
     assert_eq!(ended.unwrap_err().to_string(), "failed to begin: the disk is gone");
 }
 
-/// Who was told, and what it did then.
+/// The notified nodes, and the error that they return.
 struct Bell(Mutex<Vec<String>>, Option<&'static str>);
 
 impl Notify for Bell {
@@ -228,7 +221,7 @@ fn with_bell(builder: Builder, answer: Option<&'static str>) -> (Arc<Bell>, Buil
     (bell.clone(), builder.notify(bell))
 }
 
-/// After a migration all others are told, whatever they answer; and not without one.
+/// After a migration, all other nodes get a notification, whatever they answer.
 #[tokio::test]
 async fn the_others_are_told_of_a_migration() {
     let database = Arc::new(Scripted::new());
@@ -245,13 +238,13 @@ async fn the_others_are_told_of_a_migration() {
     assert_eq!(*bell.0.lock(), ["2", "3"]);
     assert_eq!(cluster.ensure_schema("1", dir()).await, Ok(Status::Ready));
     assert_eq!(bell.0.lock().len(), 2);
-    // A wait is no migration.
+    // A wait causes no notification.
     execute(&*database, "UPDATE nodes SET schema = 2 WHERE address = '2'").await;
     assert_eq!(cluster.ensure_schema("1", dir()).await, Ok(Status::Waiting(1)));
     assert_eq!(bell.0.lock().len(), 2);
 }
 
-/// Without anybody who tells it, a node asks the replicated database itself.
+/// Without a watch that reports changes, the node polls the database.
 #[tokio::test(start_paused = true)]
 async fn polling() {
     let trio = Trio::start().await;
@@ -275,7 +268,7 @@ async fn polling() {
     trio.stop_all().await;
 }
 
-/// The futures can be spawned.
+/// The futures are `Send`.
 #[tokio::test]
 async fn everything_can_be_spawned() {
     let (database, _) = waiting().await;
@@ -285,12 +278,12 @@ async fn everything_can_be_spawned() {
     let spawned = tokio::spawn(async move {
         cluster.wait_ready("1", dir(), &Signal::default(), &WaitOptions::default()).await?;
         cluster.start("1", dir(), PAUSE).await?;
-        let all = |mut tx| async move { quire::cluster::nodes::all(unmoved(&mut tx)).await };
+        let all = |mut tx| async move { quire_schema::nodes::all(unmoved(&mut tx)).await };
         cluster.transaction(all).await
     });
     assert_eq!(spawned.await.unwrap().unwrap().len(), 2);
 }
 
-fn unmoved(tx: &mut quire::cluster::Work) -> &mut dyn quire::cluster::Tx {
+fn unmoved(tx: &mut quire_schema::Work) -> &mut dyn quire_schema::Tx {
     &mut **tx
 }

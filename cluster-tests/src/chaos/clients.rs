@@ -1,9 +1,9 @@
-//! Clients of the other languages: programs of `clients/go` and `clients/python` that do a
-//! workload and print each operation as a line of JSON, which lands in the same history.
+//! Clients in other languages: the programs in `clients/go` and `clients/python` run a workload.
+//! They print each operation as a line of JSON, which goes into the same history.
 //!
-//! Where a language or its package is not there, that is said, and the run does without.
+//! If a language or its package is missing, a message says so, and the run continues.
 //!
-//! *Invariant*: a program that fails, or prints what is no operation, fails the run.
+//! *Invariant*: a program that fails, or prints an unreadable line, fails the run.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command as Blocking, Stdio};
@@ -21,7 +21,7 @@ use super::workload::Workload;
 use crate::PATIENCE;
 use crate::check::Event;
 
-/// Where Debian puts the sources of Go packages.
+/// Directory of Go package sources on Debian.
 const GOPATH: &str = "/usr/share/gocode";
 
 const GO_INSTALL: &str =
@@ -31,32 +31,27 @@ const PYTHON_INSTALL: &str = "python3.13 -m venv target/python && target/python/
                               -r cluster-tests/clients/python/requirements.txt, then \
                               QUIRE_TEST_PYTHON=target/python/bin/python";
 
-/// The directory of this package.
+/// Directory of this package.
 const HERE: &str = env!("CARGO_MANIFEST_DIR");
 
-/// A language that has a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Language {
-    /// go-dqlite, by `database/sql`.
+    /// go-dqlite through `database/sql`.
     Go,
     /// dqlite's asyncio client.
     Python,
 }
 
-/// What a program is told.
+/// Work for a client program.
 pub struct Job {
-    /// Where the members are.
     pub addresses: String,
-    /// For how long it works.
     pub lasting: Duration,
-    /// How many clients it has.
     pub clients: u32,
-    /// What its dice are cast with.
     pub seed: u64,
 }
 
 impl Language {
-    /// The number of its first client: nobody of this process comes so far.
+    /// Returns the number of the first client. Client numbers of this process never get so high.
     fn first(self) -> u32 {
         match self {
             Language::Go => 100_000_000,
@@ -64,7 +59,7 @@ impl Language {
         }
     }
 
-    /// What is counted of it.
+    /// Returns the name under which done operations are counted.
     pub(super) fn done(self) -> &'static str {
         match self {
             Language::Go => "done by Go",
@@ -72,7 +67,7 @@ impl Language {
         }
     }
 
-    /// Its program; `None`, and a line that says why, where there is none.
+    /// Returns the command of the client program. If there is none, prints why and returns `None`.
     fn command(self) -> Result<Option<Command>> {
         match self {
             Language::Go => {
@@ -89,7 +84,7 @@ impl Language {
         }
     }
 
-    /// Runs its program until it ends. Whether there is one.
+    /// Runs the client program until it ends. Returns false if there is no program.
     pub async fn work<W: Workload>(self, job: Job, ledger: Arc<Ledger<W::Op>>) -> Result<bool> {
         let Some(mut command) = self.command()? else { return Ok(false) };
         command.arg(&job.addresses);
@@ -117,7 +112,7 @@ impl Language {
     }
 }
 
-/// One line of a program.
+/// One line of the program's output.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Line<Op> {
@@ -150,7 +145,7 @@ async fn listen<W: Workload>(
     Ok(())
 }
 
-/// The Go program, built once; `None`, and a line that says why, where it cannot be.
+/// Builds the Go program once. If Go or its package is missing, prints why and returns `None`.
 pub fn go_clients() -> Result<Option<&'static Path>> {
     static BUILT: OnceLock<Result<Option<PathBuf>, String>> = OnceLock::new();
     let built = BUILT.get_or_init(|| build_go_clients().map_err(|error| format!("{error:#}")));
@@ -174,11 +169,11 @@ fn build_go_clients() -> Result<Option<PathBuf>> {
     if !package.is_dir() {
         return missing(&package.display().to_string());
     }
-    // Beside each test's own program: several are built at a time.
+    // Several tests build at a time, so each one names its own output file.
     let mut name = std::env::current_exe()?.into_os_string();
     name.push("-go-clients");
     let program = PathBuf::from(name);
-    // No module and no network: what is installed is what is used.
+    // The build uses only installed packages: no module and no network.
     let output = Blocking::new("go")
         .args(["build", "-tags", "nosqlite3", "-o"])
         .arg(&program)
@@ -191,13 +186,13 @@ fn build_go_clients() -> Result<Option<PathBuf>> {
     Ok(Some(program))
 }
 
-/// The interpreter (`QUIRE_TEST_PYTHON`, else `python3`); `None`, and a line that says why, where
-/// there is none that has what is needed.
+/// Returns the Python interpreter: `QUIRE_TEST_PYTHON`, else `python3`. If the interpreter or a
+/// package is missing, prints why and returns `None`.
 pub fn python() -> Option<String> {
     let python = std::env::var("QUIRE_TEST_PYTHON").unwrap_or_else(|_| "python3".to_owned());
     let check = "import sys; assert sys.version_info >= (3, 13), sys.version; \
                  import dqliteclient, dqlitedbapi, sqlalchemydqlite";
-    // The tests run in this package's directory, the variable is said in the repository's.
+    // The variable is relative to the repository, but tests run in this package's directory.
     let output = Blocking::new(&python)
         .args(["-c", check])
         .current_dir(format!("{HERE}/.."))

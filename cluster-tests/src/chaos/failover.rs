@@ -1,7 +1,7 @@
-//! How long writes are gone when a leader goes, and whether leaders stay while nothing is wrong:
-//! measured through the driver, on three processes with the default timeouts.
+//! Measures the gap in writes after a leader stops, and checks that leaders stay while nothing is
+//! wrong. The measurement uses the driver and three processes with the default timeouts.
 //!
-//! *Invariant*: what is measured is what a caller sees, from the event to an acknowledgement.
+//! *Invariant*: a measured time is what a caller sees, from the event to an acknowledgement.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,19 +9,19 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use parking_lot::Mutex;
-use quire::driver::{Client, DriverError, Options};
-use quire::params;
+use quire_client::params;
+use quire_client::{Client, DriverError, Options};
 use tokio::task::{JoinSet, block_in_place};
 
 use crate::{Cluster, PATIENCE, wait_for};
 
-/// So many lines of each node's log are told where a write failed.
+/// Log lines of each node that are printed after a failed write.
 const LINES_TOLD: usize = 60;
 
-/// How long after leadership was handed over the gap may still come.
+/// Time after the event in which a gap can still begin.
 const AFTERWARDS: Duration = Duration::from_millis(700);
 
-/// Lengths of time, of which quantiles are asked.
+/// Lengths of time, in order.
 #[derive(Clone, Debug, Default)]
 pub struct Gaps(Vec<Duration>);
 
@@ -31,40 +31,37 @@ impl Gaps {
         self.0.sort();
     }
 
-    /// How many.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The smallest that so many of a hundred do not exceed.
+    /// Returns the smallest gap that `percent` percent of the gaps do not exceed.
     pub fn percentile(&self, percent: usize) -> Duration {
         let at = (self.0.len() * percent).div_ceil(100).max(1) - 1;
         self.0.get(at).copied().unwrap_or_default()
     }
 
-    /// For a person.
     pub fn summary(&self) -> String {
         let ms = |percent| self.percentile(percent).as_millis();
         format!("{} times: p50 {} ms, p99 {} ms, max {} ms", self.len(), ms(50), ms(99), ms(100))
     }
 }
 
-/// Writers that never stop, each with one statement under way.
+/// Writers that run until [`Load::finish`], each with one statement at a time.
 struct Load {
     stop: Arc<AtomicBool>,
     told: Arc<Told>,
     writers: JoinSet<()>,
 }
 
-/// What they were told.
+/// Answers that the writers got.
 #[derive(Default)]
 struct Told {
-    /// When each acknowledged write was begun, and acknowledged.
+    /// Beginning and acknowledgement of each acknowledged write.
     acks: Mutex<Vec<(Instant, Instant)>>,
     failures: Mutex<Vec<DriverError>>,
 }
@@ -83,7 +80,7 @@ impl Load {
         Ok(load)
     }
 
-    /// When the first acknowledged write that was begun after `since` was acknowledged.
+    /// Waits for a write that began after `since`, and returns the time of its acknowledgement.
     async fn acknowledged_since(&self, since: Instant) -> Result<Instant> {
         wait_for("a write to be acknowledged", async || {
             let acks = self.told.acks.lock();
@@ -93,12 +90,12 @@ impl Load {
         .await
     }
 
-    /// Forgets what was acknowledged until now; how many that were.
+    /// Drops the recorded acknowledgements, and returns their number.
     fn forget(&self) -> u64 {
         std::mem::take(&mut *self.told.acks.lock()).len() as u64
     }
 
-    /// The longest time without an acknowledgement, from `from` to a while after now.
+    /// Returns the longest time without an acknowledgement since `from`, after [`AFTERWARDS`].
     async fn longest_gap(&self, from: Instant) -> Result<Duration> {
         tokio::time::sleep(AFTERWARDS).await;
         self.acknowledged_since(Instant::now()).await?;
@@ -131,7 +128,7 @@ async fn write(client: Client, writer: usize, stop: Arc<AtomicBool>, told: Arc<T
     }
 }
 
-/// What the nodes say of it, where a write failed.
+/// Prints the end of each node's log if a write failed.
 fn explain(cluster: &Cluster, failures: &[DriverError]) {
     for id in cluster.all().filter(|_| !failures.is_empty()) {
         let log = cluster.log(id);
@@ -141,8 +138,7 @@ fn explain(cluster: &Cluster, failures: &[DriverError]) {
     }
 }
 
-/// Kills the leader so many times: from each kill to the first acknowledgement of a write that was
-/// begun when it was dead.
+/// Kills the leader `kills` times. Each gap ends with the first acknowledgement of a later write.
 pub async fn leader_kills(kills: usize) -> Result<Gaps> {
     let mut cluster = Cluster::start(3).await?;
     let load = Load::start(&cluster, 8).await?;
@@ -153,7 +149,7 @@ pub async fn leader_kills(kills: usize) -> Result<Gaps> {
         load.forget();
         let killed = Instant::now();
         block_in_place(|| cluster.kill(leader))?;
-        // One that was begun before it was dead may have been acknowledged by the dying.
+        // The dying leader may still acknowledge a write that began before its end.
         gaps.push(load.acknowledged_since(Instant::now()).await? - killed);
         cluster.restart(leader)?;
     }
@@ -166,8 +162,7 @@ pub async fn leader_kills(kills: usize) -> Result<Gaps> {
     Ok(gaps)
 }
 
-/// Hands leadership over so many times: the longest time without an acknowledgement around each
-/// of them, and the writes that failed.
+/// Transfers leadership `times` times. Returns the gap around each transfer, and the failed writes.
 pub async fn transfers(times: usize) -> Result<(Gaps, Vec<DriverError>)> {
     let cluster = Cluster::start(3).await?;
     let load = Load::start(&cluster, 8).await?;
@@ -187,8 +182,7 @@ pub async fn transfers(times: usize) -> Result<(Gaps, Vec<DriverError>)> {
     Ok((gaps, failures))
 }
 
-/// Stops the leader in an orderly manner so many times: the longest time without an acknowledgement
-/// around each of them, and the writes that failed.
+/// Stops the leader `times` times. Returns the gap around each stop, and the failed writes.
 pub async fn stops(times: usize) -> Result<(Gaps, Vec<DriverError>)> {
     let mut cluster = Cluster::start(3).await?;
     let load = Load::start(&cluster, 64).await?;
@@ -209,18 +203,16 @@ pub async fn stops(times: usize) -> Result<(Gaps, Vec<DriverError>)> {
     Ok((gaps, failures))
 }
 
-/// What happened while nothing was wrong.
+/// Result of a run without faults.
 #[derive(Clone, Debug, Default)]
 pub struct Quiet {
-    /// Writes that were acknowledged.
     pub writes: u64,
-    /// Writes that failed.
     pub failures: Vec<DriverError>,
-    /// Each term that there was. More than one: an election that nothing called for.
+    /// All terms of the run. More than one means an election without a reason.
     pub terms: Vec<u64>,
 }
 
-/// Full load, default timeouts, no fault.
+/// Runs full load with the default timeouts and without faults.
 pub async fn quiet(lasting: Duration) -> Result<Quiet> {
     let cluster = Cluster::start(3).await?;
     cluster.wait_for_leader().await?;

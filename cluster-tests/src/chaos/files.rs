@@ -1,12 +1,12 @@
-//! Files of stopped nodes are cut, emptied, removed and changed, as a disk, a person or a bad copy does it: one
-//! file of a follower, of the leader, of a lone node, or of all three. Then the nodes are started again. Where
-//! one refuses to start, the test does what the last line of its log says.
+//! Damages files of stopped nodes, and starts the nodes again. A file is cut, emptied, removed or
+//! changed, as by a bad disk, a person or a bad copy. The file belongs to a follower, the leader, a
+//! lone node, or all three nodes. If a node refuses to start, the test follows its last log line.
 //!
-//! [`super::super::storage::damage`] does much more of that in memory; this is real files, real processes, and
-//! the sentence that a person reads.
+//! [`super::super::storage::damage`] does much more of this in memory. Here the files, the
+//! processes and the messages for the operator are real.
 //!
-//! *Invariant*: no acknowledged row is lost, but for a lone node that was told to go on without the end of its
-//! log. Who does not serve says why, and what to do.
+//! *Invariant*: no acknowledged row is lost, except on a lone node with `--accept-loss`. A node
+//! that does not serve says why, and what to do.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,12 +15,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use quire::driver::{Client, Options as ClientOptions, Value};
+use quire_client::{Client, Options as ClientOptions, Value};
 
 use super::Chance;
 use crate::{Cluster, Options, PATIENCE, wait_for};
 
-/// What is hurt.
 const FILES: [&str; 10] = [
     "node.toml",
     "checkpoint",
@@ -36,40 +35,39 @@ const FILES: [&str; 10] = [
 
 const HOWS: [&str; 4] = ["flipped", "cut", "emptied", "removed"];
 
-const WHOSE: [&str; 4] = ["a follower", "the leader", "a lone node", "all"];
+const NODES: [&str; 4] = ["a follower", "the leader", "a lone node", "all"];
 
-/// How many different drills there are.
-pub const DRILLS: u64 = (FILES.len() * HOWS.len() * WHOSE.len()) as u64;
+pub const DRILLS: u64 = (FILES.len() * HOWS.len() * NODES.len()) as u64;
 
-/// A node that serves nothing is given up after this time: it waits for something that does not come.
+/// Time limit for a node that does not serve: the node may wait for something that never comes.
 const WAITS_MAX: Duration = Duration::from_secs(20);
 
-/// One of these stands in the last line of a node that refuses to start.
+/// Phrases of advice. A node that refuses to start has one of them in its last log line.
 const ADVICE: [&str; 6] = [
     "--accept-loss",
     "empty the directory",
-    "set the directory aside",
+    "move the directory away",
     "remove this member",
     "restore",
-    "join it anew",
+    "join the cluster again",
 ];
 
-/// Does some drills, one after the other, and counts how they ended.
+/// Runs drills one after the other, and counts how they ended.
 ///
 /// # Errors
 ///
-/// One of them ended as none may.
+/// A drill ended in a forbidden way.
 pub async fn drills(seed: u64, count: u64) -> Result<BTreeMap<&'static str, u64>> {
     let (mut counts, mut wrong) = (BTreeMap::new(), Vec::new());
     for nth in (seed - 1) * count..seed * count {
-        // So that the first few are of different kinds. 7919 and the number of drills have no common divisor:
-        // each comes once.
+        // Steps of 7919 make the first drills differ in kind. 7919 and `DRILLS` have no common
+        // divisor, so each drill comes once.
         let nth = nth * 7919 % DRILLS;
         let (file, nth) = (pick(&FILES, nth), nth / FILES.len() as u64);
-        let (how, whose) = (pick(&HOWS, nth), pick(&WHOSE, nth / HOWS.len() as u64));
-        let what = format!("{file} of {whose} was {how}");
+        let (how, node) = (pick(&HOWS, nth), pick(&NODES, nth / HOWS.len() as u64));
+        let what = format!("{file} of {node} was {how}");
         *counts.entry("drills").or_default() += 1;
-        match drill(whose, file, how, seed).await {
+        match drill(node, file, how, seed).await {
             Ok(end) => {
                 println!("{what}: {end}");
                 *counts.entry(end).or_default() += 1;
@@ -102,7 +100,7 @@ impl Drill {
         Ok(())
     }
 
-    /// How many rows there are; an error while nobody serves.
+    /// Returns the number of rows, or an error while no node serves.
     async fn count(&self) -> Result<i64> {
         let call_timeout = Duration::from_secs(2);
         let options = ClientOptions { call_timeout, ..ClientOptions::default() };
@@ -116,15 +114,15 @@ impl Drill {
     }
 }
 
-/// How it ended; an error where that may not be.
-async fn drill(whose: &str, file: &str, how: &str, seed: u64) -> Result<&'static str> {
-    let nodes = if whose == "a lone node" { 1 } else { 3 };
+/// Runs one drill and returns how it ended. A forbidden end is an error.
+async fn drill(node: &str, file: &str, how: &str, seed: u64) -> Result<&'static str> {
+    let nodes = if node == "a lone node" { 1 } else { 3 };
     let mut drill = Drill { cluster: Cluster::start_with(Options::new(nodes)).await?, rows: 0 };
     let create = "CREATE TABLE t(id INTEGER PRIMARY KEY, x)";
     drill.cluster.client()?.database("shop").execute(create, vec![]).await?;
     drill.insert(20).await?;
     drill.cluster.checkpoint("shop").await?;
-    // Each start begins another segment.
+    // Each start begins a new log segment.
     for id in 1..=nodes {
         drill.cluster.kill(id)?;
         drill.cluster.restart(id)?;
@@ -132,7 +130,7 @@ async fn drill(whose: &str, file: &str, how: &str, seed: u64) -> Result<&'static
     drill.cluster.wait_for_leader().await?;
     drill.insert(20).await?;
     let leader = drill.cluster.wait_for_leader().await?;
-    let hurt: Vec<usize> = match whose {
+    let hurt: Vec<usize> = match node {
         "a follower" => vec![leader % nodes + 1],
         "all" => (1..=nodes).collect(),
         _ => vec![leader],
@@ -153,11 +151,11 @@ async fn drill(whose: &str, file: &str, how: &str, seed: u64) -> Result<&'static
     let mut refused = 0;
     let served = until_well(&mut drill, &from, &mut end, &mut refused).await?;
     if !served {
-        ensure!(whose == "all" || nodes == 1, "nobody serves");
+        ensure!(node == "all" || nodes == 1, "no node serves the database after the restart");
         return Ok(if refused > 0 {
             "refused, with advice"
         } else {
-            "they wait, and say for what"
+            "no node serves; each says why"
         });
     }
     let rows = drill.count().await?;
@@ -174,8 +172,8 @@ async fn drill(whose: &str, file: &str, how: &str, seed: u64) -> Result<&'static
     Ok(end)
 }
 
-/// Waits until the rows can be read and all vote; whoever refuses to start is helped as it says. `false` where
-/// nobody serves, and all say why.
+/// Waits until the rows are readable and all members vote. Follows the advice of each node that
+/// refuses to start. Returns `false` if no node serves and all say why.
 async fn until_well(
     drill: &mut Drill,
     from: &BTreeMap<usize, usize>,
@@ -225,12 +223,11 @@ async fn until_well(
     }
 }
 
-/// The file that is meant.
 fn path_of(dir: &Path, file: &str) -> Result<PathBuf> {
     let mut segments = Vec::new();
     for entry in fs::read_dir(dir.join("log"))? {
         let path = entry?.path();
-        // What was made ahead holds nothing.
+        // A preallocated segment holds no records yet.
         if path.extension().is_some_and(|kind| kind == "seg") && fs::read(&path)?[..8] != [0; 8] {
             segments.push(path);
         }
@@ -247,11 +244,11 @@ fn path_of(dir: &Path, file: &str) -> Result<PathBuf> {
 fn hurt_file(dir: &Path, file: &str, how: &str, chance: &Chance) -> Result<()> {
     let path = path_of(dir, file)?;
     if path.is_dir() {
-        // It can only be removed, whatever `how` says.
+        // A directory can only be removed, for every `how`.
         return Ok(fs::remove_dir_all(path)?);
     }
     if !path.exists() {
-        // `promises` is written every few seconds only.
+        // `promises` is written only every few seconds, so the file may be missing.
         return Ok(());
     }
     let opened = fs::File::options().read(true).write(true).open(&path)?;

@@ -1,18 +1,18 @@
-//! Hostile clients: they take what they can get from a cluster and give nothing back, all kinds at
-//! once, while ordinary clients of the same addresses write and read.
+//! Hostile clients take all they can get from a cluster. All kinds run at once, while ordinary
+//! clients of the same addresses write and read.
 //!
-//! | who | does |
+//! | client | action |
 //! |---|---|
-//! | slow readers | ask for a large result and never read it |
-//! | long steps | run statements of two seconds that are one step of SQLite each, which nothing can interrupt |
-//! | unfinished frames | send most of a large frame and fall silent |
+//! | slow readers | request a large result and never read it |
+//! | long steps | run statements that are one SQLite step of two seconds; nothing interrupts it |
+//! | unfinished frames | send most of a large frame, and then nothing |
 //! | the collector | opens database after database |
-//! | the holder | keeps a write transaction open and says something now and then |
+//! | the holder | keeps a write transaction open, and sends a statement now and then |
 //!
-//! The holder has a database of its own: who shares one with it has to wait for its transaction, for
-//! as long as `timeouts.transaction` allows.
+//! The holder has its own database. Other clients of that database would have to wait for as long
+//! as `timeouts.transaction` allows.
 //!
-//! *Invariant*: what must hold is counted, never timed; times are reported.
+//! *Invariant*: requirements are counts, never times. Times are only reported.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -25,9 +25,9 @@ use anyhow::{Context, Result, ensure};
 use futures::future::{join_all, try_join_all};
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
-use quire::driver::{self, Client, Database};
-use quire::params;
-use quire::wire::Request;
+use quire_client::params;
+use quire_client::wire::Request;
+use quire_client::{self, Client, Database};
 use tokio::task::JoinSet;
 
 use crate::raw::{Raw, open};
@@ -41,36 +41,32 @@ const SOURCES: [Ipv4Addr; 4] = [
     Ipv4Addr::new(127, 0, 0, 4),
 ];
 
-/// Ordinary clients.
 const ORDINARY: usize = 4;
 
-/// Setting of `limits.memory`, and what a node may use beyond it.
+/// Value of `limits.memory`, and the bytes that a node may use beyond it.
 const MEMORY: (&str, u64) = ("512MiB", 512 << 20);
 const MEMORY_BEYOND_BYTES: u64 = 200 << 20;
 
-/// Resident memory that may stay a minute after the hostile clients have gone.
+/// Resident memory that a node may keep a minute after the hostile clients end.
 const LEFT_BYTES_MAX: u64 = 100 << 20;
 
-/// Threads and descriptors that come and go by themselves.
+/// Allowed changes in the numbers of threads and of descriptors.
 const THREADS_SLACK: usize = 4;
 const FILES_SLACK: usize = 24;
 
-/// Size of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
-    /// Clients that never read their result.
     pub slow_readers: usize,
-    /// Clients that run long steps, and processes that only spin in their place for comparison.
+    /// Clients that run long steps. The comparison replaces them by processes that only spin.
     pub long_steps: usize,
     /// Connections that each send most of a frame of 64 MiB.
     pub unfinished_frames: usize,
-    /// Time that the hostile clients get.
+    /// Duration of the hostile load, and of the comparison.
     pub lasting: Duration,
-    /// Whether the same load is measured beside processes that only spin.
+    /// True when the run first measures the same load together with processes that only spin.
     pub compare: bool,
 }
 
-/// What a node uses.
 #[derive(Clone, Copy, Debug)]
 struct Footprint {
     threads: usize,
@@ -87,11 +83,11 @@ fn footprint(cluster: &Cluster, id: usize) -> Result<Footprint> {
     Ok(Footprint { threads: count("task")?, files: count("fd")?, resident_bytes })
 }
 
-/// What the hostile clients share.
+/// State that the hostile clients share.
 struct Mob {
     leader: String,
     stop: AtomicBool,
-    /// Hostile requests that were answered with an error, and databases that were created.
+    /// Hostile requests that got an error, and databases that were created.
     refused: AtomicU64,
     created: AtomicU64,
 }
@@ -113,7 +109,7 @@ impl Mob {
         Ok(raw)
     }
 
-    /// Asks for some 20 MB and reads nothing.
+    /// Requests about 20 MB and reads nothing.
     async fn read_slowly(self: Arc<Mob>, number: usize) -> Result<()> {
         let mut raw = self.client(number).await?;
         raw.send(&[crate::raw::query_sql("SELECT id, hex(filling) FROM big")]).await?;
@@ -123,7 +119,6 @@ impl Mob {
         Ok(())
     }
 
-    /// Runs one long step after the other.
     async fn step_long(self: Arc<Mob>, number: usize, sql: String) -> Result<()> {
         let mut raw = self.client(number).await?;
         while self.goes_on() {
@@ -134,7 +129,7 @@ impl Mob {
         Ok(())
     }
 
-    /// Sends 63 MiB of a frame of 64 MiB. The node may refuse or close the connection.
+    /// Sends 63 MiB of a 64 MiB frame. The node may refuse it or close the connection.
     async fn leave_frame(self: Arc<Mob>, number: usize) -> Result<()> {
         while self.goes_on() {
             let mut raw = self.client(number).await?;
@@ -155,7 +150,6 @@ impl Mob {
         Ok(())
     }
 
-    /// Opens new databases without end.
     async fn collect(self: Arc<Mob>, number: usize) -> Result<()> {
         for name in 0.. {
             if !self.goes_on() {
@@ -170,7 +164,7 @@ impl Mob {
         Ok(())
     }
 
-    /// Keeps others from writing for as long as it is let.
+    /// Keeps a write transaction open for as long as the node allows.
     async fn hold(self: Arc<Mob>, number: usize) -> Result<()> {
         let mut raw = self.connect(number).await?;
         raw.ask(&open("held")).await?;
@@ -185,7 +179,7 @@ impl Mob {
     }
 }
 
-/// A statement that is one step of SQLite and takes some two seconds on this machine.
+/// Returns a statement that is one SQLite step of about two seconds on this machine.
 ///
 /// # Errors
 ///
@@ -207,7 +201,7 @@ pub async fn long_step(leader: &str) -> Result<String> {
     }
 }
 
-/// Ordinary clients: they write a row and read it, again and again.
+/// Ordinary clients, which write and read in a loop.
 struct Ordinary {
     database: Database,
     next: AtomicI64,
@@ -240,7 +234,7 @@ impl Ordinary {
         Ok(())
     }
 
-    /// Lets all of them work; the 99th percentile of their writes.
+    /// Runs all ordinary clients. Returns the 99th percentile of their writes, in microseconds.
     async fn measure(self: &Arc<Ordinary>, lasting: Duration) -> Result<u64> {
         self.write_us.lock().reset();
         let all = (0..ORDINARY).map(|_| tokio::spawn(self.clone().work(lasting)));
@@ -251,7 +245,6 @@ impl Ordinary {
     }
 }
 
-/// Processes that only use the processor.
 struct Spinners(Vec<Child>);
 
 impl Spinners {
@@ -265,32 +258,31 @@ impl Spinners {
 impl Drop for Spinners {
     fn drop(&mut self) {
         for child in &mut self.0 {
-            // It may have been killed already.
+            // The process may have been killed already.
             let _ = child.kill();
             let _ = child.wait();
         }
     }
 }
 
-/// What a run has counted and measured.
 pub type Counts = BTreeMap<&'static str, u64>;
 
 /// Runs hostile and ordinary clients against three nodes.
 ///
 /// # Errors
 ///
-/// Something that must hold does not.
+/// A required property does not hold.
 pub async fn run(plan: Plan) -> Result<Counts> {
-    // All of them have a place: their number is not what is tested here.
+    // The limit admits all clients: this test is not about their number.
     let options = Options::new(3).set("limits.memory", MEMORY.0).set("limits.connections", "2048");
     let cluster = Cluster::start_with(options).await?;
     let client = Client::new(
         cluster.addresses(),
-        driver::Options {
+        quire_client::Options {
             connections_max: ORDINARY,
-            // Longer than a transaction may hold the others up.
+            // Longer than a transaction may block the other clients.
             call_timeout: PATIENCE,
-            ..driver::Options::default()
+            ..quire_client::Options::default()
         },
     )?;
     let database = client.database("shop");
@@ -378,17 +370,17 @@ const SCHEMA: &str = "
     WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 20000)
     INSERT INTO big SELECT i, randomblob(500) FROM n;";
 
-/// Asks for health and members meanwhile; the most resident memory that a node had, and the longest
-/// time until an answer.
+/// Asks for the leader and the members in a loop. Returns the highest resident memory of any node,
+/// and the longest time until an answer.
 async fn watch(cluster: &Cluster, leader: usize, lasting: Duration) -> Result<(u64, Duration)> {
     let end = Instant::now() + lasting;
     let (mut most, mut longest) = (0, Duration::ZERO);
-    // Here it has to answer; how soon is reported.
-    let patient = || driver::Options {
+    // The leader has to answer here. The time until then is only reported.
+    let patient = || quire_client::Options {
         call_timeout: PATIENCE,
         dial_timeout: PATIENCE,
         probe_timeout: PATIENCE,
-        ..driver::Options::default()
+        ..quire_client::Options::default()
     };
     while Instant::now() < end {
         let began = Instant::now();
@@ -397,7 +389,7 @@ async fn watch(cluster: &Cluster, leader: usize, lasting: Duration) -> Result<(u
             client.request(Request::Leader),
             client.request(Request::Cluster { format: 1 }),
         ]);
-        told.await.context("the leader does not tell its members")?;
+        told.await.context("the leader did not answer the request for its members")?;
         longest = longest.max(began.elapsed());
         for id in cluster.running() {
             most = most.max(footprint(cluster, id)?.resident_bytes);
@@ -407,7 +399,7 @@ async fn watch(cluster: &Cluster, leader: usize, lasting: Duration) -> Result<(u
     Ok((most, longest))
 }
 
-/// Waits until the leader has given back what the hostile clients had.
+/// Waits until the leader has freed what the hostile clients used.
 async fn released(cluster: &Cluster, leader: usize, before: Footprint) -> Result<()> {
     let mut now = before;
     let given_back = wait_for("the leader to give back what it used", async || {

@@ -1,8 +1,8 @@
-//! What the clients of a run were told: a history for the checkers, and how far it has come.
+//! The answers that the clients of a run got, as a history for the checkers.
 //!
-//! *Invariant*: what is in the history as refused was certainly not executed, and what is there as
-//! done certainly was; whatever nobody can tell is unknown. An error that no fault explains is
-//! kept as a surprise, and a surprise is a violation.
+//! *Invariant*: a refused operation in the history was certainly not executed, and a done one
+//! certainly was. All other operations are unknown. An error that no fault explains is a surprise,
+//! and each surprise is a violation.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -10,36 +10,35 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use parking_lot::Mutex;
-use quire::driver::DriverError;
+use quire_client::DriverError;
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::check::{Event, Outcome};
 
-/// SQLITE_FULL, with which a node without room refuses writes.
+/// SQLITE_FULL: the code with which a node refuses writes for lack of room.
 const FULL: u64 = 13;
 
-/// How many surprises are kept: one is enough.
+/// Limit of stored surprises. One is enough to fail a run.
 const SURPRISES_MAX: usize = 20;
 
-/// Nanoseconds on the machine's monotonic clock, which all processes share.
+/// Returns the nanoseconds of the machine's monotonic clock, which all processes share.
 pub fn now_nanos() -> u64 {
     let now = clock_gettime(ClockId::Monotonic);
     let (seconds, nanos) = (u64::try_from(now.tv_sec), u64::try_from(now.tv_nsec));
     seconds.unwrap_or(0) * 1_000_000_000 + nanos.unwrap_or(0)
 }
 
-/// The history of one run.
 pub struct Ledger<Op> {
     start: u64,
     clients: AtomicU32,
     events: Mutex<Vec<Event<Op>>>,
-    /// When the acknowledged write that was called last was called, and when it returned.
+    /// Call and return of the acknowledged write that was called last.
     newest: Mutex<(u64, u64)>,
     counts: Mutex<BTreeMap<&'static str, u64>>,
     surprises: Mutex<Vec<String>>,
 }
 
-/// What became of an operation, as far as an error of the driver tells.
+/// Returns the outcome that an error of the driver implies. `None`: no fault explains the error.
 pub fn outcome_of(error: &DriverError) -> Option<Outcome> {
     match error {
         DriverError::OutcomeUnknown { .. } => Some(Outcome::Unknown),
@@ -56,7 +55,6 @@ pub fn outcome_of(error: &DriverError) -> Option<Outcome> {
 }
 
 impl<Op: Clone> Ledger<Op> {
-    /// An empty one; time begins now.
     pub fn new() -> Ledger<Op> {
         Ledger {
             start: now_nanos(),
@@ -68,26 +66,25 @@ impl<Op: Clone> Ledger<Op> {
         }
     }
 
-    /// When it began, as [`now_nanos`].
+    /// Returns the ledger's beginning on the clock of [`now_nanos`].
     pub fn start(&self) -> u64 {
         self.start
     }
 
-    /// Nanoseconds since it began.
+    /// Returns the nanoseconds since the ledger's beginning.
     pub fn now(&self) -> u64 {
         now_nanos().saturating_sub(self.start)
     }
 
-    /// A client that nobody was before.
+    /// Returns a client number that was never used before.
     pub fn new_client(&self) -> u32 {
         self.clients.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Adds an operation that has ended.
     pub fn push(&self, event: Event<Op>, writes: bool) {
         let what = match (writes, event.outcome) {
             (false, Outcome::Done) => "reads",
-            (false, _) => "reads in vain",
+            (false, _) => "failed reads",
             (true, Outcome::Done) => "acknowledged",
             (true, Outcome::Refused) => "refused",
             (true, Outcome::Unknown) => "unknown",
@@ -105,17 +102,15 @@ impl<Op: Clone> Ledger<Op> {
         self.events.lock().push(event);
     }
 
-    /// Adds to one of the counts.
     pub fn count(&self, what: &'static str, more: u64) {
         *self.counts.lock().entry(what).or_default() += more;
     }
 
-    /// The counts so far.
     pub fn counts(&self) -> BTreeMap<&'static str, u64> {
         self.counts.lock().clone()
     }
 
-    /// Something that no fault explains.
+    /// Records an error that no fault explains.
     pub fn surprise(&self, what: String) {
         let mut surprises = self.surprises.lock();
         if surprises.len() < SURPRISES_MAX {
@@ -123,18 +118,17 @@ impl<Op: Clone> Ledger<Op> {
         }
     }
 
-    /// All of these.
     pub fn surprises(&self) -> Vec<String> {
         self.surprises.lock().clone()
     }
 
-    /// The history so far, which is empty from then on.
+    /// Takes the history out of the ledger.
     pub fn take(&self) -> Vec<Event<Op>> {
         std::mem::take(&mut *self.events.lock())
     }
 
-    /// How long after `since` a write that was called after it was acknowledged; an error if that
-    /// takes longer than `within`.
+    /// Returns the time from `since` to the acknowledgement of a write that was called later.
+    /// Returns an error if none is acknowledged within `within`.
     pub async fn acknowledged_since(&self, since: u64, within: Duration) -> Result<Duration> {
         loop {
             let (called, returned) = *self.newest.lock();

@@ -1,20 +1,19 @@
-//! Chaos: real processes under faults, with clients whose every operation is written down and held
-//! against what Quire promises.
+//! Chaos: real processes under faults. Checkers compare all operations with what Quire promises.
 //!
-//! | module | what it is |
+//! | module | content |
 //! |---|---|
 //! | [`relay`] | the network between nodes, and its faults |
-//! | [`nemesis`] | what goes wrong |
-//! | [`workload`] | what clients do |
+//! | [`nemesis`] | the kinds of faults |
+//! | [`workload`] | the operations of clients |
 //! | [`clients`] | clients in Go and Python |
-//! | [`ledger`] | what they were told |
-//! | [`run`] | all of it together: a run, and its report |
-//! | [`failover`] | how long writes are gone when a leader goes |
-//! | [`hostile`] | clients that take what they can get |
-//! | [`files`] | files of stopped nodes, hurt |
+//! | [`ledger`] | the answers that clients got |
+//! | [`run`] | a whole run, and its report |
+//! | [`failover`] | the time without writes after a leader stops |
+//! | [`hostile`] | clients that take all they can get |
+//! | [`files`] | damaged files of stopped nodes |
 //!
-//! *Invariant*: nothing here is excused by a fault: a fault may make an operation fail or its
-//! outcome unknown, never its history wrong.
+//! *Invariant*: a fault may make an operation fail or its outcome unknown, but never a history
+//! wrong.
 
 pub mod clients;
 pub mod failover;
@@ -26,31 +25,29 @@ pub mod relay;
 pub mod run;
 pub mod workload;
 
-use quire::base::{Randomness, SplitMix};
+use quire_base::{Randomness, SplitMix};
 
 pub use nemesis::Nemesis;
 pub use run::{Plan, Report, Work, run};
 
-/// Dice, cast with a seed.
+/// Random numbers from a seed.
 pub struct Chance(SplitMix);
 
 impl Chance {
-    /// Dice whose throws are a function of `seed`.
     pub fn new(seed: u64) -> Chance {
         Chance(SplitMix::new(seed))
     }
 
-    /// A number below `end`; 0 where there is none.
+    /// Returns a number below `end`, or 0 if `end` is 0.
     pub fn below(&self, end: u64) -> u64 {
         self.0.next_u64() % end.max(1)
     }
 
-    /// True once in so many times.
+    /// Returns true once in `times` calls on average.
     pub fn one_in(&self, times: u64) -> bool {
         self.below(times) == 0
     }
 
-    /// One of them.
     pub fn pick<'a, T>(&self, of: &'a [T]) -> Option<&'a T> {
         of.get(usize::try_from(self.below(of.len() as u64)).unwrap_or(0))
     }

@@ -1,15 +1,13 @@
-//! What goes wrong in a run: the thirteen nemeses of the long run, and a rolling upgrade.
+//! The faults of a run: the thirteen nemeses of the long run, and a rolling upgrade.
 //!
-//! A [`Nemesis`] is a kind of fault; each time that it strikes, who is hit is drawn anew from the
-//! run's chances, the leader more often than chance would have it. What it does stays until it is
-//! healed.
+//! A [`Nemesis`] is a kind of fault. Each strike draws its victims from the run's random numbers,
+//! and prefers the leader. A fault lasts until it is healed.
 //!
-//! There is none that sets clocks: processes share the machine's clock, and a time namespace moves
-//! the monotonic clock by a constant, which changes no length of time. Clocks that jump are the
-//! simulation's.
+//! No nemesis changes clocks, because all processes share the machine's clock. A time namespace
+//! only shifts the monotonic clock, which changes no length of time. The simulation has clocks that
+//! jump.
 //!
-//! *Invariant*: healing takes back all that striking did: the links are whole, all members run, and
-//! their disks have room.
+//! *Invariant*: after healing, the links are whole, all members run, and their disks have room.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -17,55 +15,51 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quire::driver::{Client, Options as ClientOptions};
+use quire_client::{Client, Options as ClientOptions};
 use tokio::task::block_in_place;
 
 use super::Chance;
 use super::relay::{CLIENTS, Link, Relay};
 use crate::{Cluster, Options, leader_known_to, wait_for};
 
-/// How often the leader is hit, where one node is.
+/// One of this many victims is the leader by choice. The others are drawn from all members.
 const LEADER_ONE_IN: u64 = 2;
 
-/// What a full disk has left: less than the reserve, so that writes are refused, and enough for
-/// the log to go on.
+/// Free bytes on a full disk: too few for writes, but enough for the log to continue.
 const LEFT_BYTES: u64 = 24 << 20;
 
-/// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Nemesis {
-    /// No fault.
     None,
-    /// A node is killed; in a cluster of five, or now and then, more than one.
+    /// Kills one node, sometimes two of five, and now and then all.
     Kill,
-    /// A node is stopped in an orderly manner.
+    /// Stops a node gracefully.
     Stop,
-    /// A node is paused.
     Pause,
-    /// A minority, often with the leader, is cut off from the majority.
+    /// Cuts a minority off from the majority, often with the leader.
     Majority,
-    /// One member is cut off from all others.
+    /// Cuts one member off from all others.
     Member,
-    /// What one member says is not heard, or what is said to it.
+    /// Cuts all links from one member, or all links to it.
     OneWay,
-    /// Each member sees its two neighbours only; of three, two do not see each other.
+    /// Leaves each member only the links to two neighbours. Of three members, two lose their link.
     Ring,
-    /// All links are slow, stall and break, those of clients too.
+    /// Makes all links slow, with stalls and resets, also those of clients.
     Slow,
-    /// The disk of one node or of most is full.
+    /// Fills the disk of one node or of most nodes.
     Full,
-    /// A node joins, another leaves for good.
+    /// Adds a node, and removes another for good.
     Members,
-    /// A node is killed while another is cut off.
+    /// Kills a node while another is cut off.
     KillInPartition,
-    /// A node is paused while the disk of another is full.
+    /// Pauses a node while the disk of another is full.
     PauseInFull,
-    /// All nodes are stopped and started, one after the other.
+    /// Stops and starts all nodes, one after the other.
     Upgrade,
 }
 
 impl Nemesis {
-    /// The thirteen of the long run.
+    /// All nemeses of the long run.
     pub const ALL: [Nemesis; 13] = [
         Nemesis::None,
         Nemesis::Kill,
@@ -82,7 +76,6 @@ impl Nemesis {
         Nemesis::PauseInFull,
     ];
 
-    /// Its name, for people and for files.
     pub fn name(self) -> &'static str {
         match self {
             Nemesis::None => "none",
@@ -102,55 +95,48 @@ impl Nemesis {
         }
     }
 
-    /// The one of that name.
     pub fn named(name: &str) -> Option<Nemesis> {
         let all = Nemesis::ALL.into_iter().chain([Nemesis::Upgrade]);
         all.into_iter().find(|nemesis| nemesis.name() == name)
     }
 }
 
-/// What takes a part of a fault back.
+/// A step that takes back a part of a fault.
 enum Undo {
     Links,
     Restart(usize),
     Resume(usize),
-    /// The budgets of these nodes are lifted.
+    /// Lifts the disk budgets of these nodes.
     Room(Vec<usize>),
-    /// A member that is not this one leaves, now that this one has joined.
+    /// Removes another member, now that this one has joined.
     Shrink(usize),
 }
 
-/// A fault that has struck.
 pub struct Fault {
-    /// What it is, for the timeline.
     pub label: String,
     undo: Vec<Undo>,
 }
 
-/// What is struck: a cluster, the network between its nodes, its disks.
+/// The cluster, its network and its disks, which faults hit.
 pub struct World {
-    /// The processes.
     pub cluster: Cluster,
-    /// The network.
     pub relay: Arc<Relay>,
-    /// The nodes that should run: all that have joined and have not left.
+    /// Nodes that should run: all that have joined and have not left.
     pub members: BTreeSet<usize>,
-    /// A client for what an operator does.
     pub operator: Client,
     chance: Chance,
-    /// The configuration that all nodes share, for the one key that changes.
+    /// Configuration that all nodes share. Only the disk budget in it changes.
     config: PathBuf,
     _dir: tempfile::TempDir,
 }
 
 impl World {
-    /// Starts a cluster behind a relay.
     pub async fn start(nodes: usize, seed: u64) -> Result<World> {
         let dir = tempfile::tempdir()?;
         let config = dir.path().join("quire.toml");
         write_budget(&config, None)?;
         let relay = Arc::new(Relay::new(seed));
-        // Little log is kept, so that who was away needs a snapshot now and then.
+        // With little log, a node that was away sometimes needs a snapshot.
         let options = Options::new(nodes)
             .relay(&relay)
             .config(&config)
@@ -165,7 +151,7 @@ impl World {
         Ok(World { cluster, relay, members, operator, chance, config, _dir: dir })
     }
 
-    /// Whom most of the nodes that run take for the leader.
+    /// Returns the leader that most running nodes name.
     pub async fn leader(&self) -> Option<usize> {
         let mut known = Vec::new();
         for id in self.cluster.running() {
@@ -177,7 +163,7 @@ impl World {
         known.iter().copied().max_by_key(|id| known.iter().filter(|other| *other == id).count())
     }
 
-    /// Somebody to hit.
+    /// Chooses a member to hit, often the leader, but none of `but`.
     async fn victim(&self, but: &[usize]) -> Result<usize> {
         let leader = self.leader().await.filter(|leader| !but.contains(leader));
         if let Some(leader) = leader
@@ -186,7 +172,7 @@ impl World {
             return Ok(leader);
         }
         let all: Vec<usize> = self.members.iter().copied().filter(|id| !but.contains(id)).collect();
-        self.chance.pick(&all).copied().context("nobody is left to be hit")
+        self.chance.pick(&all).copied().context("no member is left for the fault")
     }
 
     async fn named(&self, id: usize) -> String {
@@ -196,7 +182,7 @@ impl World {
         }
     }
 
-    /// Strikes.
+    /// Causes a fault of this kind.
     pub async fn strike(&mut self, nemesis: Nemesis) -> Result<Fault> {
         let fault = |label: String, undo: Vec<Undo>| Fault { label, undo };
         Ok(match nemesis {
@@ -263,7 +249,6 @@ impl World {
         })
     }
 
-    /// Takes a fault back.
     pub async fn heal(&mut self, fault: Fault) -> Result<()> {
         for undo in fault.undo {
             match undo {
@@ -282,7 +267,7 @@ impl World {
         Ok(())
     }
 
-    /// Heals all that could be wrong at the end, whatever happened.
+    /// Heals all possible faults at the end of a run.
     pub async fn heal_all(&mut self) -> Result<()> {
         self.relay.heal();
         for id in self.members.clone() {
@@ -312,7 +297,7 @@ impl World {
         Ok(Fault { label, undo: ids.into_iter().map(Undo::Restart).collect() })
     }
 
-    /// `count` members, `first` the first of them.
+    /// Returns `count` random members, beginning with `first`.
     fn some(&self, count: usize, first: usize) -> Vec<usize> {
         let mut rest: Vec<usize> = self.members.iter().copied().filter(|id| *id != first).collect();
         let mut some = vec![first];
@@ -328,7 +313,7 @@ impl World {
         Ok(self.some((self.members.len() - 1) / 2, first))
     }
 
-    /// Nothing goes between these and the other members. Clients reach all of them.
+    /// Cuts all links between these and the other members. Clients still reach all of them.
     fn cut_off(&self, these: &[usize]) {
         let others = self.members.iter().filter(|id| !these.contains(id));
         for other in others {
@@ -349,7 +334,7 @@ impl World {
             let (from, to) = if says { (id, *other) } else { (*other, id) };
             self.relay.set(from, to, Link::CUT);
         }
-        let label = if says { "nobody hears" } else { "not told to" };
+        let label = if says { "cut all links from" } else { "cut all links to" };
         Ok(Fault { label: format!("{label} {named}"), undo: vec![Undo::Links] })
     }
 
@@ -362,7 +347,7 @@ impl World {
         for (at, a) in order.iter().enumerate() {
             for (other, b) in order.iter().enumerate().skip(at + 1) {
                 let apart = other - at;
-                // Of three all would be neighbours: there the ends of the row do not meet.
+                // In a closed ring of three, all are neighbours. So a ring of three stays open.
                 let closed = len > 3 && apart == len - 1;
                 if apart > 1 && !closed {
                     self.relay.set_both(*a, *b, Link::CUT);
@@ -407,7 +392,7 @@ impl World {
         self.set_budgets(ids, Some(LEFT_BYTES)).await
     }
 
-    /// Leaves these nodes so much room, or as much as there is.
+    /// Leaves these nodes `left` free bytes. `None` removes the limit.
     async fn set_budgets(&self, ids: &[usize], left: Option<u64>) -> Result<()> {
         const READ: &str = "SIGHUP: the configuration was read";
         for id in ids {
@@ -431,18 +416,18 @@ impl World {
         self.members.insert(new);
         self.wait_listed(new).await?;
         if self.chance.one_in(2) {
-            // Refused while the roles change, and then nothing is lost but a chance.
+            // The leader refuses a transfer while roles change. That does no harm.
             let _ = self.operator.transfer(None).await;
         }
         Ok(Fault { label: format!("join {new}"), undo: vec![Undo::Shrink(new)] })
     }
 
-    /// Somebody leaves. Node 1 never does: clients that know the first addresses only find it.
+    /// Removes a member, but never node 1. Clients that know only the first addresses need node 1.
     async fn shrink(&mut self, new: usize) -> Result<()> {
         let old = self.victim(&[1, new]).await?;
         wait_for("a member to be removed", async || {
             if self.leader().await == Some(old) {
-                // Refused while a change is under way; whoever leads then is asked again.
+                // The leader refuses during another change. The loop then asks again.
                 let _ = self.operator.transfer(None).await;
             } else if let Ok(()) = self.operator.remove(old as u64).await {
                 return Ok(Some(()));
@@ -480,18 +465,17 @@ fn list(ids: &[usize]) -> String {
 
 fn write_budget(config: &Path, bytes: Option<u64>) -> Result<()> {
     let text = bytes.map_or("none".to_owned(), |bytes| bytes.to_string());
-    // Whoever reads it meanwhile reads one or the other.
+    // A node that reads the file during the change gets the old or the new one.
     let next = config.with_extension("next");
     std::fs::write(&next, format!("[limits]\ndisk_budget = \"{text}\"\n"))?;
     Ok(std::fs::rename(next, config)?)
 }
 
-/// What the files below a directory hold.
 fn bytes_in(dir: &Path) -> Result<u64> {
     let mut bytes = 0;
     for entry in std::fs::read_dir(dir)? {
         let entry = entry?;
-        // One that is gone meanwhile holds nothing.
+        // A file that is gone meanwhile counts as empty.
         let Ok(about) = entry.metadata() else { continue };
         bytes += if about.is_dir() { bytes_in(&entry.path())? } else { about.len() };
     }

@@ -1,18 +1,17 @@
-//! A relay between nodes, and between clients and nodes: the network's faults without a network of
-//! our own. Each node tells the others the relay's address for it and listens elsewhere
-//! (`quire serve --listen`), so that all that is said to it passes here.
+//! A relay between nodes, and between clients and nodes, that causes network faults. Each node
+//! announces the relay's address and listens at another one (`quire serve --listen`). So all
+//! traffic to a node passes the relay.
 //!
-//! A node's connection says who it is in its first frame (the hello of docs/format.md, "Peer
-//! frames"), which goes on as it came; whoever says none is a client. So each direction of each
-//! pair has a [`Link`] of its own: open or cut, quick or slow, with stalls as TCP shows lost
-//! packets, and with resets.
+//! The first frame of a node's connection names the node (the hello of docs/format.md, "Peer
+//! frames"). The relay passes this frame on unchanged. A connection without a hello belongs to a
+//! client. Each direction of each pair has its own [`Link`]: open or cut, quick or slow. Stalls
+//! look like TCP packets that were lost, and resets break the connection.
 //!
-//! A cut link loses nothing of what was sent, as TCP does not: the bytes wait here and in the
-//! kernel, and go on when it is healed, unless the connection is reset. What is dialled over a cut
-//! link is not connected, as nobody hears the call.
+//! A cut link loses no bytes, like TCP. The bytes wait in the relay and in the kernel until the
+//! link is healed or the connection is reset. A new connection over a cut link waits, too.
 //!
-//! *Invariant*: bytes leave in the order in which they came, or the connection breaks; at most
-//! [`HELD_BYTES_MAX`] of a direction are held.
+//! *Invariant*: bytes leave in the order in which they came, or the connection breaks. The relay
+//! holds at most [`HELD_BYTES_MAX`] of a direction.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -23,8 +22,8 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
-use quire::base::{Randomness, SplitMix};
 use quire::raft::frames::{HEADER_BYTES, HELLO_BYTES_MAX, Header, Hello, PREAMBLE, kind};
+use quire_base::{Randomness, SplitMix};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -32,50 +31,47 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
-/// All that is no node.
+/// Party number of all clients.
 pub const CLIENTS: usize = 0;
 
-/// What a direction of a connection holds at most, besides the kernel's buffers.
+/// Limit of bytes that the relay holds for one direction, besides the kernel's buffers.
 pub const HELD_BYTES_MAX: usize = 1 << 20;
 
 const READ_BYTES: usize = 32 << 10;
 
-/// How long a direction stands still where a packet is lost: a retransmission's timeout.
+/// Delay of a stalled piece: the retransmission timeout after a lost packet.
 const STALL: Duration = Duration::from_millis(200);
 
-/// How one direction between two parties behaves.
+/// Behaviour of one direction between two parties.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// Whether anything arrives.
+    /// True when bytes arrive.
     pub open: bool,
-    /// How long it takes.
     pub latency: Duration,
-    /// Up to so much longer, for each piece.
+    /// Largest additional delay, drawn for each piece.
     pub jitter: Duration,
-    /// How many of a thousand pieces are stalled.
+    /// Stalled pieces in a thousand.
     pub stalls: u64,
-    /// How many of ten thousand pieces end in a reset.
+    /// Pieces in ten thousand that cause a reset.
     pub resets: u64,
 }
 
-/// A link as those see it that carry over it.
+/// State of a link, which its connections watch.
 #[derive(Clone, Copy)]
 struct Carried {
     link: Link,
-    /// A change of it resets the connections that there are.
+    /// Number of resets. A change resets all open connections.
     epoch: u64,
 }
 
 impl Link {
-    /// One without a fault.
     pub const QUICK: Link =
         Link { open: true, latency: Duration::ZERO, jitter: Duration::ZERO, stalls: 0, resets: 0 };
 
-    /// One that nothing goes over.
     pub const CUT: Link = Link { open: false, ..Link::QUICK };
 }
 
-/// The relay: a listener for each node, until it is dropped.
+/// The relay, with a listener for each node. Dropping the relay ends the listeners.
 pub struct Relay {
     shared: Arc<Shared>,
     listeners: Mutex<BTreeMap<usize, (String, AbortHandle)>>,
@@ -90,7 +86,7 @@ struct Shared {
 }
 
 impl Relay {
-    /// One with no node yet; its chances are drawn from `seed`.
+    /// Creates a relay without nodes. Random faults are drawn from `seed`.
     pub fn new(seed: u64) -> Relay {
         let shared = Shared {
             links: Mutex::default(),
@@ -102,8 +98,8 @@ impl Relay {
         Relay { shared: Arc::new(shared), listeners: Mutex::default() }
     }
 
-    /// Listens for node `to`, which listens at `target` itself; the address to tell others. Must
-    /// live within a tokio runtime.
+    /// Listens for node `to`, which itself listens at `target`. Returns the address to announce.
+    /// Must run within a tokio runtime.
     pub fn add(&self, to: usize, target: &str) -> io::Result<String> {
         let listener = StdListener::bind("127.0.0.1:0")?;
         listener.set_nonblocking(true)?;
@@ -117,12 +113,11 @@ impl Relay {
         Ok(address)
     }
 
-    /// Changes one direction. What is open there goes on as the link says.
+    /// Changes one direction, also for open connections.
     pub fn set(&self, from: usize, to: usize, link: Link) {
         self.shared.sender(from, to).send_modify(|carried| carried.link = link);
     }
 
-    /// Changes both directions.
     pub fn set_both(&self, a: usize, b: usize, link: Link) {
         self.set(a, b, link);
         self.set(b, a, link);
@@ -135,14 +130,13 @@ impl Relay {
         }
     }
 
-    /// Heals every link.
     pub fn heal(&self) {
         for carried in self.shared.links.lock().values() {
             carried.send_modify(|carried| carried.link = Link::QUICK);
         }
     }
 
-    /// What was passed on, stalled and reset by chance, so far.
+    /// Returns the numbers of relayed bytes, stalls and random resets.
     pub fn counts(&self) -> [(&'static str, u64); 3] {
         let Shared { bytes, stalls, resets, .. } = &*self.shared;
         let of = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
@@ -171,14 +165,14 @@ impl Shared {
         self.sender(from, to).subscribe()
     }
 
-    /// Whether it happens, that often of `of` times.
+    /// Draws true in `often` of `of` cases.
     fn happens(&self, often: u64, of: u64) -> bool {
         often > 0 && self.chance.next_u64() % of < often
     }
 }
 
 async fn accept(listener: TcpListener, to: usize, target: String, shared: Arc<Shared>) {
-    // Its connections end with it.
+    // Dropping this set ends the connections.
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
@@ -186,7 +180,7 @@ async fn accept(listener: TcpListener, to: usize, target: String, shared: Arc<Sh
                 Ok((stream, _)) => {
                     connections.spawn(carry(stream, to, target.clone(), shared.clone()));
                 }
-                // Out of file descriptors, most likely: others may close theirs.
+                // Probably out of file descriptors. Other connections may close theirs.
                 Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
             },
             Some(_) = connections.join_next() => {}
@@ -194,7 +188,7 @@ async fn accept(listener: TcpListener, to: usize, target: String, shared: Arc<Sh
     }
 }
 
-/// One connection, from its first byte to its end, which both sides see in the same way.
+/// Carries one connection from its first byte to its end. Both sides see the same kind of end.
 async fn carry(mut near: TcpStream, to: usize, target: String, shared: Arc<Shared>) {
     let Ok((from, first)) = who(&mut near).await else { return abort(&near) };
     let (mut forth, mut back) = (shared.link(from, to), shared.link(to, from));
@@ -222,13 +216,12 @@ async fn carry(mut near: TcpStream, to: usize, target: String, shared: Arc<Share
     abort(&far);
 }
 
-/// Its end is a reset.
+/// Makes the stream end with a reset instead of an orderly close.
 fn abort(stream: &TcpStream) {
-    // Else it is an orderly one.
     let _ = stream.set_zero_linger();
 }
 
-/// Waits until whoever dialled has given up. Of a client that has said something it is not seen.
+/// Waits until the dialling side gives up. Unread data hides that; then this never returns.
 async fn gone(near: &TcpStream) {
     let mut byte = [0];
     if let Ok(1..) = near.peek(&mut byte).await {
@@ -236,7 +229,7 @@ async fn gone(near: &TcpStream) {
     }
 }
 
-/// Who dialled, and the bytes by which it was told.
+/// Returns the party that dialled, and the bytes that were read to find it.
 async fn who(near: &mut TcpStream) -> io::Result<(usize, Bytes)> {
     let mut first = BytesMut::zeroed(PREAMBLE.len());
     near.read_exact(&mut first).await?;
@@ -264,7 +257,7 @@ struct Flow<'a> {
     to: WriteHalf<'a>,
     link: watch::Receiver<Carried>,
     shared: &'a Shared,
-    /// What waits, and until when.
+    /// Waiting bytes, each with the time when they are due.
     held: VecDeque<(Instant, Bytes)>,
     held_bytes: usize,
     epoch: u64,
@@ -287,7 +280,7 @@ impl<'a> Flow<'a> {
         flow
     }
 
-    /// Passes on until the end of the stream, which it passes on too.
+    /// Passes on all bytes and the end of the stream.
     async fn run(mut self) -> io::Result<()> {
         let mut buffer = BytesMut::new();
         let mut ended = false;
@@ -362,7 +355,7 @@ mod tests {
 
     use super::*;
 
-    /// A relay before a server that sends everything back, and who is to say who they are.
+    /// Starts a relay before a server that sends everything back.
     async fn echo() -> io::Result<(Relay, String)> {
         let server = TcpListener::bind("127.0.0.1:0").await?;
         let relay = Relay::new(1);
@@ -378,7 +371,7 @@ mod tests {
         Ok((relay, address))
     }
 
-    /// Dials, says what a node of that id says, and reads it back.
+    /// Dials, sends the hello of node `from`, and reads it back.
     async fn dial(address: &str, from: u64) -> io::Result<TcpStream> {
         let mut stream = TcpStream::connect(address).await?;
         let (standing, promise) = (Standing::Unknown, Promise::default());
@@ -410,7 +403,7 @@ mod tests {
             let late = tokio::time::timeout(Duration::from_millis(200), dial(&address, 1)).await;
             assert!(late.is_err());
             relay.heal();
-            // What waited, and one more.
+            // The byte that waited, and one more.
             one.write_all(b"!").await?;
             one.read_exact(&mut [0; 2]).await?;
         }

@@ -1,8 +1,8 @@
-//! One run: a cluster, clients, a nemesis that strikes and is healed again and again, and then the
-//! question whether all that the clients were told is true.
+//! One run: a cluster, clients, and a nemesis that strikes and is healed repeatedly. At the end the
+//! checkers verify all answers that the clients got.
 //!
-//! *Invariant*: whatever is wrong is in [`Report::violations`], and its evidence is kept: the
-//! history, the nodes' logs, and what their directories held.
+//! *Invariant*: each violation is in [`Report::violations`]. Its evidence is kept: the history, the
+//! nodes' logs, and the lengths and checksums of their files.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -14,7 +14,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use futures::future::join_all;
 use parking_lot::Mutex;
-use quire::driver::{Begin, Client, Database, Options as ClientOptions, ReadFrom, ReadLevel};
+use quire_client::{Begin, Client, Database, Options as ClientOptions, ReadFrom, ReadLevel};
 use tokio::task::JoinSet;
 
 use super::Chance;
@@ -26,28 +26,28 @@ use crate::check::{self, Event, Outcome};
 use crate::timeline::{self, Bar, Led, Timeline};
 use crate::wait_for;
 
-/// Writes must be acknowledged again this soon after a fault is healed.
+/// Time limit from a healed fault to the next acknowledged write.
 pub const RECOVERY_MAX: Duration = Duration::from_secs(30);
 
-/// How long a client waits for one operation.
+/// Timeout of one operation.
 const CALL_MAX: Duration = Duration::from_secs(5);
 
-/// How often the nodes are asked who leads.
+/// Interval at which the nodes are asked for the leader.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// What no node says unless there is a mistake.
+/// Phrases in a node's log that mean a bug.
 const TROUBLE: [&str; 5] = [
     "panicked at",
     "this is a bug",
     "copy of the database is damaged",
     "cannot be applied",
-    "part of a large transaction cannot be read",
+    "cannot read a part of a large transaction",
 ];
 
-/// How many operations that were done are offered for a picture.
+/// Limit of done operations that are offered for a picture.
 const BARS_PLAIN: usize = 10_000;
 
-/// Which workload.
+/// A choice of [`Workload`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[expect(missing_docs, reason = "see the workloads")]
 pub enum Work {
@@ -58,10 +58,8 @@ pub enum Work {
 }
 
 impl Work {
-    /// All of them.
     pub const ALL: [Work; 4] = [Work::Set, Work::Register, Work::Lists, Work::Bank];
 
-    /// Its name, for people and for files.
     pub fn name(self) -> &'static str {
         match self {
             Work::Set => Set::NAME,
@@ -72,34 +70,29 @@ impl Work {
     }
 }
 
-/// What is to be done.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// How many nodes there are at first.
+    /// Number of nodes at the start.
     pub nodes: usize,
-    /// What clients do.
     pub work: Work,
-    /// What goes wrong.
     pub nemesis: Nemesis,
-    /// How long faults strike.
+    /// Duration of the phase with faults.
     pub lasting: Duration,
-    /// A fault lasts at least and at most so long.
+    /// Shortest and longest duration of a fault.
     pub fault: (Duration, Duration),
-    /// How many clients use the driver; none: as many as the workload has.
+    /// Number of clients that use the driver. `None`: the workload's default.
     pub clients: Option<usize>,
-    /// How many clients there are in each of the other languages.
+    /// Number of clients in each of the other languages.
     pub others: u32,
-    /// Whether the driver's clients read whatever the next member has, which is a mistake: for a
-    /// test of the checkers.
+    /// True when the driver's clients read stale data from any member, to test the checkers.
     pub stale: bool,
-    /// What all dice are cast with.
     pub seed: u64,
-    /// Where evidence and pictures are put.
+    /// Directory of evidence and pictures.
     pub out: PathBuf,
 }
 
 impl Plan {
-    /// A short one, three nodes.
+    /// Returns a short plan with three nodes.
     pub fn short(work: Work, nemesis: Nemesis, seed: u64) -> Plan {
         Plan {
             nodes: 3,
@@ -115,36 +108,29 @@ impl Plan {
         }
     }
 
-    /// Its name among files.
+    /// Returns the name of the run's files.
     pub fn name(&self) -> String {
         let Plan { nodes, work, nemesis, seed, .. } = self;
         format!("{}-{}-{nodes}-{seed}", work.name(), nemesis.name())
     }
 }
 
-/// What came of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    /// Which run.
     pub name: String,
-    /// Operations by outcome, faults, terms, what the network did.
+    /// Counts of operations, faults, leaders and network events.
     pub counts: BTreeMap<&'static str, u64>,
-    /// What is wrong, for a person. Empty: nothing.
     pub violations: Vec<String>,
-    /// From each healing to the first acknowledgement of a write that was called after it.
+    /// Time from each healing to the first acknowledgement of a later write.
     pub recoveries: Vec<Duration>,
-    /// The faults.
     pub faults: Vec<timeline::Fault>,
-    /// Who led, and in which term.
     pub leaders: Vec<Led>,
-    /// The picture of it.
     pub picture: Option<PathBuf>,
-    /// Where the evidence is, if something is wrong.
+    /// Directory of the evidence, if there is a violation.
     pub kept: Option<PathBuf>,
 }
 
 impl Report {
-    /// In one line.
     pub fn summary(&self) -> String {
         let mut line = self.name.clone();
         for (what, count) in &self.counts {
@@ -156,7 +142,7 @@ impl Report {
         line
     }
 
-    /// An error where something is wrong.
+    /// Returns an error if there is a violation.
     pub fn verdict(&self) -> Result<()> {
         if self.violations.is_empty() {
             return Ok(());
@@ -166,7 +152,7 @@ impl Report {
     }
 }
 
-/// Runs a plan. An error: it could not even begin.
+/// Runs a plan. Violations are in the report, and are no errors.
 pub async fn run(plan: &Plan) -> Result<Report> {
     match plan.work {
         Work::Set => Run::<Set>::start(plan).await?.finish().await,
@@ -187,7 +173,7 @@ struct Run<'a, W: Workload> {
     watch: Arc<Watch>,
     watching: tokio::task::JoinHandle<()>,
     report: Report,
-    /// When the last reads began, which are in no picture.
+    /// Time when the final reads began. The picture omits them.
     settled_at: u64,
 }
 
@@ -280,7 +266,7 @@ impl<'a, W: Workload> Run<'a, W> {
         counts.insert("leaders", self.report.leaders.len() as u64);
     }
 
-    /// What a node has noticed itself: a panic, a copy that is not as it should be.
+    /// Reports the bugs that the nodes' logs mention.
     fn read_logs(&mut self) {
         for id in self.world.cluster.all().collect::<Vec<_>>() {
             let log = self.world.cluster.log(id);
@@ -291,10 +277,10 @@ impl<'a, W: Workload> Run<'a, W> {
         }
     }
 
-    /// A run in which nothing struck, or in which somebody got nothing done, shows nothing.
+    /// Reports a run without faults, idle clients, and a term with two leaders.
     fn look_for_idlers(&mut self) {
         let counts = &self.report.counts;
-        // What was never counted was not done; a language that is not here is not counted.
+        // This process's clients always count. A language without a count is not installed.
         let done = |what| counts.get(what).copied();
         let here = ["acknowledged", "reads"].map(|what| (what, done(what).unwrap_or(0)));
         let others = ["done by Go", "done by Python"].map(|what| (what, done(what).unwrap_or(1)));
@@ -311,7 +297,7 @@ impl<'a, W: Workload> Run<'a, W> {
         self.report.violations.extend(idle);
     }
 
-    /// Starts the clients, and lets the nemesis strike until the time is over.
+    /// Starts the clients. Causes and heals faults until the time is over.
     async fn strike_and_heal(&mut self) -> Result<()> {
         let lasting = self.plan.lasting;
         self.start_clients();
@@ -343,7 +329,7 @@ impl<'a, W: Workload> Run<'a, W> {
         }
     }
 
-    /// Nodes end when they are told to.
+    /// Returns an error if a node ended by itself.
     fn none_has_ended(&mut self) -> Result<()> {
         for id in self.world.members.clone() {
             let ended = self.world.cluster.has_ended(id)?;
@@ -381,7 +367,7 @@ impl<'a, W: Workload> Run<'a, W> {
         }
     }
 
-    /// All is healed: all members come to hold the same, to the byte, and each tells it.
+    /// Heals all faults, waits until all members hold the same bytes, and reads each member.
     async fn settle(&mut self) -> Result<()> {
         self.settled_at = self.ledger.now();
         self.none_has_ended()?;
@@ -414,8 +400,7 @@ impl<'a, W: Workload> Run<'a, W> {
         }
     }
 
-    /// Waits until the digests of all members, read from their pages, are of the same version at
-    /// the same index, and equal.
+    /// Waits until all members have the same deep digest, at the same version and log index.
     async fn wait_for_one_state(&self) -> Result<()> {
         let mut seen = Vec::new();
         let waited = wait_for("all members to have the same", async || {
@@ -433,7 +418,7 @@ impl<'a, W: Workload> Run<'a, W> {
         waited.with_context(|| format!("their digests: {seen:?}"))
     }
 
-    /// Folds everything, and waits until the members' files are the same to the byte.
+    /// Makes all members checkpoint, and waits until their files are byte-identical.
     async fn wait_for_one_file(&self) -> Result<()> {
         wait_for("all members to have the same file", async || {
             let mut files = Vec::new();
@@ -448,7 +433,7 @@ impl<'a, W: Workload> Run<'a, W> {
         .await
     }
 
-    /// Draws the run. Of many operations some are left out, the more plain ones.
+    /// Draws the run. Of many operations, some done ones are left out.
     fn draw(&mut self, history: &[Event<W::Op>]) -> Result<()> {
         let every = history.len() / BARS_PLAIN + 1;
         let drawn = |(at, event): &(usize, &Event<W::Op>)| {
@@ -469,7 +454,7 @@ impl<'a, W: Workload> Run<'a, W> {
         Ok(())
     }
 
-    /// Keeps what a person needs to find out why.
+    /// Saves the evidence that a person needs to find the cause.
     fn keep(&self, history: &[Event<W::Op>]) -> Result<PathBuf> {
         let dir = self.plan.out.join(&self.report.name);
         std::fs::create_dir_all(&dir)?;
@@ -489,7 +474,7 @@ fn nanos(of: Duration) -> u64 {
     u64::try_from(of.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// The files below a directory: lengths and checksums.
+/// Lists the files below a directory with their lengths and checksums.
 fn describe(dir: &Path, into: &mut String) -> Result<()> {
     let mut entries: Vec<PathBuf> = match std::fs::read_dir(dir) {
         Ok(entries) => entries.map(|entry| Ok(entry?.path())).collect::<Result<_>>()?,
@@ -551,7 +536,7 @@ impl<W: Workload> Worker<W> {
                 client = self.ledger.new_client();
             }
             if done.is_err() {
-                // What is refused at once would be asked a thousand times a second.
+                // Without a pause, an operation that is refused at once would repeat too often.
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         }
@@ -566,7 +551,7 @@ impl<W: Workload> Worker<W> {
     }
 }
 
-/// Looks who leads, all the time.
+/// Record of the leaders. [`Watch::keep`] asks all members at intervals of [`LOOK`].
 #[derive(Default)]
 struct Watch {
     addresses: Mutex<BTreeMap<usize, String>>,

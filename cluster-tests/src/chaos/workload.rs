@@ -1,78 +1,70 @@
-//! The workloads: what clients do, in single statements and in transactions of many, and how what
-//! they were told is held against the promises.
+//! The workloads: operations of clients, and the check of their history.
 //!
-//! Keys of registers and lists change with time, so that no history of one key gets long; what is
-//! written there is never written twice.
+//! The keys of registers and lists change with time, to keep the history of each key short. No
+//! value is written twice.
 //!
-//! *Invariant*: an operation's answer comes from the rows that were read, and from nothing that
-//! the client believes.
+//! *Invariant*: the answer of an operation comes only from the rows that the client read.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use quire::driver::{Begin, Database, DriverError, Rows, Transaction, Value};
-use quire::params;
+use quire_client::params;
+use quire_client::{Begin, Database, DriverError, Row, Rows, Transaction, Value};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Chance;
 use crate::check::{self, BankOp, Event, ListOp, RegisterOp, SetOp, Violation};
 
-/// A text that creates nothing that is there already, and what it needs to be found empty.
+/// Statements that create missing tables and their first rows.
 pub type Schema = &'static [&'static str];
 
-/// How a client does its next operation.
+/// Style of a client's next operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
-    /// In one statement, where it is one.
+    /// One statement, if the operation fits into one.
     Single,
-    /// In a transaction of several statements.
+    /// A transaction of several statements.
     Many(Begin),
 }
 
-/// What a client draws its next operation from.
+/// Input for a client's next operation.
 pub struct Turn<'a> {
-    /// Its dice.
     pub chance: &'a Chance,
     /// Time since the run began.
     pub elapsed: Duration,
-    /// A number that nobody else has.
+    /// Number that no other operation has.
     pub unique: i64,
-    /// What it read or wrote last, and where.
+    /// Register that the client read or wrote last, and its value.
     pub last: (u32, i64),
 }
 
-/// Whether an operation was done, or gave itself up and left nothing.
+/// True when the operation was done, false when it rolled back and changed nothing.
 pub type Done = Result<bool, DriverError>;
 
-/// One workload.
 pub trait Workload: Send + Sync + 'static {
-    /// An operation, with its answer.
+    /// An operation with its answer.
     type Op: Clone + std::fmt::Debug + Send + Sync + Serialize + DeserializeOwned + 'static;
-    /// What it is called; its database is called so, too.
+    /// Name of the workload and of its database.
     const NAME: &'static str;
-    /// How many clients it has, unless told otherwise.
+    /// Default number of clients.
     const CLIENTS: usize;
-    /// One in so many operations is done in a transaction of several statements.
+    /// One operation in this many runs as a transaction of several statements.
     const MANY_ONE_IN: u64;
-    /// Its tables.
     const SCHEMA: Schema;
 
-    /// The next operation.
     fn draw(turn: &Turn<'_>) -> Self::Op;
-    /// Whether it changes anything.
     fn writes(op: &Self::Op) -> bool;
-    /// Does it, and fills its answer in.
+    /// Executes the operation and fills in its answer.
     fn perform(on: &Database, op: &mut Self::Op, style: Style)
     -> impl Future<Output = Done> + Send;
-    /// Where a register is and what it holds, for what the client does next.
+    /// Returns the register that the operation found or set, and its value.
     fn seen(_: &Self::Op) -> Option<(u32, i64)> {
         None
     }
-    /// Everything there is, read by one member.
+    /// Reads everything from one member.
     fn read_all(on: &Database) -> impl Future<Output = Result<Vec<Self::Op>>> + Send;
-    /// What is wrong with a history.
     fn check(history: &[Event<Self::Op>]) -> Result<(), Violation>;
 }
 
@@ -83,18 +75,18 @@ fn integer(rows: &Rows) -> Option<i64> {
     }
 }
 
-/// The key of now: one of `keys`, others every `period_ms`.
+/// Draws one of `keys` keys. The keys change every `period_ms`.
 fn key_of_now(turn: &Turn<'_>, keys: u64, period_ms: u64) -> u32 {
     let elapsed = u64::try_from(turn.elapsed.as_millis()).unwrap_or(u64::MAX);
     u32::try_from(elapsed / period_ms * keys + turn.chance.below(keys)).unwrap_or(u32::MAX)
 }
 
-/// All keys up to the last one there is, and some more: of one whose row was lost, that is read.
+/// Returns all keys up to the last one found, and [`KEYS_BEYOND`] more to find lost rows.
 fn keys_to_read<'a>(found: impl DoubleEndedIterator<Item = &'a u32>) -> impl Iterator<Item = u32> {
     0..found.last().map_or(0, |last| last + 1) + KEYS_BEYOND
 }
 
-/// More than come into use while writes stand still.
+/// More keys than come into use while writes are blocked.
 const KEYS_BEYOND: u32 = 1_000;
 
 /// Elements that are added one by one.
@@ -108,7 +100,7 @@ impl Workload for Set {
     const SCHEMA: Schema = &["CREATE TABLE IF NOT EXISTS s(element INTEGER PRIMARY KEY)"];
 
     fn draw(turn: &Turn<'_>) -> SetOp {
-        // Reading all of it is for when there is little.
+        // Reading the whole set is cheap only while the set is small.
         if turn.elapsed < Duration::from_secs(4) && turn.chance.one_in(500) {
             return SetOp::Read { elements: Vec::new() };
         }
@@ -149,10 +141,10 @@ async fn all_elements(on: &Database) -> Result<Vec<i64>, DriverError> {
     on.query_as("SELECT element FROM s ORDER BY element", vec![]).await
 }
 
-/// Registers that are read, written and swapped.
+/// Registers that clients read, write and swap.
 pub struct Register;
 
-/// How many registers are in use at a time, and for how long.
+/// Number of registers in use at a time, and the time until others replace them.
 const REGISTERS: u64 = 16;
 const REGISTERS_PERIOD_MS: u64 = 250;
 
@@ -173,7 +165,7 @@ impl Workload for Register {
         let key = key_of_now(turn, REGISTERS, REGISTERS_PERIOD_MS);
         match turn.chance.below(10) {
             0..3 => RegisterOp::Read { key, value: 0 },
-            // Of what was seen last, where that is still in use: else it has changed for sure.
+            // Swaps the last seen value, but only while its register is in use.
             3..6 if u64::from(turn.last.0) / REGISTERS == u64::from(key) / REGISTERS => {
                 let (key, from) = turn.last;
                 RegisterOp::Swap { key, from, to: turn.unique, swapped: false }
@@ -313,11 +305,8 @@ impl Workload for Lists {
 
     async fn read_all(on: &Database) -> Result<Vec<Vec<ListOp>>> {
         let rows = on.query("SELECT v, k FROM l ORDER BY k", vec![]).await?;
-        let read = |row: Vec<Value>| {
-            let key = match row.get(1) {
-                Some(Value::Integer(key)) => u32::try_from(*key)?,
-                other => anyhow::bail!("a key that is none: {other:?}"),
-            };
+        let read = |row: Row| {
+            let key: u32 = row.get(1)?;
             Ok((key, list_of(&Rows { columns: Vec::new(), rows: vec![row] })))
         };
         let mut found: BTreeMap<u32, Vec<i64>> =
@@ -332,23 +321,22 @@ impl Workload for Lists {
     }
 }
 
-/// The numbers in the first value of the first row. What is no number is -1, which nobody wrote.
+/// Parses the numbers in the first value. Any other text gives -1, which no client writes.
 fn list_of(rows: &Rows) -> Vec<i64> {
     let text = match rows.rows.first().and_then(|row| row.first()) {
         Some(Value::Text(text)) => text.to_string(),
-        // SQLite has made a number of the only one.
+        // SQLite may return a single number as an integer.
         Some(Value::Integer(value)) => value.to_string(),
         _ => return Vec::new(),
     };
     text.split(' ').map(|number| number.parse().unwrap_or(-1)).collect()
 }
 
-/// Accounts between which money moves.
+/// Accounts between which clients move money.
 pub struct Bank;
 
-/// How many accounts, and what each has at first.
 pub const ACCOUNTS: u32 = 8;
-/// See [`ACCOUNTS`].
+/// Initial balance of each account.
 pub const BALANCE: i64 = 100;
 
 impl Workload for Bank {
@@ -420,8 +408,7 @@ async fn balances_in_parts(on: &Database, begin: Begin) -> Result<Vec<i64>, Driv
     Ok(balances)
 }
 
-/// Reads both balances and sets both, as a program does that trusts its transaction: an update that
-/// was lost would show in the sum.
+/// Reads both balances and sets both, so that the sum reveals a lost update.
 async fn transfer(mut tx: Transaction, from: i64, to: i64, amount: i64) -> Done {
     const BALANCE_OF: &str = "SELECT b FROM a WHERE id = ?";
     const SET: &str = "UPDATE a SET b = ?2 WHERE id = ?1";

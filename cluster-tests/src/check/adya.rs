@@ -1,34 +1,37 @@
-//! Whether transactions on lists are strictly serializable, after Adya, and Kingsbury and Alvaro:
-//! whether they could have been executed one after the other, each between its call and its return.
+//! Checks that transactions on lists are strictly serializable, after Adya, and Kingsbury and
+//! Alvaro. They could have run one by one, each between its call and its return.
 //!
-//! A transaction appends values, each only once in a history, and reads whole lists; so a list that
-//! was read tells who appended before whom. From that follows what must come before what: who
-//! appended next (ww), who read what (wr), who read before somebody appended (rw), and who was done
-//! before somebody called (realtime). A circle of these is an anomaly, and there is no other, once
-//! the lists make sense by themselves:
+//! A transaction appends values, each only once in a history, and reads whole lists. So a list
+//! shows the order of its appends. One transaction comes before another for one of these reasons:
 //!
-//! | name | what is wrong |
+//! - ww: the other appended the next value to a list
+//! - wr: the other read its value
+//! - rw: the other appended a value that this one had not read yet
+//! - realtime: this one returned before the other was called
+//!
+//! A circle of such reasons is an anomaly. Sound lists have no other anomaly.
+//!
+//! | name | violation |
 //! |---|---|
-//! | internal | a transaction does not see what it has done or seen itself |
+//! | internal | a transaction does not see its own appends or its earlier reads |
 //! | duplicate | a value is in a list twice |
-//! | phantom | a list has a value that nobody appended |
+//! | phantom | a list has a value that no transaction appended |
 //! | G1a | a list has a value of a transaction that was refused |
 //! | G1b | a list has a part of what a transaction appended to it |
 //! | incompatible order | of two lists none begins with the other |
-//! | lost append | a transaction that was done is missing in lists read later |
-//! | G0, G1c, G-single, G2 | a circle of ww; and wr; and one rw; and more of them |
-//! | ...-realtime | such a circle that needs the times as well |
+//! | lost append | the value of a done transaction is missing in lists that were read later |
+//! | G0, G1c, G-single, G2 | a circle of ww; with wr; with one rw; with several rw |
+//! | ...-realtime | a circle that also needs realtime |
 //!
-//! *Invariant*: exact: what is accepted has an order that explains it, what is not has none. The
-//! work grows with the history and its lists, not with its square: who was done before whom is told
-//! through a chain of moments.
+//! *Invariant*: the check is exact. It accepts a history if some order explains it, and only then.
+//! The work grows with the history and its lists, not with its square.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::graph::{Anomaly, Graph, Kind, Step};
 use super::{Event, ListOp, Outcome, Violation, brief};
 
-/// Looks for what no order of the transactions explains.
+/// Returns a violation if no order of the transactions explains the history.
 pub fn check(history: &[Event<Vec<ListOp>>]) -> Result<(), Violation> {
     let appends = Appends::new(history)?;
     for event in done(history) {
@@ -63,9 +66,8 @@ fn describe(event: &Transaction) -> String {
     format!("{}: {}", event.heading(), parts.join(", "))
 }
 
-/// Who appended what.
 struct Appends {
-    /// The transaction of each value of a key, and whether it appends no more to that key.
+    /// Transaction of each value of a key. The flag is true for its last append to that key.
     of: HashMap<(u32, i64), (usize, bool)>,
 }
 
@@ -88,7 +90,6 @@ impl Appends {
         Ok(Appends { of })
     }
 
-    /// The transaction that appended a value that is in a list.
     fn transaction(&self, key: u32, value: i64) -> Option<usize> {
         self.of.get(&(key, value)).map(|(at, _)| *at)
     }
@@ -101,8 +102,8 @@ fn appended(event: &Transaction) -> impl Iterator<Item = (u32, i64)> {
     })
 }
 
-/// Each list that a transaction reads ends with what it has appended itself, and begins with what
-/// it has read before.
+/// Checks that each list that a transaction reads ends with its own appends. The values before them
+/// must be the same in all its reads.
 fn check_internal(event: &Transaction) -> Result<(), Violation> {
     let mut read: BTreeMap<u32, &[i64]> = BTreeMap::new();
     let mut own: BTreeMap<u32, Vec<i64>> = BTreeMap::new();
@@ -131,7 +132,7 @@ fn check_internal(event: &Transaction) -> Result<(), Violation> {
     Ok(())
 }
 
-/// What others had appended to a list when a transaction read it first: how long it was.
+/// Returns the lists that a transaction read, with the number of values that others had appended.
 fn external_reads(event: &Transaction) -> BTreeMap<u32, usize> {
     let mut reads = BTreeMap::new();
     let mut own: BTreeMap<u32, usize> = BTreeMap::new();
@@ -147,7 +148,7 @@ fn external_reads(event: &Transaction) -> BTreeMap<u32, usize> {
     reads
 }
 
-/// The longest list of each key that was read, which all others begin.
+/// Longest list that was read for each key. All other lists of the key are its beginnings.
 struct Lists<'a> {
     longest: BTreeMap<u32, (&'a [i64], &'a Transaction)>,
 }
@@ -190,7 +191,7 @@ fn reads(history: &[Transaction]) -> impl Iterator<Item = (&Transaction, u32, &[
     })
 }
 
-/// Each value of a list was appended, by a transaction that may have happened, and once.
+/// Checks that each value of a list was appended once, by a transaction that may have happened.
 fn check_list(
     history: &[Transaction],
     appends: &Appends,
@@ -201,7 +202,7 @@ fn check_list(
     let mut places = HashMap::new();
     for (place, value) in list.iter().enumerate() {
         let Some(at) = appends.transaction(key, *value) else {
-            let what = format!("{key} has {value}, which nobody appended");
+            let what = format!("{key} has {value}, which no transaction appended");
             return Err(violation("phantom", &what, &[reader]));
         };
         if history[at].outcome == Outcome::Refused {
@@ -225,7 +226,7 @@ fn check_list(
     Ok(())
 }
 
-/// A list does not end in the middle of what another transaction appended.
+/// Checks that a list does not end between two appends of another transaction.
 fn check_whole(
     history: &[Transaction],
     appends: &Appends,
@@ -247,7 +248,7 @@ fn check_whole(
     }
 }
 
-/// What was done and is in no list at all is in no list that is read afterwards.
+/// Checks that no list was read after a done append that is in no list.
 fn check_lost(history: &[Transaction], lists: &Lists<'_>) -> Result<(), Violation> {
     let mut latest: BTreeMap<u32, &Transaction> = BTreeMap::new();
     for (event, key, _) in reads(history) {
@@ -267,7 +268,7 @@ fn check_lost(history: &[Transaction], lists: &Lists<'_>) -> Result<(), Violatio
     Ok(())
 }
 
-/// The appends in no list that was read, with their transactions, refused ones aside.
+/// Returns the appends that are in no list, with their transactions, but without refused ones.
 fn unread(history: &[Transaction], lists: &Lists<'_>) -> impl Iterator<Item = (usize, u32, i64)> {
     let longest = lists.longest.iter();
     let values = longest.flat_map(|(key, (list, _))| list.iter().map(|value| (*key, *value)));
@@ -279,10 +280,10 @@ fn unread(history: &[Transaction], lists: &Lists<'_>) -> impl Iterator<Item = (u
     all.filter(move |(_, key, value)| !read.contains(&(*key, *value)))
 }
 
-/// What must come before what.
+/// Builds the graph of all reasons why one transaction comes before another.
 fn dependencies(history: &[Transaction], appends: &Appends, lists: &Lists<'_>) -> Graph {
     let mut graph = Graph::new(history.len());
-    // Unknown transactions that somebody has seen have happened, as have those that are done.
+    // Done transactions have happened, and also unknown ones that another transaction saw.
     let mut happened: Vec<bool> =
         history.iter().map(|event| event.outcome == Outcome::Done).collect();
     for (key, (list, _)) in &lists.longest {
@@ -315,7 +316,7 @@ fn dependencies(history: &[Transaction], appends: &Appends, lists: &Lists<'_>) -
         if let Some(last) = last {
             graph.add(last, at, Kind::Ww, key);
         }
-        // Those that were over before follow from the times; there may be very many of them.
+        // Readers that returned before are ordered by time already. There may be very many of them.
         let readers = readers.get(&key).into_iter().flatten();
         for reader in readers.filter(|reader| !history[**reader].precedes(&history[at])) {
             graph.add(*reader, at, Kind::Rw, key);
@@ -325,8 +326,8 @@ fn dependencies(history: &[Transaction], appends: &Appends, lists: &Lists<'_>) -
     graph
 }
 
-/// Adds who was done before whom: each return makes a moment, which the later ones follow, and each
-/// call follows the last moment before it.
+/// Adds the order in time, without an edge for each pair. Each return makes a moment, which follows
+/// the moment before. Each call follows the last moment before the call.
 fn add_times(graph: &mut Graph, history: &[Transaction], happened: &[bool]) {
     let all = history.iter().enumerate().filter(|(at, _)| happened[*at]);
     let mut calls: Vec<(u64, usize)> = all.map(|(at, event)| (event.called, at)).collect();
@@ -350,7 +351,6 @@ fn add_times(graph: &mut Graph, history: &[Transaction], happened: &[bool]) {
     }
 }
 
-/// A circle for a person.
 fn circular(history: &[Transaction], anomaly: &Anomaly) -> Violation {
     const SHOWN_MAX: usize = 30;
     let circle = &anomaly.circle;

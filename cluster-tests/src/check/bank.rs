@@ -1,40 +1,38 @@
-//! Whether the accounts of a bank are right on every read: the sum is what it was at first, no
-//! account is overdrawn where that is forbidden, and the balances are the first ones and some of
-//! the transfers: all that were done before the read was called (or that an earlier read had seen
-//! for sure), no refused one, none called after it returned.
+//! Checks that each read of a bank's accounts is right. The sum is the initial one, and no account
+//! is overdrawn where that is forbidden. The balances are the initial ones changed by some of the
+//! transfers. These include all transfers that were done before the call, or that an earlier read
+//! certainly saw. They include no refused transfer, and none called after the read returned.
 //!
-//! Which of the transfers under way and of the unknown ones a read has seen is a puzzle that can
-//! get hard. It is solved where a bounded search solves it; a read whose search is given up has
-//! only its sum and signs checked. What this does not look for is an order of overlapping reads:
-//! [`adya`](super::adya) and [`register`](super::register) do.
+//! The search for the pending and unknown transfers that a read saw is bounded. If the search gives
+//! up, only the sum and the signs of that read are checked. The order of overlapping reads is not
+//! checked here, but in [`adya`](super::adya) and [`register`](super::register).
 //!
-//! *Invariant*: a search that is given up accuses nobody; [`Checked`] tells how many those were.
+//! *Invariant*: a search that gives up reports no violation. [`Checked`] counts explained reads.
 
 use super::{BankOp, Event, Outcome, Violation};
 
-/// How many steps the search for the transfers of one read may take.
+/// Limit of steps in the search for the transfers of one read.
 const STEPS_MAX: usize = 2_000;
 
-/// What the bank was like at first, and what it promises.
+/// Initial state and rules of the bank.
 #[derive(Clone, Debug)]
 pub struct Rules {
-    /// The balances before the first transfer.
+    /// Balances before the first transfer.
     pub start: Vec<i64>,
-    /// Whether a balance may be below nothing. Where not, a transfer that would do it is refused.
+    /// True when a balance may be negative. Otherwise the bank refuses such a transfer.
     pub may_overdraw: bool,
 }
 
-/// How far a history was checked.
+/// Extent of a check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Checked {
-    /// How many reads there were.
     pub reads: usize,
-    /// Of how many of them the transfers were found that explain them.
+    /// Number of reads for which the search found the transfers.
     pub explained: usize,
 }
 
 impl Checked {
-    /// A history of which no read was explained was not checked but for the sums.
+    /// Returns an error if no read was explained, because then only the sums were checked.
     pub fn suffices(&self) -> Result<(), Violation> {
         if self.reads > 0 && self.explained == 0 {
             let reads = self.reads;
@@ -44,11 +42,10 @@ impl Checked {
     }
 }
 
-/// Looks for a read that is wrong.
 pub fn check(rules: &Rules, history: &[Event<BankOp>]) -> Result<Checked, Violation> {
     let mut transfers = Transfers::new(rules, history)?;
     let mut reads: Vec<_> = history.iter().filter_map(balances).collect();
-    // So that a read comes after all that returned before it was called.
+    // Each read then comes after all reads that returned before its call.
     reads.sort_by_key(|(event, _)| event.called);
     let mut checked = Checked { reads: reads.len(), explained: 0 };
     for (event, balances) in reads {
@@ -89,18 +86,18 @@ struct Transfer<'a> {
     from: usize,
     to: usize,
     amount: i64,
-    /// From when on it certainly has happened: it returned, or it was seen.
+    /// Time from which the transfer has certainly happened: it returned, or a read saw it.
     certain: Option<u64>,
 }
 
-/// The transfers as the reads go by.
+/// State of the transfers while the reads are checked in order.
 struct Transfers<'a> {
-    /// In the order of their calls; from `begun` on none that was called yet.
+    /// Transfers in the order of their calls. Those from `begun` on were not called yet.
     all: Vec<Transfer<'a>>,
     begun: usize,
-    /// Those that were called and of which it is not certain that all reads to come have them.
+    /// Called transfers that later reads may lack.
     pending: Vec<usize>,
-    /// The balances by all the others that were called.
+    /// Balances after all other called transfers.
     settled: Vec<i64>,
 }
 
@@ -124,7 +121,7 @@ impl<'a> Transfers<'a> {
         Ok(Transfers { all, begun: 0, pending: Vec::new(), settled })
     }
 
-    /// Whether the transfers that a read has seen were found; an error where there are none.
+    /// Returns true when the transfers that a read saw were found. Returns an error if none fit.
     fn explain(&mut self, read: &Event<BankOp>, balances: &[i64]) -> Result<bool, Violation> {
         while self.all.get(self.begun).is_some_and(|next| next.event.called <= read.returned) {
             self.pending.push(self.begun);
@@ -176,7 +173,7 @@ impl<'a> Transfers<'a> {
 }
 
 impl Transfer<'_> {
-    /// Adds it to balances, or takes it back with a `sign` of -1.
+    /// Adds the transfer to balances, or takes it back with a `sign` of -1.
     fn apply(&self, balances: &mut [i64], sign: i64) {
         for (account, amount) in [(self.from, -self.amount), (self.to, self.amount)] {
             if let Some(balance) = balances.get_mut(account) {
@@ -186,29 +183,28 @@ impl Transfer<'_> {
     }
 }
 
-/// Which of some transfers make up a difference.
+/// Search for the transfers that make up a difference.
 struct Puzzle<'a> {
     possible: Vec<(usize, &'a Transfer<'a>)>,
-    /// What those not decided on yet have to bring to each account.
+    /// Difference that the undecided transfers have to bring to each account.
     missing: Vec<i64>,
     taken: Vec<usize>,
     found: Option<Vec<usize>>,
     steps: usize,
 }
 
-/// How a search ended.
 #[derive(PartialEq, Eq)]
 enum Search {
-    /// Everything was tried: the solution found is the only one, or there is none.
+    /// All cases were tried, and there is one solution or none.
     Over,
-    /// There are two solutions.
+    /// Two different solutions were found.
     Ambiguous,
-    /// It took too long.
+    /// The search took too many steps.
     GivenUp,
 }
 
 impl Puzzle<'_> {
-    /// Searches with the first `decided` of the transfers decided on.
+    /// Continues the search. The first `decided` transfers are decided already.
     fn solve(&mut self, decided: usize) -> Search {
         self.steps += 1;
         if self.steps > STEPS_MAX {
@@ -219,7 +215,7 @@ impl Puzzle<'_> {
         }
         self.narrowest_first(decided);
         let Some(&(at, transfer)) = self.possible.get(decided) else {
-            // None is left, and nothing is missing.
+            // No transfer is left, and no difference.
             let first = self.found.is_none();
             self.found.get_or_insert_with(|| self.taken.clone());
             return if first { Search::Over } else { Search::Ambiguous };
@@ -232,7 +228,7 @@ impl Puzzle<'_> {
         if with != Search::Over { with } else { self.solve(decided + 1) }
     }
 
-    /// Whether the transfers left could bring what is missing, each account by itself.
+    /// Returns true when the undecided transfers could make up each account's difference.
     fn can_be(&self, decided: usize) -> bool {
         let mut bounds = vec![(0_i64, 0_i64); self.missing.len()];
         for (_, transfer) in self.possible.iter().skip(decided) {
@@ -250,7 +246,7 @@ impl Puzzle<'_> {
         self.missing.iter().zip(&bounds).all(fits)
     }
 
-    /// Puts a transfer next that touches the account which the fewest of those left touch.
+    /// Chooses the next transfer: one on the account with the fewest undecided transfers.
     fn narrowest_first(&mut self, decided: usize) {
         let mut touching = vec![0_usize; self.missing.len()];
         for (_, transfer) in self.possible.iter().skip(decided) {

@@ -1,28 +1,28 @@
-//! What must come before what, as a graph, and its circles.
+//! The order of transactions as a graph, and the circles in it.
 //!
-//! Nodes are transactions and, after them, moments: edges through these say only that one
-//! transaction was over before another began, without an edge for each such pair.
+//! Nodes are transactions and, after them, moments. An edge through a moment only says that one
+//! transaction returned before another was called. So the graph needs no edge for each such pair.
 //!
-//! *Invariant*: if there is a circle, one is found; how short it is depends on [`VISITS_MAX`].
+//! *Invariant*: a circle is found if one exists. [`VISITS_MAX`] limits the search for a short one.
 
 use std::collections::{HashMap, VecDeque};
 
-/// How many edges may be looked at to find the shortest circle, once it is known that there is one.
+/// Limit of edges to visit for the shortest circle, once any circle is known.
 const VISITS_MAX: usize = 5_000_000;
 
-/// A circle of so many transactions is short enough: a person can follow it.
+/// Number of transactions in a circle that a person can follow. A shorter one is not needed.
 const SHORT: usize = 8;
 
-/// Why a transaction comes before another.
+/// Reason why a transaction comes before another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// The other appended next to the same list.
+    /// The other transaction appended the next value to a list.
     Ww,
-    /// The other read what it appended.
+    /// The other transaction read what this one appended.
     Wr,
-    /// The other appended what it had not read.
+    /// The other transaction appended what this one had not read.
     Rw,
-    /// It was over before the other was called.
+    /// This transaction returned before the other was called.
     Time,
 }
 
@@ -32,16 +32,16 @@ impl Kind {
     }
 }
 
-/// One reason, which leads to another node.
+/// A reason that leads to another node.
 #[derive(Clone, Copy, Debug)]
 pub struct Edge {
     pub to: usize,
     pub kind: Kind,
-    /// Of which list; means nothing for times.
+    /// Key of the list. Meaningless for [`Kind::Time`].
     pub key: u32,
 }
 
-/// A transaction of a circle, and why it comes before the next one.
+/// A transaction of a circle, and the reason why it comes before the next one.
 #[derive(Clone, Copy, Debug)]
 pub struct Step {
     pub from: usize,
@@ -49,7 +49,6 @@ pub struct Step {
     pub key: u32,
 }
 
-/// A circle, and what it is called.
 #[derive(Debug)]
 pub struct Anomaly {
     pub name: &'static str,
@@ -75,9 +74,9 @@ impl Anomaly {
 }
 
 pub struct Graph {
-    /// The edges from each node.
+    /// Edges by the node where they begin.
     edges: Vec<Vec<Edge>>,
-    /// How many of the nodes are transactions.
+    /// Number of nodes that are transactions.
     transactions: usize,
 }
 
@@ -86,21 +85,20 @@ impl Graph {
         Graph { edges: vec![Vec::new(); transactions], transactions }
     }
 
-    /// Adds a moment.
     pub fn moment(&mut self) -> usize {
         self.edges.push(Vec::new());
         self.edges.len() - 1
     }
 
-    /// Adds an edge, but none from a node to itself.
+    /// Adds an edge, except from a node to itself.
     pub fn add(&mut self, from: usize, to: usize, kind: Kind, key: u32) {
         if from != to {
             self.edges[from].push(Edge { to, kind, key });
         }
     }
 
-    /// A circle, if there is one: without times rather than with them, and with kinds of edges as
-    /// early in their list as possible, but not a long one where there is a shorter one of others.
+    /// Returns a circle, if there is one. Circles without times and with simple kinds of edges come
+    /// first. The first one of at most [`SHORT`] transactions wins, else the shortest.
     pub fn anomaly(&self) -> Option<Anomaly> {
         let (ww, wr, rw) = (Kind::Ww.bit(), Kind::Wr.bit(), Kind::Rw.bit());
         let mut best: Option<Vec<Step>> = None;
@@ -126,14 +124,14 @@ impl Graph {
         best.map(Anomaly::new)
     }
 
-    /// A short circle of edges of these kinds.
+    /// Returns a short circle with edges of these kinds.
     fn circle(&self, kinds: u8) -> Option<Vec<Step>> {
         let components = Components::new(self, kinds);
         let starts = (0..self.transactions).filter(|node| components.is_circular(*node));
         self.shortest(starts.map(|node| (node, None)), kinds, &components)
     }
 
-    /// A short circle of edges of these kinds and one rw.
+    /// Returns a short circle with edges of these kinds and one rw edge.
     fn circle_with_one_rw(&self, kinds: u8) -> Option<Vec<Step>> {
         let components = &Components::new(self, kinds | Kind::Rw.bit());
         let starts = (0..self.transactions).filter(|node| components.is_circular(*node));
@@ -145,7 +143,7 @@ impl Graph {
         self.shortest(with_first, kinds, components)
     }
 
-    /// The shortest circle through any of these nodes that begins with this edge, if one is given.
+    /// Returns the shortest circle through any of these nodes. A given edge is its first one.
     fn shortest(
         &self,
         starts: impl Iterator<Item = (usize, Option<Edge>)>,
@@ -161,7 +159,7 @@ impl Graph {
                 best_length = length;
                 best = Some(first.map(|edge| (start, edge)).into_iter().chain(path).collect());
             }
-            // A circle through a given edge need not be there; any other is found at once.
+            // There may be no circle through a given edge. Otherwise the first search finds one.
             if visits > VISITS_MAX && (best.is_some() || first.is_some()) {
                 break;
             }
@@ -172,8 +170,7 @@ impl Graph {
     }
 }
 
-/// Of one that was over before another, which was over before a third, the one in between is left
-/// out of a circle.
+/// Leaves out the middle one of three transactions that follow each other only in time.
 fn without_detours(mut circle: Vec<Step>) -> Vec<Step> {
     if let Some(other) = circle.iter().position(|step| step.kind != Kind::Time) {
         circle.rotate_left(other);
@@ -182,12 +179,12 @@ fn without_detours(mut circle: Vec<Step>) -> Vec<Step> {
     circle
 }
 
-/// A search for the path through the fewest transactions, inside of one component.
+/// Search for the path with the fewest transactions, inside of one component.
 struct Search<'a> {
     graph: &'a Graph,
     kinds: u8,
     components: &'a Components,
-    /// Only a path shorter than this is wanted.
+    /// Length that the path must stay below.
     length_max: usize,
 }
 
@@ -198,7 +195,7 @@ impl Search<'_> {
         to: usize,
         visits: &mut usize,
     ) -> Option<(Vec<(usize, Edge)>, usize)> {
-        // To each node the length of the way, and its last edge.
+        // Length of the path to each node, and its last edge.
         let mut known: HashMap<usize, (usize, usize, Edge)> = HashMap::new();
         let mut open = VecDeque::from([(from, 0)]);
         while let Some((node, length)) = open.pop_front() {
@@ -252,7 +249,7 @@ impl Search<'_> {
     }
 }
 
-/// The strongly connected components, after Tarjan: nodes that lie on circles together.
+/// Strongly connected components, after Tarjan: nodes that lie on circles together.
 struct Components {
     of: Vec<usize>,
     sizes: Vec<usize>,
@@ -266,7 +263,7 @@ impl Components {
         let (mut number, mut low) = (vec![NONE; count], vec![0; count]);
         let (mut stack, mut next) = (Vec::new(), 0);
         for root in 0..count {
-            // Nodes on the way, each with the edge to go on with.
+            // Nodes on the path, each with the index of its next edge.
             let mut way = Vec::new();
             if number[root] == NONE {
                 way.push((root, 0));
@@ -300,7 +297,7 @@ impl Components {
         components
     }
 
-    /// All on the stack down to this node are one component.
+    /// Makes one component of all nodes on the stack down to `node`.
     fn close(&mut self, node: usize, stack: &mut Vec<usize>) {
         let number = self.sizes.len();
         let mut size = 0;
@@ -314,7 +311,7 @@ impl Components {
         self.sizes.push(size);
     }
 
-    /// Whether a node lies on a circle.
+    /// Returns true when the node lies on a circle.
     fn is_circular(&self, node: usize) -> bool {
         self.sizes[self.of[node]] > 1
     }

@@ -1,7 +1,7 @@
-//! A history in a file (JSON lines: how many operations there are, then one a line), so that a run that failed is kept, can be
-//! looked at, and can be checked again.
+//! Keeps a history in a file, so that a failed run can be inspected and checked again. The format
+//! is JSON lines: the number of operations, and then one operation a line.
 //!
-//! *Invariant*: what is loaded is what was saved; a file that is cut short or damaged is an error.
+//! *Invariant*: a loaded history equals the saved one. A truncated or damaged file is an error.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, BufWriter, Write};
@@ -13,13 +13,12 @@ use serde::{Deserialize, Serialize};
 
 use super::Event;
 
-/// The first line.
 #[derive(Serialize, Deserialize)]
 struct Heading {
     operations: usize,
 }
 
-/// Writes a history into a new file, or over an old one.
+/// Writes a history to a file, and replaces an existing file.
 pub fn save<Op: Serialize>(path: &Path, history: &[Event<Op>]) -> Result<()> {
     let written = || -> Result<()> {
         let mut file = BufWriter::new(File::create(path)?);
@@ -35,7 +34,6 @@ pub fn save<Op: Serialize>(path: &Path, history: &[Event<Op>]) -> Result<()> {
     written().with_context(|| format!("the history could not be kept in {}", path.display()))
 }
 
-/// Reads a history that [`save`] wrote.
 pub fn load<Op: DeserializeOwned>(path: &Path) -> Result<Vec<Event<Op>>> {
     let read = || -> Result<Vec<Event<Op>>> {
         let mut lines = BufReader::new(File::open(path)?).split(b'\n');

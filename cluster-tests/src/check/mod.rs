@@ -1,22 +1,21 @@
-//! What tells whether a history of operations is one that Quire promises: the checkers, and what a
-//! history is.
+//! Checkers, which verify that a history of operations is one that Quire promises.
 //!
-//! A history comes from real processes or from the simulation; a checker neither knows nor cares.
-//! Times are in nanoseconds since some beginning, on one clock for the whole history. An operation
-//! comes before another where it returned at an earlier time than the other was called; at the same
-//! time is no order.
+//! A history comes from real processes or from the simulation, without a difference for the
+//! checkers. Times are nanoseconds on one clock for the whole history. An operation comes before
+//! another if it returned before the other was called. Equal times give no order.
 //!
-//! | checker | of what | what it proves |
+//! | checker | operations | verified property |
 //! |---|---|---|
 //! | [`adya`] | transactions that append to lists and read them | strict serializability |
 //! | [`register`] | single reads, writes and swaps | linearizability of each key |
 //! | [`bank`] | transfers and reads of all accounts | the sum; each read by itself, where cheap |
 //! | [`set`] | adds and reads of the whole set | linearizability of the set |
 //!
-//! [`history`] keeps a history in a file, to be checked again.
+//! [`history`] keeps a history in a file, to check it again.
 //!
-//! *Invariant*: a checker calls nothing wrong that some order of the operations explains, where an
-//! operation whose outcome is unknown may have happened once at any time after its call, or never.
+//! *Invariant*: a checker finds no violation in a history that some order of the operations
+//! explains. An operation with an unknown outcome may take effect once at any time after its call,
+//! or never.
 
 pub mod adya;
 pub mod bank;
@@ -27,39 +26,36 @@ pub mod set;
 
 use std::fmt;
 
-/// What a client knows of an operation's end.
+/// End of an operation, as far as the client knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Outcome {
-    /// It was executed, and its answer is in the operation.
+    /// The operation was executed and has its answer.
     Done,
-    /// It certainly was not executed, nor ever will be.
+    /// The operation was not executed and never will be.
     Refused,
-    /// Nobody can tell: it may take effect at any time after its call, or never.
+    /// The operation may take effect at any time after its call, or never.
     Unknown,
 }
 
-/// One operation of a client, with its answer filled in.
+/// One operation of a client, with its answer.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Event<Op> {
-    /// Who called. A client has one operation under way at a time, until one is unknown.
+    /// Number of the client. A client has one operation at a time, and ends after an unknown one.
     pub client: u32,
-    /// When it was called.
     pub called: u64,
-    /// When its answer was there. Means nothing where the outcome is unknown.
+    /// Time of the answer. Meaningless if the outcome is unknown.
     pub returned: u64,
-    /// How it ended.
     pub outcome: Outcome,
-    /// What was asked, and what was answered.
+    /// Request and answer.
     pub op: Op,
 }
 
 impl<Op> Event<Op> {
-    /// Whether it was over before `other` was called, so that it comes first in every order.
+    /// Returns true when this operation returned before `other` was called, and so comes first.
     pub fn precedes(&self, other: &Event<Op>) -> bool {
         self.outcome == Outcome::Done && self.returned < other.called
     }
 
-    /// Who called when, and how it ended: the beginning of a line about this operation.
     fn heading(&self) -> String {
         let from = seconds(self.called);
         match self.outcome {
@@ -78,12 +74,12 @@ impl<Op: fmt::Display> fmt::Display for Event<Op> {
     }
 }
 
-/// A time in seconds, to the microsecond.
+/// Formats a time in seconds, to the microsecond.
 fn seconds(nanos: u64) -> String {
     format!("{}.{:06} s", nanos / 1_000_000_000, nanos % 1_000_000_000 / 1_000)
 }
 
-/// A list for a person: where it is long, its end, and how much is left out.
+/// Formats a list for a person. Shows only the end of a long list, and counts the rest.
 fn brief(list: &[i64]) -> String {
     const SHOWN_MAX: usize = 12;
     let hidden = list.len().saturating_sub(SHOWN_MAX);
@@ -94,46 +90,57 @@ fn brief(list: &[i64]) -> String {
     }
 }
 
-/// One operation on a register; each key is a register of its own, and 0 at first.
+/// One operation on a register. Each key is its own register, and 0 at first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[expect(missing_docs, reason = "the variants tell their fields")]
 pub enum RegisterOp {
-    /// Reads; `value` means something only where it is done.
-    Read { key: u32, value: i64 },
-    /// Sets.
-    Write { key: u32, value: i64 },
-    /// Sets to `to` if it is `from`; done with `swapped` false where it was not.
-    Swap { key: u32, from: i64, to: i64, swapped: bool },
+    /// Reads. `value` is valid only if the operation is done.
+    Read {
+        key: u32,
+        value: i64,
+    },
+    Write {
+        key: u32,
+        value: i64,
+    },
+    /// Sets the register to `to` if it is `from`. Otherwise `swapped` is false.
+    Swap {
+        key: u32,
+        from: i64,
+        to: i64,
+        swapped: bool,
+    },
 }
 
-/// A part of a transaction on lists; a transaction is a `Vec` of them, in order.
+/// A part of a transaction on lists. A transaction is a `Vec` of parts, in order.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[expect(missing_docs, reason = "the variants tell their fields")]
 pub enum ListOp {
-    /// Appends a value, which no other transaction appends to that key.
+    /// Appends a value that no other transaction appends to that key.
     Append { key: u32, value: i64 },
-    /// Reads the whole list; `list` means something only where the transaction is done.
+    /// Reads the whole list. `list` is valid only if the transaction is done.
     Read { key: u32, list: Vec<i64> },
 }
 
-/// One operation on the accounts of a bank.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[expect(missing_docs, reason = "the variants tell their fields")]
 pub enum BankOp {
-    /// Moves money, in one transaction.
+    /// Moves money in one transaction.
     Transfer { from: u32, to: u32, amount: i64 },
     /// Reads all balances, in the order of the accounts.
     Read { balances: Vec<i64> },
 }
 
-/// One operation on a set.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[expect(missing_docs, reason = "the variants tell their fields")]
 pub enum SetOp {
-    /// Adds an element, once in a history.
-    Add { element: i64 },
-    /// Reads all elements.
-    Read { elements: Vec<i64> },
+    /// Adds an element, which is added only once in a history.
+    Add {
+        element: i64,
+    },
+    Read {
+        elements: Vec<i64>,
+    },
 }
 
 impl fmt::Display for RegisterOp {
@@ -167,7 +174,7 @@ impl fmt::Display for SetOp {
     }
 }
 
-/// What is wrong with a history, for a person: the operations that no order explains, and why.
+/// Description of a violation for a person: the operations that no order explains, and why.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation(pub String);
 

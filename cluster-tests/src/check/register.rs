@@ -1,39 +1,39 @@
-//! Whether each register of a history is linearizable, after Wing, Gong and Lowe: whether there is
-//! one moment for each operation, between its call and its return, at which it could have taken
-//! effect all at once.
+//! Checks that each register of a history is linearizable, after Wing, Gong and Lowe. Each
+//! operation could have taken effect at one moment between its call and its return.
 //!
-//! A key is looked at by itself. Its calls and returns are gone through in the order of their
-//! times, with all the [`State`]s that the register may be in: its value, which of the operations
-//! under way have taken effect, and which of the unknown ones. An operation takes effect as late
-//! as possible, when something returns; but one that changes nothing does so as soon as it can,
-//! since that takes nothing away. When an operation returns, states in which it cannot have taken
-//! effect are dropped; if none is left, no order explains it.
+//! Each key is checked by itself. The checker goes through calls and returns in time order, and
+//! keeps all possible [`State`]s of the register. An operation takes effect as late as possible,
+//! when some operation returns. An operation that changes nothing takes effect as soon as possible,
+//! because that excludes no other state. When an operation returns, all states without its effect
+//! are dropped. If no state is left, no order explains the history.
 //!
-//! Unknown operations stay under way for ever, so the fewer, the better: unknown reads mean
-//! nothing; what is written but asked for by nobody is one value for all such writes, or none; two
-//! with the same effect are used in the order of their calls, so that a number is enough; one takes
-//! effect directly before an operation that needs it, or never; and of two states that differ only
-//! in that one has used more of them, that one is dropped. None of this loses an explanation.
+//! Unknown operations stay pending to the end. These rules keep them few, and lose no explanation:
 //!
-//! *Invariant*: exact, but where a key takes more than [`STATES_MAX`] states: that is an error
-//! named "undecided", and neither right nor wrong.
+//! - unknown reads are ignored
+//! - values that no operation asks for count as one value, and their writes may be ignored
+//! - operations with the same effect are used in the order of their calls, so a number is enough
+//! - an unknown operation takes effect directly before an operation that needs it, or never
+//! - of two states that differ only in used operations, the one that used more is dropped
+//!
+//! *Invariant*: the check is exact for up to [`STATES_MAX`] states of a key. More states are the
+//! error "undecided", which is neither right nor wrong.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::{Event, Outcome, RegisterOp, Violation};
 
-/// How many states are looked at for one key.
+/// Limit of states to examine for one key.
 pub const STATES_MAX: usize = 4_000_000;
 
-/// How many states are kept at a time, those that have used the fewest unknown operations: in one
-/// attempt after the other, since the first nearly always explains what can be explained. That a
-/// history is wrong is said by an attempt only that has dropped none.
+/// Number of states to keep at a time, for each attempt. States with the fewest used unknown
+/// operations are kept. The first attempt nearly always explains a right history. Only an attempt
+/// that dropped no state can prove a violation.
 const WIDTHS: [usize; 3] = [32, 2_048, usize::MAX];
 
-/// How many operations on one key may be under way, unknown ones aside.
+/// Limit of pending operations on one key, without unknown ones.
 const UNDER_WAY_MAX: usize = 128;
 
-/// Looks for a register that no order of its operations explains.
+/// Returns a violation if no order explains the operations of a register.
 pub fn check(history: &[Event<RegisterOp>]) -> Result<(), Violation> {
     let mut keys: BTreeMap<u32, Vec<&Event<RegisterOp>>> = BTreeMap::new();
     for event in history {
@@ -65,17 +65,17 @@ fn key(op: &RegisterOp) -> u32 {
     }
 }
 
-/// A value; none for one that no operation could tell from another such one.
+/// A value. `None` is any value that no operation can distinguish.
 type Value = Option<i64>;
 
-/// What an operation that is done says.
+/// Effect or observation of a done operation.
 #[derive(Clone, Copy)]
 enum Act {
-    /// It changed the value, if need be only from another.
+    /// The operation changed the value. With `from`, it changed only that value.
     Change { from: Option<i64>, to: Value },
-    /// It saw this value.
+    /// The operation saw this value.
     Saw(i64),
-    /// It saw some other value than this one.
+    /// The operation saw another value than this one.
     SawOther(i64),
 }
 
@@ -90,7 +90,7 @@ impl Act {
         }
     }
 
-    /// Whether it can take effect on this value without changing anything.
+    /// Returns true when the operation fits this value and does not change it.
     fn changes_nothing_at(&self, value: Value) -> bool {
         match self {
             Act::Change { .. } => false,
@@ -100,33 +100,32 @@ impl Act {
     }
 }
 
-/// What unknown operations may have done: set the value, if need be only from another.
+/// Possible effect of unknown operations. With `from`, they change only that value.
 struct Effect {
     from: Option<i64>,
     to: Value,
-    /// Until when that can be of use.
+    /// Last time at which the effect can be of use.
     useful_until: u64,
-    /// How many operations with this effect have been called.
+    /// Number of called operations with this effect.
     called: u32,
 }
 
-/// How many of the unknown operations of each effect have been used, where any; by their numbers.
+/// Number of used unknown operations of each effect, by the effect's index. Zeros are absent.
 type Used = Vec<(usize, u32)>;
 
-/// What a register may be like at some moment.
 #[derive(Clone, Debug)]
 struct State {
     value: Value,
-    /// Which of the operations under way have taken effect, by their places.
+    /// Pending operations that have taken effect, as bits by their places.
     done: u128,
     used: Used,
 }
 
-/// Different states, none of which has only used more than another.
+/// Different states. Of states that differ only in used operations, the one with fewer is kept.
 #[derive(Default)]
 struct States(BTreeMap<(Value, u128), Vec<Used>>);
 
-/// States to go on from, by how many unknown operations they have used: the fewest come first.
+/// States to continue from, by the number of used unknown operations. The fewest come first.
 #[derive(Default)]
 struct Open(BTreeMap<u32, Vec<State>>);
 
@@ -147,7 +146,7 @@ impl Open {
 }
 
 impl States {
-    /// Adds a state; whether it says anything new.
+    /// Adds a state. Returns false if a known state makes the new one useless.
     fn insert(&mut self, state: State) -> bool {
         let known = self.0.entry((state.value, state.done)).or_default();
         if known.iter().any(|other| uses_no_more(other, &state.used)) {
@@ -171,44 +170,41 @@ fn uses_no_more(some: &Used, others: &Used) -> bool {
     some.iter().all(|(effect, count)| of(*effect).is_ok_and(|at| others[at].1 >= *count))
 }
 
-/// What comes to pass in a history.
+/// An event in a history.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Step {
     /// An unknown operation of this effect is called.
     Possible(usize),
-    /// An operation is called.
     Call(usize),
-    /// An operation returns.
     Return(usize),
 }
 
-/// One register, gone through.
 struct Register<'a> {
     key: u32,
-    /// All that may have happened, in the order of their calls.
+    /// Operations that may have happened, in the order of their calls.
     events: Vec<&'a Event<RegisterOp>>,
     acts: Vec<Act>,
     steps: Vec<(u64, Step)>,
     effects: Vec<Effect>,
-    /// The numbers of the effects that lead to a value.
+    /// Indexes of the effects that lead to a value.
     leading_to: BTreeMap<Value, Vec<usize>>,
-    /// Operations under way.
+    /// Pending operations by their places.
     places: Vec<Option<usize>>,
     states: States,
     looked_at: usize,
-    /// How many states are kept at a time, and whether there were more.
+    /// Limit of states to keep at a time. `dropped` is true when there were more.
     width: usize,
     dropped: bool,
 }
 
-/// Which values somebody asks for, so that it matters who may have written them.
+/// Values that operations ask for. Only for these values does the writer matter.
 #[derive(Default)]
 struct Needs {
-    /// Until when one is asked for.
+    /// Last time at which an operation asks for the value.
     until: BTreeMap<i64, u64>,
-    /// Those that are told from all others.
+    /// Values that operations distinguish from all others.
     distinct: BTreeSet<i64>,
-    /// Until when any value that is not a certain one is asked for.
+    /// Last time at which an operation asks for any value but a certain one.
     other_until: Option<u64>,
 }
 
@@ -228,7 +224,7 @@ impl Needs {
                 Act::Change { from: None, .. } => {}
             }
         }
-        // What an unknown swap swaps is asked for where that is which it leaves.
+        // An unknown swap asks for its old value if another operation asks for its new one.
         while events.iter().filter_map(|event| swap_unknown(event)).any(|(from, to)| {
             let until = needs.until(to);
             needs.add(from, until)
@@ -236,7 +232,7 @@ impl Needs {
         needs
     }
 
-    /// Whether that is news.
+    /// Adds a need. Returns true if it is later than the known one.
     fn add(&mut self, value: i64, until: Option<u64>) -> bool {
         let Some(until) = until else { return false };
         self.distinct.insert(value);
@@ -287,7 +283,7 @@ impl<'a> Register<'a> {
         register
     }
 
-    /// Finds out what is to be gone through.
+    /// Prepares the steps of the check.
     fn plan(&mut self) {
         let needs = Needs::new(&self.events);
         self.states.insert(State { value: needs.value(0), done: 0, used: Used::new() });
@@ -346,7 +342,7 @@ impl<'a> Register<'a> {
         Ok(())
     }
 
-    /// Lets take effect what changes nothing.
+    /// Applies all pending operations that change nothing.
     fn settle(&self, state: &mut State) {
         for (place, at) in self.under_way() {
             if self.acts[at].changes_nothing_at(state.value) {
@@ -359,7 +355,7 @@ impl<'a> Register<'a> {
         self.places.iter().enumerate().filter_map(|(place, at)| Some((place, (*at)?)))
     }
 
-    /// An operation returns, so that it has taken effect.
+    /// Handles the return of an operation, which must have taken effect by now.
     fn give_back(&mut self, at: usize, time: u64) -> Result<(), Violation> {
         let place = self.under_way().find(|(_, other)| *other == at).map(|(place, _)| place);
         let Some(place) = place else { return Ok(()) };
@@ -399,7 +395,7 @@ impl<'a> Register<'a> {
         Ok(())
     }
 
-    /// What a state becomes when one of the operations under way takes effect.
+    /// Returns the states after any one of the pending operations takes effect.
     fn successors(&mut self, state: &State) -> Vec<State> {
         let mut found = Vec::new();
         let under_way: Vec<(usize, usize)> = self.under_way().collect();
@@ -437,10 +433,10 @@ impl<'a> Register<'a> {
         found
     }
 
-    /// The ways in which unknown operations lead from a state to this other value: what they use.
+    /// Returns the used operations for each way from a state to the value `wanted`.
     fn ways(&mut self, state: &State, wanted: i64) -> Vec<Used> {
         let mut found = Vec::new();
-        // Backwards from what is wanted: each with the values passed on the way.
+        // The search goes backwards from `wanted`. Each entry has the values on its way.
         let mut open = VecDeque::from([(vec![wanted], state.used.clone())]);
         for step in 0.. {
             let Some((passed, used)) = open.pop_front() else { break };
@@ -469,7 +465,7 @@ impl<'a> Register<'a> {
         found
     }
 
-    /// What is used with one more operation of an effect, if there is one left.
+    /// Uses one more operation of an effect. Returns `None` if none is left.
     fn use_one(&self, used: &Used, number: usize) -> Option<Used> {
         let place = used.binary_search_by_key(&number, |(effect, _)| *effect);
         let count = place.map_or(0, |place| used[place].1);
@@ -494,7 +490,7 @@ impl<'a> Register<'a> {
         let event = self.events[at];
         let value = |value: &Value| match value {
             Some(value) => value.to_string(),
-            None => "something nobody asked for".to_owned(),
+            None => "a value that no operation wrote".to_owned(),
         };
         let values: BTreeSet<String> = before.iter().map(|state| value(&state.value)).collect();
         let values: Vec<String> = values.into_iter().collect();

@@ -1,12 +1,11 @@
-//! Whether a set that only grows is linearizable: what was added stays, nothing else appears, and
+//! Checks that a set that only grows is linearizable. Added elements stay, no others appear, and
 //! all reads fit into one order.
 //!
-//! It is enough to look at pairs. The reads must be ordered by inclusion; an add comes before each
-//! read that has its element and after each that lacks it. Where some chain of that leads from an
-//! operation back to one that was over before it was called, a single pair shows it (two such steps
-//! in one circle shorten each other, because times are on one clock).
+//! It is enough to check pairs. Of two reads, one must include the other. An add comes before each
+//! read that has its element, and after each read that lacks it. If a longer chain contradicts the
+//! times, a single pair does so, too: all times are on one clock.
 //!
-//! *Invariant*: exact: what is accepted has an order that explains it, what is not has none.
+//! *Invariant*: the check is exact. It accepts a history if some order explains it, and only then.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,8 +18,8 @@ struct Read<'a> {
     elements: BTreeSet<i64>,
 }
 
-/// Looks for what no order explains. That the final set has all that was acknowledged follows where
-/// the last read is called after everything else.
+/// Returns a violation if no order explains the history. If the last read is called after all other
+/// operations, no acknowledged element is lost.
 pub fn check(history: &[Event<SetOp>]) -> Result<(), Violation> {
     let adds = adds(history)?;
     let mut reads = Vec::new();
@@ -63,11 +62,11 @@ fn adds(history: &[Event<SetOp>]) -> Result<Adds<'_>, Violation> {
     Ok(adds)
 }
 
-/// Everything in the set was added by somebody who may have succeeded, and not later.
+/// Checks that each element of a read has an add that may have succeeded and was not called later.
 fn check_present(read: &Read<'_>, adds: &Adds<'_>) -> Result<(), Violation> {
     for element in &read.elements {
         match adds.get(element) {
-            None => violation(&format!("phantom: nobody added {element}"), &[read.event])?,
+            None => violation(&format!("phantom: no client added {element}"), &[read.event])?,
             Some(add) if add.outcome == Outcome::Refused => {
                 violation(&format!("refused, but there: {element}"), &[add, read.event])?;
             }
@@ -80,8 +79,8 @@ fn check_present(read: &Read<'_>, adds: &Adds<'_>) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Nothing is missing that had been added for sure: before the read was called, or before
-/// something was called that the read has.
+/// Checks that no element is missing that was certainly added. Its add was done before the read, or
+/// before another add that the read includes.
 fn check_absent(read: &Read<'_>, adds: &Adds<'_>) -> Result<(), Violation> {
     let present = read.elements.iter().filter_map(|element| adds.get(element));
     let last = present.max_by_key(|add| add.called);
@@ -97,8 +96,7 @@ fn check_absent(read: &Read<'_>, adds: &Adds<'_>) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Of two reads one has all that the other has, and it was not over before the other was called
-/// unless they are equal.
+/// Checks that of two reads one includes the other, and that no seen element disappears.
 fn check_chain(mut reads: Vec<Read<'_>>) -> Result<(), Violation> {
     reads.sort_by_key(|read| read.elements.len());
     for pair in reads.windows(2) {
@@ -111,7 +109,7 @@ fn check_chain(mut reads: Vec<Read<'_>>) -> Result<(), Violation> {
             violation(&what, &[small.event, large.event])?;
         }
     }
-    // The earliest return of a larger read, going down in size.
+    // Larger read that returned first. The loop goes down in size.
     let mut larger: Option<&Read<'_>> = None;
     for group in reads.chunk_by(|a, b| a.elements.len() == b.elements.len()).rev() {
         for read in group {

@@ -1,86 +1,81 @@
-//! What goes wrong in a simulation: drawn from the seed, a few things at a time, each for a while.
+//! The faults of a simulation, drawn from the seed. Each lasts a limited time, and some overlap.
 //!
-//! *Invariant*: after [`Faults::heal`] every node runs (or is starting) on the disk that it has, every
+//! *Invariant*: after [`Faults::heal`] every node runs or is starting, on its present disk. Every
 //! link is whole and every clock is right.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quire::base::{NodeId, Randomness as _, SplitMix};
-use quire::disk::Disk as _;
-use quire::disk::fake::{Cut, Fault};
 use quire::raft::machine::applied_members;
+use quire_base::{NodeId, Randomness as _, SplitMix};
+use quire_disk::Disk as _;
+use quire_fake_disk::{Cut, Fault};
 use turmoil::Sim;
 
 use super::load::{Ask, Shared};
 use super::place::{Place, host};
 use super::trace::Trace;
 
-/// Latency of a link at most, when all is well.
+/// Highest latency of a link without faults.
 pub const LATENCY: Duration = Duration::from_millis(8);
 
-/// Between the beginnings of two faults, at most: one of these for a whole run.
+/// Longest time between the beginnings of two faults. Each run uses one of these values.
 const PAUSES_MS: [u64; 4] = [2_000, 4_000, 8_000, 16_000];
 
-/// A node that stops gracefully has done so within this.
+/// Time limit of a graceful stop.
 const STOP_MAX: Duration = Duration::from_secs(8);
 
-/// Requests of an operator that wait for the one before.
+/// Limit of queued requests of the operator.
 const ASKED_MAX: usize = 8;
 
-/// How long a fault lasts, at most.
+/// Longest duration of a fault.
 const LASTS_MS: u64 = 9_000;
 
-/// The pause between the end of a copy of a directory and the next fault.
+/// Pause between the end of a copied node and the next fault.
 const AFTER_TWIN: Duration = Duration::from_secs(2);
 
-/// What ends a fault.
+/// A step that ends a fault.
 #[derive(Clone, Debug)]
-enum Mend {
-    /// Starts the node again.
+enum Repair {
     Start(NodeId),
-    /// Joins two nodes again, in one direction.
+    /// Repairs the link from one node to another.
     Link(NodeId, NodeId),
-    /// Lets what was held go on.
+    /// Delivers the held messages between two nodes.
     Release(NodeId, NodeId),
-    /// The links are as fast as they were.
+    /// Restores the normal latency.
     Latency,
-    /// There is room on the disk again.
+    /// Gives the disk room and ends its errors.
     Room(NodeId),
-    /// The clock is right again.
     Clock(NodeId),
-    /// The node is stopped, to be started with the new program.
+    /// Stops the node, to start it with the new program.
     Upgrade(NodeId),
-    /// The node that runs on a copy of another's directory is stopped.
+    /// Stops the node that runs on a copy of another's directory.
     Twin(NodeId),
 }
 
-/// The faults of a run.
 pub struct Faults {
     places: Vec<Rc<Place>>,
     random: SplitMix,
     trace: Rc<Trace>,
     pause_ms: u64,
     next: Duration,
-    mends: Vec<(Duration, Mend)>,
+    repairs: Vec<(Duration, Repair)>,
     shared: Rc<Shared>,
-    /// A member was replaced: once in a run.
+    /// True when a member was replaced, which happens once in a run.
     replaced: bool,
-    /// Who is to come back with less than it had, and until when it stays away.
+    /// Node that will lose data, and the end of its absence.
     forgets: Option<(NodeId, Duration)>,
-    /// How many nodes were started on a copy of another's directory.
+    /// Number of nodes that were started on a copy of another's directory.
     twins: u64,
-    /// The new program is there.
+    /// True when the upgrade has begun.
     upgraded: bool,
-    /// When it comes, where nodes have a gate.
+    /// Time of the upgrade, if nodes have a schema gate.
     upgrade_at: Duration,
-    /// How often each kind was done.
     counts: BTreeMap<&'static str, u64>,
 }
 
 impl Faults {
-    /// None yet.
     pub fn new(seed: u64, places: &[Rc<Place>], shared: &Rc<Shared>, trace: &Rc<Trace>) -> Faults {
         Faults {
             shared: shared.clone(),
@@ -94,12 +89,11 @@ impl Faults {
             random: SplitMix::new(seed),
             trace: trace.clone(),
             next: Duration::ZERO,
-            mends: Vec::new(),
+            repairs: Vec::new(),
             counts: BTreeMap::new(),
         }
     }
 
-    /// How often each kind was done.
     pub fn counts(&self) -> &BTreeMap<&'static str, u64> {
         &self.counts
     }
@@ -116,16 +110,17 @@ impl Faults {
         self.places.len() as u64
     }
 
-    /// Does what is due, and starts nodes that have ended by themselves.
+    /// Ends and begins faults that are due. Restarts nodes that have ended by themselves.
     pub fn step(&mut self, sim: &mut Sim<'_>) {
         let now = self.trace.now();
-        self.mend_until(sim, now);
+        self.repair_until(sim, now);
         for id in 1..=self.nodes() {
             let ended = self.place(id).ended().is_some() && !sim.is_host_running(host(id));
-            let planned = self.mends.iter().any(|(_, m)| matches!(m, Mend::Start(n) if *n == id));
+            let planned =
+                self.repairs.iter().any(|(_, m)| matches!(m, Repair::Start(n) if *n == id));
             if ended && !planned {
                 let pause = Duration::from_millis(200 + self.below(3_000));
-                self.mends.push((now + pause, Mend::Start(id)));
+                self.repairs.push((now + pause, Repair::Start(id)));
             }
         }
         if !self.upgraded && self.places[0].schema().is_some() && now >= self.upgrade_at {
@@ -144,34 +139,34 @@ impl Faults {
         }
     }
 
-    fn mend_until(&mut self, sim: &mut Sim<'_>, now: Duration) {
+    fn repair_until(&mut self, sim: &mut Sim<'_>, now: Duration) {
         let due;
-        (due, self.mends) =
-            std::mem::take(&mut self.mends).into_iter().partition(|(at, _)| *at <= now);
-        for (_, mend) in due {
-            self.mend(sim, &mend);
+        (due, self.repairs) =
+            std::mem::take(&mut self.repairs).into_iter().partition(|(at, _)| *at <= now);
+        for (_, repair) in due {
+            self.repair(sim, &repair);
         }
     }
 
-    fn mend(&mut self, sim: &mut Sim<'_>, mend: &Mend) {
-        self.trace.note(|| format!("mend: {mend:?}"));
-        match mend {
-            Mend::Start(id) if !sim.is_host_running(host(*id)) => sim.bounce(host(*id)),
-            Mend::Start(id) if self.place(*id).is_stopping() => {
-                // It takes its time.
-                self.mends.push((self.trace.now() + Duration::from_millis(500), mend.clone()));
+    fn repair(&mut self, sim: &mut Sim<'_>, repair: &Repair) {
+        self.trace.note(|| format!("repair: {repair:?}"));
+        match repair {
+            Repair::Start(id) if !sim.is_host_running(host(*id)) => sim.bounce(host(*id)),
+            Repair::Start(id) if self.place(*id).is_stopping() => {
+                // The node is still stopping.
+                self.repairs.push((self.trace.now() + Duration::from_millis(500), repair.clone()));
             }
-            Mend::Start(_) => {}
-            Mend::Link(a, b) => sim.repair_oneway(host(*a), host(*b)),
-            Mend::Release(a, b) => sim.release(host(*a), host(*b)),
-            Mend::Latency => sim.set_max_message_latency(LATENCY),
-            Mend::Room(id) => self.place(*id).mend_disk(),
-            Mend::Clock(id) => self.place(*id).set_clock_off(0),
-            Mend::Twin(number) => sim.crash(host(*number)),
-            Mend::Upgrade(id) => {
+            Repair::Start(_) => {}
+            Repair::Link(a, b) => sim.repair_oneway(host(*a), host(*b)),
+            Repair::Release(a, b) => sim.release(host(*a), host(*b)),
+            Repair::Latency => sim.set_max_message_latency(LATENCY),
+            Repair::Room(id) => self.place(*id).repair_disk(),
+            Repair::Clock(id) => self.place(*id).set_clock_off(0),
+            Repair::Twin(number) => sim.crash(host(*number)),
+            Repair::Upgrade(id) => {
                 self.place(*id).upgrade();
                 self.place(*id).stop();
-                self.mends.push((self.trace.now() + STOP_MAX, Mend::Start(*id)));
+                self.repairs.push((self.trace.now() + STOP_MAX, Repair::Start(*id)));
             }
         }
     }
@@ -190,7 +185,7 @@ impl Faults {
             11 => self.fill(id, until),
             12 => self.fail(id, until),
             13 => self.ask(Ask::Transfer(1 + self.below(self.nodes()))),
-            // Of three voters two are left then, and none may be lost for good.
+            // With three voters, two would be left, and neither of them could lose its data.
             14 if self.nodes() > 3 => {
                 self.ask(Ask::Assign(1 + self.below(self.nodes()), self.below(3)))
             }
@@ -206,7 +201,7 @@ impl Faults {
         *self.counts.entry(kind).or_default() += 1;
     }
 
-    /// Somebody; often the leader.
+    /// Chooses a node, often the leader.
     fn pick(&self) -> NodeId {
         let leads =
             |place: &&Rc<Place>| place.member().is_some_and(|member| member.leading_term().is_ok());
@@ -226,7 +221,7 @@ impl Faults {
         self.trace.note(|| format!("crash of node {id}: {cut:?}"));
         self.place(id).cut(cut);
         sim.crash(host(id));
-        self.mends.push((until, Mend::Start(id)));
+        self.repairs.push((until, Repair::Start(id)));
         "crash"
     }
 
@@ -241,16 +236,16 @@ impl Faults {
     fn stop(&mut self, id: NodeId, until: Duration) -> &'static str {
         self.trace.note(|| format!("stop of node {id}"));
         self.place(id).stop();
-        self.mends.push((until + STOP_MAX, Mend::Start(id)));
+        self.repairs.push((until + STOP_MAX, Repair::Start(id)));
         "graceful stop"
     }
 
     fn sever(&mut self, sim: &mut Sim<'_>, a: NodeId, b: NodeId, until: Duration) {
         sim.partition_oneway(host(a), host(b));
-        self.mends.push((until, Mend::Link(a, b)));
+        self.repairs.push((until, Repair::Link(a, b)));
     }
 
-    /// A random part of the nodes is cut off from the rest.
+    /// Cuts a random part of the nodes off from the rest.
     fn partition(&mut self, sim: &mut Sim<'_>, until: Duration) -> &'static str {
         let side = self.random.next_u64();
         self.trace.note(|| format!("partition {side:b}"));
@@ -264,7 +259,7 @@ impl Faults {
         "partition"
     }
 
-    /// Nobody hears a node, or it hears nobody.
+    /// Cuts all links from a node, or all links to it.
     fn one_way(&mut self, sim: &mut Sim<'_>, id: NodeId, until: Duration) -> &'static str {
         let deaf = self.below(2) == 0;
         self.trace.note(|| format!("node {id} is {}", if deaf { "deaf" } else { "dumb" }));
@@ -275,7 +270,7 @@ impl Faults {
         "one-way cut"
     }
 
-    /// Each node reaches its two neighbours only (of three: all but one link).
+    /// Leaves each node only the links to its two neighbours. With three nodes, one link is cut.
     fn ring(&mut self, sim: &mut Sim<'_>, until: Duration) -> &'static str {
         let nodes = self.nodes();
         let first = 1 + self.below(nodes);
@@ -292,17 +287,17 @@ impl Faults {
         "ring"
     }
 
-    /// What goes between two nodes arrives late, all at once.
+    /// Delays all messages between two nodes, and then delivers them at once.
     fn hold(&mut self, sim: &mut Sim<'_>, id: NodeId, until: Duration) -> &'static str {
         let other = 1 + (id + self.below(self.nodes() - 1)) % self.nodes();
-        let cut = |mend: &Mend| matches!(mend, Mend::Link(..) | Mend::Release(..));
-        if other == id || self.mends.iter().any(|(_, mend)| cut(mend)) {
-            // The network does not do both.
+        let cut = |repair: &Repair| matches!(repair, Repair::Link(..) | Repair::Release(..));
+        if other == id || self.repairs.iter().any(|(_, repair)| cut(repair)) {
+            // Turmoil does not support held and cut links together.
             return "nothing";
         }
         self.trace.note(|| format!("hold between {id} and {other}"));
         sim.hold(host(id), host(other));
-        self.mends.push((until, Mend::Release(id, other)));
+        self.repairs.push((until, Repair::Release(id, other)));
         "hold"
     }
 
@@ -310,13 +305,13 @@ impl Faults {
         let most = Duration::from_millis(20 + self.below(400));
         self.trace.note(|| format!("latency up to {most:?}"));
         sim.set_max_message_latency(most);
-        self.mends.push((until, Mend::Latency));
+        self.repairs.push((until, Repair::Latency));
         "slow links"
     }
 
     fn fill(&mut self, id: NodeId, until: Duration) -> &'static str {
         let disk = self.place(id).disk();
-        if self.mends.iter().any(|(_, mend)| matches!(mend, Mend::Room(of) if *of == id)) {
+        if self.repairs.iter().any(|(_, repair)| matches!(repair, Repair::Room(of) if *of == id)) {
             return "nothing";
         }
         let used = u64::MAX - disk.available_bytes().unwrap_or(u64::MAX);
@@ -324,7 +319,7 @@ impl Faults {
         self.trace.note(|| format!("disk of node {id} has {room} bytes left"));
         disk.set_budget(Some(used + room));
         self.place(id).strike();
-        self.mends.push((until, Mend::Room(id)));
+        self.repairs.push((until, Repair::Room(id)));
         "full disk"
     }
 
@@ -334,7 +329,7 @@ impl Faults {
         self.trace.note(|| format!("disk of node {id} fails at call {at}"));
         disk.fail_call(at, Fault::Io);
         self.place(id).strike();
-        self.mends.push((until, Mend::Room(id)));
+        self.repairs.push((until, Repair::Room(id)));
         "failing disk"
     }
 
@@ -342,7 +337,7 @@ impl Faults {
         let off = self.below(7_200).cast_signed() - 3_600;
         self.trace.note(|| format!("clock of node {id} is {off} s off"));
         self.place(id).set_clock_off(off);
-        self.mends.push((until, Mend::Clock(id)));
+        self.repairs.push((until, Repair::Clock(id)));
         "clock"
     }
 
@@ -356,8 +351,8 @@ impl Faults {
         kind
     }
 
-    /// Whether all members vote and have the same entries, and no change of the members is under way. Then
-    /// any one of them may lose its data: the others are a majority and have all of it.
+    /// Returns true when all members vote, have the same entries, and change no membership. Then
+    /// any one of them may lose its data: the others are a majority with all entries.
     fn is_settled(&self) -> bool {
         let last = |place: &Rc<Place>| {
             let member = place.member()?;
@@ -375,8 +370,7 @@ impl Faults {
         self.places.iter().all(|place| last(place) == Some(first)) && self.places.iter().all(votes)
     }
 
-    /// A member comes back with an older copy of its directory, without the end of its log, or with
-    /// nothing.
+    /// Restarts a member with an older copy of its directory, a shorter log, or an empty disk.
     fn forget(&mut self, sim: &mut Sim<'_>, id: NodeId, until: Duration) {
         self.crash(sim, id, until);
         let what = match self.below(4) {
@@ -388,11 +382,11 @@ impl Faults {
         *self.counts.entry(what).or_default() += 1;
     }
 
-    /// A copy of a member's directory is started while the member runs. There are no other faults at that
-    /// time: with a partition between the two, no node could know that there are two.
+    /// Starts a copy of a member's directory while the member runs. No other fault is active then:
+    /// a partition between the two would hide that there are two.
     fn twin(&mut self, sim: &mut Sim<'_>, id: NodeId, until: Duration) -> &'static str {
         let upgrades = self.places[0].schema().is_some() && !self.upgraded;
-        if upgrades || !self.mends.is_empty() || !self.is_settled() {
+        if upgrades || !self.repairs.is_empty() || !self.is_settled() {
             return "nothing";
         }
         self.twins += 1;
@@ -400,12 +394,12 @@ impl Faults {
         self.trace.note(|| format!("a copy of node {id} starts at {}", host(number)));
         let twin = self.place(id).twin(number);
         sim.host(host(number), move || twin.clone().software());
-        self.mends.push((until, Mend::Twin(number)));
+        self.repairs.push((until, Repair::Twin(number)));
         self.next = until + AFTER_TWIN;
         "two of one directory"
     }
 
-    /// A member is gone for good, and a new one with another id takes its place.
+    /// Removes a member for good, and puts a new node with another id in its place.
     fn replace(&mut self, sim: &mut Sim<'_>, id: NodeId, until: Duration) -> &'static str {
         if self.replaced || !self.is_settled() {
             return "nothing";
@@ -419,18 +413,18 @@ impl Faults {
         "replacement"
     }
 
-    /// All nodes are stopped and started again with the new program, one after the other.
+    /// Schedules a rolling restart of all nodes with the new program.
     fn upgrade(&mut self) {
         self.upgraded = true;
         *self.counts.entry("upgrade").or_default() += 1;
         self.trace.note(|| "upgrade".to_owned());
         for number in 1..=self.nodes() {
             let at = self.trace.now() + Duration::from_secs(5 * number);
-            self.mends.push((at, Mend::Upgrade(number)));
+            self.repairs.push((at, Repair::Upgrade(number)));
         }
     }
 
-    /// Starts what does not run: a node may have been asked to stop just before all was healed.
+    /// Starts all stopped nodes. A node may have got a request to stop just before the healing.
     pub fn start_all(&self, sim: &mut Sim<'_>) {
         for id in 1..=self.nodes() {
             if !sim.is_host_running(host(id)) {
@@ -439,11 +433,10 @@ impl Faults {
         }
     }
 
-    /// Ends all faults.
     pub fn heal(&mut self, sim: &mut Sim<'_>) {
         for due in [Duration::MAX; 2] {
-            // An upgrade has a start to come.
-            self.mend_until(sim, due);
+            // The first round of an upgrade schedules a start for the second round.
+            self.repair_until(sim, due);
         }
         if self.upgraded {
             self.places.iter().for_each(|place| place.upgrade());
@@ -454,7 +447,7 @@ impl Faults {
                 sim.crash(host(id));
             }
         }
-        self.mends.clear();
+        self.repairs.clear();
         self.forgets = None;
         self.start_all(sim);
     }

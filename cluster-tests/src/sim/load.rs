@@ -1,8 +1,7 @@
-//! The clients of the simulation: workers that write and read through the driver, and what they
-//! have seen, as histories for the checkers.
+//! The clients of the simulation: workers that write and read through the driver. Their
+//! observations become histories for the checkers.
 //!
-//! *Invariant*: an operation stands in a history as done only if its answer came, and as refused
-//! only where the driver promises that nothing of it was kept.
+//! *Invariant*: in a history, a done operation got its answer. A refused one left nothing behind.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
@@ -10,9 +9,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quire::base::{NodeId, Randomness as _, SplitMix};
-use quire::driver::{Begin, Client, Database, DriverError, Options, ReadLevel, Role};
-use quire::params;
+use quire_base::{NodeId, Randomness as _, SplitMix};
+use quire_client::params;
+use quire_client::{Begin, Client, Database, DriverError, Options, ReadLevel, Role};
 use tokio::time::{Instant, sleep};
 
 use super::place::{Outside, address};
@@ -23,15 +22,14 @@ use crate::check::{BankOp, Event, ListOp, Outcome, RegisterOp, SetOp};
 pub const DATABASE: &str = "shop";
 
 const KEYS: u64 = 3;
-/// How many accounts there are.
 pub const ACCOUNTS: u64 = 4;
-/// What each has at first.
+/// Initial balance of each account.
 pub const BALANCE: i64 = 100;
 
-/// How long one call may take.
+/// Timeout of one call.
 const CALL_MAX: Duration = Duration::from_secs(5);
 
-/// A worker rests this long at most between two operations.
+/// Longest pause of a worker between two operations.
 const REST_MS: u64 = 300;
 
 const ROLES: [Role; 3] = [Role::Voter, Role::Standby, Role::Spare];
@@ -45,27 +43,23 @@ const TABLES: &str = "
     INSERT OR IGNORE INTO registers VALUES(0, 0), (1, 0), (2, 0);
     INSERT OR IGNORE INTO accounts VALUES(0, 100), (1, 100), (2, 100), (3, 100);";
 
-/// What all clients have seen.
+/// Observations of all clients.
 #[derive(Default)]
 pub struct Histories {
-    /// Operations on the registers.
     pub registers: Vec<Event<RegisterOp>>,
-    /// Transactions on the lists.
     pub lists: Vec<Event<Vec<ListOp>>>,
-    /// Transfers, and reads of all balances.
     pub bank: Vec<Event<BankOp>>,
-    /// Additions to the set, and reads of it.
     pub set: Vec<Event<SetOp>>,
-    /// Additions to a counter of its own each, with a request id.
+    /// Increments with a request id, each on its own counter.
     pub once: Vec<Event<i64>>,
-    /// Elements of the set that a reader of whatever level on whatever member has seen.
+    /// Elements of the set that any reader saw, at any level and on any member.
     pub seen: BTreeSet<i64>,
-    /// The counters at the end.
+    /// Final values of the counters.
     pub counters: Vec<(i64, i64)>,
 }
 
 impl Histories {
-    /// How many operations were acknowledged, and how many there were.
+    /// Returns the numbers of acknowledged operations and of all operations.
     pub fn counts(&self) -> (u64, u64) {
         fn of<Op>(events: &[Event<Op>]) -> (u64, u64) {
             let done = events.iter().filter(|event| event.outcome == Outcome::Done).count();
@@ -77,19 +71,17 @@ impl Histories {
     }
 }
 
-/// What an operator asks of the cluster; members are named by their ids.
+/// A request of an operator. Members are named by their ids.
 #[derive(Clone, Copy, Debug)]
 pub enum Ask {
-    /// Another leader.
     Transfer(NodeId),
-    /// Another role: 0 voter, 1 stand-by, 2 spare.
+    /// Gives a member another role: 0 voter, 1 stand-by, 2 spare.
     Assign(NodeId, u64),
-    /// A member is to be none.
     Remove(NodeId),
 }
 
 impl Ask {
-    /// What it is counted as.
+    /// Returns the name under which the request is counted.
     pub fn kind(&self) -> &'static str {
         match self {
             Ask::Transfer(_) => "transfer",
@@ -99,24 +91,22 @@ impl Ask {
     }
 }
 
-/// What the controller tells the clients, and they it.
+/// State that the controller and the clients share.
 #[derive(Default)]
 pub struct Shared {
-    /// What the operator is to ask.
+    /// Queue of requests for the operator.
     pub asked: RefCell<VecDeque<Ask>>,
-    /// Members that the cluster was asked to remove, and that it has.
+    /// Members that the operator has removed.
     pub removed: RefCell<BTreeSet<NodeId>>,
-    /// The tables are there.
+    /// Set when the tables exist.
     pub ready: Cell<bool>,
-    /// All faults are healed; set once.
+    /// Set once, when all faults are healed.
     pub healed: Cell<bool>,
-    /// How many workers have had an answer since.
+    /// Number of workers that got an answer after the healing.
     pub recovered: Cell<usize>,
-    /// How many workers there are.
     pub workers: Cell<usize>,
-    /// The workers are to end, and the last reads to be made.
+    /// Set when the workers must end and the last reads begin.
     pub stop: Cell<bool>,
-    /// What was seen.
     pub histories: RefCell<Histories>,
 }
 
@@ -130,7 +120,7 @@ struct Load {
     clients: Cell<u32>,
 }
 
-/// One worker: its way to the cluster, its dice, and its name in the histories.
+/// One worker with its client, its random numbers, and its number in the histories.
 struct Worker {
     load: Rc<Load>,
     cluster: Client,
@@ -140,7 +130,7 @@ struct Worker {
     recovered: Cell<bool>,
 }
 
-/// The software of the clients' host: everything from the tables to the last reads.
+/// Runs the clients' host, from the first tables to the last reads.
 pub async fn clients(
     seed: u64,
     nodes: NodeId,
@@ -210,14 +200,14 @@ impl Load {
         u64::try_from(self.begun.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// A value that nobody else writes.
+    /// Returns a value that no other operation writes.
     fn fresh(&self) -> i64 {
         let value = self.next.get();
         self.next.set(value + 1);
         value
     }
 
-    /// What there is when all is over.
+    /// Reads all data after the workers have ended.
     async fn last_reads(&self, worker: &Worker) {
         for key in 0..KEYS {
             while !worker.read_register(key).await {}
@@ -261,7 +251,7 @@ impl Worker {
         }
     }
 
-    /// Does what an operator is asked to do: a removal until it is done, all else once.
+    /// Executes the operator's requests. A removal is repeated until it succeeds.
     async fn operate(&self) {
         loop {
             sleep(Duration::from_millis(100)).await;
@@ -282,7 +272,7 @@ impl Worker {
         }
     }
 
-    /// Writes an operation down; a client whose operation is unknown is never heard of again.
+    /// Records an operation. After an unknown outcome, the worker gets a new client number.
     fn event<Op: std::fmt::Debug>(&self, called: u64, outcome: Outcome, op: Op) -> Event<Op> {
         let client = self.client.get();
         self.load.trace.note(|| format!("client {client}: {outcome:?} {op:?}"));
@@ -457,7 +447,7 @@ impl Worker {
         outcome == Outcome::Done
     }
 
-    /// Reads on any member whatever it has applied.
+    /// Reads the set from any member at level local.
     async fn look(&self) -> bool {
         let at = address(1 + self.below(self.load.nodes));
         let options = Options {
@@ -479,7 +469,7 @@ async fn elements(shop: &Database) -> Result<Vec<i64>, DriverError> {
     Ok(rows.into_iter().map(|(element,)| element).collect())
 }
 
-/// What the driver promises of a call.
+/// Returns the outcome that the driver promises for a result.
 fn outcome<T>(result: &Result<T, DriverError>) -> Outcome {
     match result {
         Ok(_) => Outcome::Done,

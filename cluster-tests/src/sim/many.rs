@@ -1,6 +1,6 @@
-//! Many seeds, each in a process of its own, some at a time.
+//! Runs many seeds, each in its own process, and several at a time.
 //!
-//! *Invariant*: every process that is started here has ended when this returns.
+//! *Invariant*: every process that is started here has ended when [`Many::run`] returns.
 
 use std::collections::VecDeque;
 use std::io;
@@ -12,33 +12,29 @@ use std::time::Duration;
 
 use super::Report;
 
-/// A seed that takes so long has got stuck: simulated time does not go on.
+/// Limit of real time for a seed. A slower one is stuck: its simulated time no longer moves.
 const SEED_MAX: Duration = Duration::from_secs(600);
 
-/// How a seed ended.
 #[derive(Debug)]
 pub struct Ended {
-    /// The seed.
     pub seed: u64,
-    /// What it was; or what was violated, with the command that repeats it.
+    /// Report of the run, or the violation with the command that repeats it.
     pub report: Result<Report, String>,
 }
 
-/// What to run.
 #[derive(Clone, Debug)]
 pub struct Many<'a> {
-    /// The program of this package.
+    /// Program of this package.
     pub program: &'a Path,
-    /// For how many simulated seconds there are faults.
+    /// Simulated seconds with faults.
     pub seconds: u64,
-    /// How many processes at a time.
+    /// Number of processes at a time.
     pub at_once: usize,
-    /// A planted bug.
     pub bug: Option<&'a str>,
 }
 
 impl Many<'_> {
-    /// Runs the seeds, and tells of each as it ends; `told` says whether to go on.
+    /// Runs the seeds, and calls `told` with each result. `told` returns false to stop.
     pub fn run(
         &self,
         seeds: impl IntoIterator<Item = u64>,
@@ -62,7 +58,6 @@ impl Many<'_> {
         });
     }
 
-    /// Runs one seed.
     pub fn one(&self, seed: u64) -> Ended {
         let mut command = Command::new("timeout");
         command.arg(SEED_MAX.as_secs().to_string()).arg(self.program);

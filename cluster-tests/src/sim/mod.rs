@@ -1,22 +1,21 @@
-//! A whole cluster in one process and on one thread, from one seed: the real node, driver and
-//! SQLite on turmoil's network and clock and on the disk that loses power ([`FakeDisk`]), with
-//! faults drawn from the seed, and what must hold looked at all the while ([`invariants`]).
+//! Simulates a whole cluster in one process and on one thread, from one seed. The node, the driver
+//! and SQLite are real. Turmoil provides the network and the clock, and [`FakeDisk`] a disk that
+//! can lose power. Faults are drawn from the seed, and the [`invariants`] are checked all the time.
 //!
-//! A run: nodes start and found a cluster, clients make tables and work; faults come and go; then
-//! all is healed, and within thirty simulated seconds every client has an answer again; then the
-//! clients end, the replicas agree, and the histories are checked.
+//! Nodes start and form a cluster. Clients create tables and work while faults come and go. Then
+//! all faults are healed, and every client gets an answer within thirty simulated seconds. At the
+//! end the replicas agree, and the histories are checked.
 //!
-//! It is repeatable to the byte: a process runs one seed, on one thread; everything ambient comes
-//! from the seed; openraft draws from it, too. The digest of the trace tells.
+//! A run is repeatable to the byte, and equal digests of the trace prove that. A process runs one
+//! seed on one thread. Clocks and random numbers come from the seed, also those of openraft.
 //!
-//! What it is not: a test of real disks, real networks, several threads (`chaos` has those).
+//! The simulation does not test real disks, real networks or several threads; `chaos` does.
 //!
-//! *Invariant*: the controller only looks between two steps of the network's clock, when no node
-//! runs.
+//! *Invariant*: the controller looks only between two steps of the network, when no node runs.
 //!
-//! [`FakeDisk`]: quire::disk::FakeDisk
+//! [`FakeDisk`]: quire_fake_disk::FakeDisk
 
-// With another RUSTFLAGS in the environment turmoil would quietly do without.
+// RUSTFLAGS in the environment replace this flag, and turmoil would silently run without it.
 #[cfg(not(tokio_unstable))]
 compile_error!("the simulation needs `--cfg tokio_unstable`, which .cargo/config.toml gives");
 
@@ -34,8 +33,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
-use quire::base::{NodeId, Randomness as _, SplitMix};
 use quire::member::Member;
+use quire_base::{NodeId, Randomness as _, SplitMix};
 use serde::{Deserialize, Serialize};
 use turmoil::Sim;
 
@@ -46,40 +45,33 @@ use load::Shared;
 use place::{Place, Program, Simulated, host};
 use trace::Trace;
 
-/// How long the cluster may take to come together.
+/// Time limit for forming the cluster.
 const TOGETHER_MAX: Duration = Duration::from_secs(60);
 
-/// How long after the last fault everybody must have an answer again.
+/// Time limit from the last fault to an answer for every client.
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
 
-/// How long the last reads may take, and the replicas to agree.
+/// Time limit for the last reads and the agreement of the replicas.
 const LAST_MAX: Duration = Duration::from_secs(60);
 
-/// What a run is made from.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// Everything that is drawn is drawn from this.
     pub seed: u64,
-    /// For how long there are faults.
+    /// Simulated seconds with faults.
     pub seconds: u64,
-    /// Whether to print the trace.
     pub print: bool,
 }
 
-/// What a run was.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Report {
-    /// How many nodes.
     pub nodes: NodeId,
-    /// Operations acknowledged, and operations in all.
+    /// Numbers of acknowledged operations and of all operations.
     pub operations: (u64, u64),
-    /// How often each fault came.
     pub faults: BTreeMap<String, u64>,
-    /// From the last fault's end to everybody's answer.
+    /// Time from the last fault's end until every client had an answer.
     pub recovery: Duration,
-    /// The simulated time.
     pub simulated: Duration,
-    /// What a second run of the seed must have, too.
+    /// Digest of the trace, which is the same in a second run of the seed.
     pub trace: u64,
 }
 
@@ -87,7 +79,7 @@ pub struct Report {
 ///
 /// # Errors
 ///
-/// Something that must hold does not: what, and when.
+/// A required property does not hold. The text says which one, and when.
 pub fn run(options: &Options) -> Result<Report, String> {
     let dir = tempfile::tempdir().map_err(|error| format!("a directory: {error}"))?;
     let programs = programs(dir.path()).map_err(|error| format!("the programs: {error}"))?;
@@ -97,7 +89,7 @@ pub fn run(options: &Options) -> Result<Report, String> {
     done.map_err(|what| format!("seed {} at {:.3} s: {what}", options.seed, now.as_secs_f64()))
 }
 
-/// The schemas of an old program and of a new one.
+/// Writes the schemas of an old program and of a new one.
 fn programs(dir: &Path) -> io::Result<Program> {
     const FIRST: &str = "CREATE TABLE words(word TEXT PRIMARY KEY);";
     const SECOND: &str = "ALTER TABLE words ADD COLUMN meaning TEXT;";
@@ -192,7 +184,7 @@ impl Run {
         })
     }
 
-    /// One step of everybody's clock, and a look. Whether the clients have ended.
+    /// Runs one step and checks the invariants. Returns true when the clients have ended.
     fn step(&mut self) -> Result<bool, String> {
         let ended = self.sim.step().map_err(|error| format!("a host failed: {error}"))?;
         self.trace.set_now(self.sim.elapsed());
@@ -217,7 +209,10 @@ impl Run {
         let deadline = self.trace.now() + within;
         while !done(self) {
             if self.trace.now() > deadline {
-                return Err(format!("waited {within:?} in vain for {what}; {}", self.versions()));
+                return Err(format!(
+                    "timed out after {within:?} while waiting for {what}; {}",
+                    self.versions()
+                ));
             }
             self.step()?;
         }
@@ -234,7 +229,7 @@ impl Run {
         leader.is_some_and(|leader| votes(&leader) == self.places.len()) && self.shared.ready.get()
     }
 
-    /// Whether all nodes run and have applied the same.
+    /// Returns true when all nodes run and have applied the same versions.
     fn agree(&self) -> bool {
         let applied = self.places.iter().map(|place| {
             let member = place.member()?;
@@ -245,7 +240,7 @@ impl Run {
         applied.windows(2).all(|pair| pair[0].is_some() && pair[0] == pair[1])
     }
 
-    /// Where everybody is, for a person.
+    /// Describes the state of each node for a person.
     fn versions(&self) -> String {
         let of = |place: &Rc<Place>| match place.member() {
             None => {

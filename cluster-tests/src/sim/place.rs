@@ -1,8 +1,6 @@
-//! One node's place in the simulation: its host, its disk, its clock, and the node that runs there
-//! now, if one does.
+//! One node's place in the simulation: its host, its disk, its clock, and the running node, if any.
 //!
-//! *Invariant*: what survives a crash is what the disk kept; nothing else of a node is handed on to
-//! its next start.
+//! *Invariant*: only the disk's content survives a crash and reaches the next start.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -15,15 +13,16 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use quire::base::{Clock, Env, Executor, NodeId, SplitMix};
-use quire::disk::fake::Cut;
-use quire::disk::{Disk as _, FakeDisk};
-use quire::driver::{Dial, Stream};
 use quire::member::Member;
 use quire::node::config::WhenBehind;
 use quire::node::{Config, Node, Surroundings};
 use quire::raft::connection::{Dialer, PeerStream};
 use quire::server::Listener;
+use quire_base::{Clock, Env, Executor, NodeId, SplitMix};
+use quire_client::{Dial, Stream};
+use quire_disk::Disk as _;
+use quire_fake_disk::Cut;
+use quire_fake_disk::FakeDisk;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 use turmoil::net::{TcpListener, TcpStream};
@@ -32,68 +31,64 @@ use super::trace::Trace;
 
 const PORT: u16 = 9000;
 
-/// Connections that wait to be accepted.
+/// Limit of connections that wait to be accepted.
 const BACKLOG: usize = 64;
 
-/// When the simulation begins, as its clocks tell it.
+/// Wall-clock time at the beginning of the simulation.
 const BEGIN: Duration = Duration::from_secs(1_800_000_000);
 
-/// A member that is away for so long loses its role.
+/// Time after which an absent member loses its role.
 const OFFLINE_AFTER: Duration = Duration::from_secs(8);
 
-/// The directories of the schemas of an old and a new program.
+/// Schema directories of an old and of a new program.
 #[derive(Clone)]
 pub struct Program(pub [PathBuf; 2]);
 
-/// The name of a node's host.
 pub fn host(id: NodeId) -> String {
     format!("n{id}")
 }
 
-/// Where a node listens.
 pub fn address(id: NodeId) -> String {
     format!("n{id}:{PORT}")
 }
 
-/// A node's place.
 pub struct Place {
-    /// Its number: its host is named after it, and the first node there has it as its id.
+    /// Number in the host's name, and id of the first node here.
     pub number: NodeId,
     seed: u64,
-    /// How many places there are.
+    /// Number of all places.
     places: NodeId,
     program: Option<Program>,
-    /// The id of the node that lives here.
     node: Cell<NodeId>,
-    /// Which schema the program of the next start has.
+    /// Index of the schema at the next start.
     schema: Cell<usize>,
-    /// The same of the last start.
+    /// Index of the schema at the last start.
     runs: Cell<usize>,
-    /// Since when no node runs here; none where one does.
+    /// Time since which no node runs here. `None` while a node runs.
     down: Cell<Option<Duration>>,
     disk: RefCell<FakeDisk>,
     /// A copy of the disk, made while the node ran.
     copy: RefCell<Option<FakeDisk>>,
-    /// The node that founded the cluster here has lost something: from then on it is told of the others.
+    /// True when the founding node has lost data. The node then joins the others.
     joins: Cell<bool>,
     member: RefCell<Option<Arc<Member>>>,
     stop: RefCell<Arc<Notify>>,
-    /// It was asked to stop since the last start.
+    /// True when the node was asked to stop since the last start.
     stopping: Cell<bool>,
     starts: Cell<u64>,
-    /// Its disk has failed or was full since the last start.
+    /// True when the disk failed or was full, until a start after its repair.
     struck: Cell<bool>,
-    /// It is whole again: the next start has no excuse.
-    mended: Cell<bool>,
-    /// Why the node ended by itself.
+    /// True when the disk is whole again. The next start then clears `struck`.
+    repaired: Cell<bool>,
+    /// Reason why the node ended by itself.
     ended: RefCell<Option<String>>,
-    /// By how many seconds its wall clock is off.
+    /// Error of the wall clock in seconds.
     off: Arc<AtomicI64>,
     trace: Rc<Trace>,
 }
 
 impl Place {
-    /// A place with an empty disk. Node 1 founds the cluster, the others join it.
+    /// Creates a place with an empty disk. Node 1 founds the cluster, and the others join.
     pub fn new(
         number: NodeId,
         places: NodeId,
@@ -118,61 +113,57 @@ impl Place {
             stopping: Cell::new(false),
             starts: Cell::new(0),
             struck: Cell::new(false),
-            mended: Cell::new(false),
+            repaired: Cell::new(false),
             ended: RefCell::default(),
             off: Arc::default(),
             trace: trace.clone(),
         })
     }
 
-    /// The node that runs, once it has started.
+    /// Returns the running node, once it has started.
     pub fn member(&self) -> Option<Arc<Member>> {
         self.member.borrow().clone()
     }
 
-    /// The disk as it is now.
     pub fn disk(&self) -> FakeDisk {
         self.disk.borrow().clone()
     }
 
-    /// The id of the node that lives here.
     pub fn node(&self) -> NodeId {
         self.node.get()
     }
 
-    /// Since when no node runs here; none where one does.
     pub fn down_since(&self) -> Option<Duration> {
         self.down.get()
     }
 
-    /// The schema that the node which runs here was built for; none where it has no gate.
+    /// Returns the schema version of the running program, or `None` without a schema gate.
     pub fn schema(&self) -> Option<u64> {
         self.program.as_ref().map(|_| self.runs.get() as u64 + 1)
     }
 
-    /// Whether the program that runs here is not the one of the next start.
+    /// Returns true when the next start would use another program.
     pub fn is_old(&self) -> bool {
         self.runs != self.schema
     }
 
-    /// The next start is one of the newest program.
+    /// Makes the next start use the new program.
     pub fn upgrade(&self) {
         self.schema.set(1);
     }
 
-    /// A new node will live here, on an empty disk: it joins the others.
+    /// Replaces the node by a new one with another id and an empty disk.
     pub fn replace(&self) {
         self.disk.replace(FakeDisk::unrecorded());
         self.copy.take();
         self.node.set(self.node.get() + 10);
     }
 
-    /// Copies the disk as it is at this moment.
     pub fn copy(&self) {
         self.copy.replace(Some(self.disk().cut(Cut::Keep)));
     }
 
-    /// A place elsewhere, with a copy of the disk as it is at this moment.
+    /// Creates another place with the same node id and a copy of the present disk.
     pub fn twin(&self, number: NodeId) -> Rc<Place> {
         let twin = Place::new(number, self.places, self.seed, self.program.clone(), &self.trace);
         twin.node.set(self.node.get());
@@ -181,21 +172,21 @@ impl Place {
         twin
     }
 
-    /// The node will start from the copy of its disk, if there is one.
+    /// Replaces the disk by its older copy, if there is one.
     pub fn restore(&self) -> &'static str {
         let Some(copy) = self.copy.take() else { return "nothing" };
         self.disk.replace(copy);
         "older copy"
     }
 
-    /// The node will start on an empty disk.
+    /// Replaces the disk by an empty one.
     pub fn empty(&self) -> &'static str {
         self.disk.replace(FakeDisk::unrecorded());
         self.joins.set(true);
         "emptied"
     }
 
-    /// One of the two newest files of the log is cut short, or gone.
+    /// Shortens or removes one of the two newest files of the log.
     pub fn cut_log(&self, how: u64) -> &'static str {
         let disk = self.disk();
         let files = disk.list("log").unwrap_or_default();
@@ -215,53 +206,49 @@ impl Place {
         self.member.replace(member);
     }
 
-    /// Why the node ended by itself since the last start, if it did.
+    /// Returns the reason if the node ended by itself since the last start.
     pub fn ended(&self) -> Option<String> {
         self.ended.borrow().clone()
     }
 
-    /// Whether its disk has failed or was full since the last start.
     pub fn is_struck(&self) -> bool {
         self.struck.get()
     }
 
-    /// Its disk is to fail, or to be full.
+    /// Notes that the disk will fail or be full.
     pub fn strike(&self) {
         self.struck.set(true);
-        self.mended.set(false);
+        self.repaired.set(false);
     }
 
-    /// Its disk is whole again, and has room.
-    pub fn mend_disk(&self) {
+    /// Ends the disk's errors and gives it room.
+    pub fn repair_disk(&self) {
         let disk = self.disk();
         disk.set_budget(None);
         disk.heal();
-        self.mended.set(true);
+        self.repaired.set(true);
     }
 
-    /// Sets the wall clock off.
     pub fn set_clock_off(&self, seconds: i64) {
         self.off.store(seconds, Ordering::Relaxed);
     }
 
-    /// The machine is off from here on: nothing that the node still does reaches the disk. Returns
-    /// once the disk is what the cut leaves; then the host may be crashed.
+    /// Cuts the power: nothing that the node still does reaches the disk. Then the disk holds what
+    /// `cut` leaves, and the host may be crashed.
     pub fn cut(&self, cut: Cut) {
         self.set_member(None);
         let old = self.disk();
         old.halt();
         self.disk.replace(old.cut(cut));
-        // The new one has no faults.
-        self.mended.set(true);
+        // The new disk has no faults.
+        self.repaired.set(true);
     }
 
-    /// Asks the node to stop gracefully.
     pub fn stop(&self) {
         self.stopping.set(true);
         self.stop.borrow().notify_one();
     }
 
-    /// Whether it was asked to since the last start.
     pub fn is_stopping(&self) -> bool {
         self.stopping.get()
     }
@@ -282,19 +269,19 @@ impl Place {
             config.schema.dir = Some(program.0[self.schema.get()].clone());
             config.schema.when_behind = WhenBehind::Wait;
         }
-        // So that members that were away for some seconds need a snapshot.
+        // With little log, members that were away for some seconds need a snapshot.
         config.limits.log_keep_bytes = 64 << 10;
         config.limits.overlay_bytes = 256 << 10;
         config.limits.log_segment_bytes = 256 << 10;
         config
     }
 
-    /// The software of the host: a node, until it is stopped or cannot go on.
+    /// Runs one node on the host, until the node stops or fails.
     pub async fn software(self: Rc<Place>) -> turmoil::Result {
         self.starts.set(self.starts.get() + 1);
         self.runs.set(self.schema.get());
         self.ended.take();
-        if self.mended.take() {
+        if self.repaired.take() {
             self.struck.set(false);
         }
         let stop = Arc::new(Notify::new());
@@ -357,7 +344,7 @@ async fn listen() -> io::Result<Listener> {
     Ok(Listener::Streams(receiver))
 }
 
-/// The way from a node to its peers.
+/// Connections from a node to its peers.
 struct Peers;
 
 impl Dialer for Peers {
@@ -367,7 +354,7 @@ impl Dialer for Peers {
     }
 }
 
-/// The way from a client to the nodes.
+/// Connections from a client to the nodes.
 pub struct Outside;
 
 impl Dial for Outside {
@@ -380,7 +367,7 @@ impl Dial for Outside {
     }
 }
 
-/// The time of the simulation, as SQL is told it.
+/// Simulated time, for SQL.
 pub struct Simulated;
 
 impl Clock for Simulated {
@@ -393,7 +380,7 @@ impl Clock for Simulated {
     }
 }
 
-/// A node's clocks: the host's own, and a wall clock that may be off.
+/// Clocks of a node: the host's own clock, and a wall clock that may be wrong.
 struct Wall {
     begun: Instant,
     off: Arc<AtomicI64>,

@@ -1,12 +1,12 @@
-//! What happened, as lines with the simulated time: two runs of one seed have the same.
+//! The events of a run, as lines with the simulated time. Two runs of one seed have the same lines.
 //!
-//! *Invariant*: a line is a function of the seed alone; it has no address of memory, no real time.
+//! *Invariant*: a line depends only on the seed. No line contains a memory address or real time.
 
 use std::cell::{Cell, RefCell};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::Duration;
 
-/// The lines so far, as a hash; the text goes to standard error where somebody reads it.
+/// Hash of the lines. With `print`, the lines also go to standard error.
 #[derive(Default)]
 pub struct Trace {
     hash: RefCell<DefaultHasher>,
@@ -15,22 +15,20 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// A trace that prints its lines, or does not.
     pub fn new(print: bool) -> Trace {
         Trace { print, ..Trace::default() }
     }
 
-    /// It is so late.
     pub fn set_now(&self, now: Duration) {
         self.now.set(now);
     }
 
-    /// The simulated time since the beginning.
+    /// Returns the simulated time since the beginning.
     pub fn now(&self) -> Duration {
         self.now.get()
     }
 
-    /// Something happened.
+    /// Adds a line.
     pub fn note(&self, what: impl FnOnce() -> String) {
         let what = what();
         (self.now.get(), &what).hash(&mut *self.hash.borrow_mut());
@@ -39,7 +37,7 @@ impl Trace {
         }
     }
 
-    /// What two runs of one seed have in common.
+    /// Returns the hash, which is equal for two runs of one seed.
     pub fn digest(&self) -> u64 {
         self.hash.borrow().finish()
     }

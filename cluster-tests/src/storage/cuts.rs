@@ -1,40 +1,38 @@
-//! R3: the power fails after any call to a disk. What was not synced is lost, kept or torn into
-//! sectors of 512 bytes; then every node opens, has all that was acknowledged and nothing that was
-//! never attempted, whole transactions only, and goes on.
+//! R3: the power fails after any call to a disk. Data that was not synced is lost, kept or torn
+//! into sectors of 512 bytes. Then every node opens, holds the right transactions, and takes
+//! writes. The right transactions are whole, include all acknowledged ones, and were all attempted.
 //!
-//! Three sweeps: a node by itself, three nodes under which the power fails at one moment, and a
-//! follower that is receiving a snapshot.
+//! Three sweeps cut a lone node, three nodes at once, and a follower that receives a snapshot.
 //!
-//! *Invariant*: a run is recorded once and cut at many places; no cut changes the record.
+//! *Invariant*: a run is recorded once and cut at many places. No cut changes the record.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use quire::base::NodeId;
-use quire::disk::FakeDisk;
-use quire::driver::Client;
+use quire_base::NodeId;
+use quire_client::Client;
+use quire_fake_disk::FakeDisk;
 
 use super::run::{self, Bounds, CHAINS, Found, Ledger, Reader};
 use super::{Counts, Dice, Repeat, count, on_a_stopped_clock};
 use crate::memory::Trio;
 
-/// Cuts of one recorded run; then another is recorded.
+/// Number of cuts of one recorded run.
 const CUTS_OF_A_RUN: u64 = 100;
 
-/// Every so many runs one has transactions that go in parts.
+/// One run in this many has transactions that are sent in parts.
 const LARGE_EVERY: u64 = 8;
 
-/// A recorded run.
 pub(super) struct Run {
     pub(super) ledger: Ledger,
     pub(super) disks: BTreeMap<NodeId, FakeDisk>,
-    /// The first moment at which it is cut, and the last one.
+    /// First and last moment of the cuts, in calls to the disks.
     pub(super) from: u64,
     pub(super) to: u64,
 }
 
-/// Records a run, which `what` makes, and checks `cuts` cuts of it and of more of its kind.
+/// Records runs, and checks `cuts` cuts of them. `what` names the sweep.
 fn sweep(
     what: &'static str,
     seed: u64,
@@ -55,7 +53,7 @@ fn sweep(
         };
         let of_this = CUTS_OF_A_RUN.min(cuts - done);
         for cut in 0..of_this {
-            // Spread over the whole run, each with another fate of what was not synced.
+            // The cuts cover the whole run. Each one treats unsynced data differently.
             let span = run.to - run.from;
             let tick = run.from + (span * cut / of_this + Dice::nth(seed, cut).below(7)).min(span);
             let said = format!("R3 {what}, run {seed}, cut {cut} after {tick} of {}", run.to);
@@ -71,7 +69,7 @@ fn sweep(
     Ok(counts)
 }
 
-/// A node by itself, cut `cuts` times.
+/// Checks `cuts` power cuts of a lone node.
 pub fn alone(seed: u64, cuts: u64) -> Result<Counts> {
     let record = |seed| on_a_stopped_clock(record_alone(seed));
     sweep("cuts of one node", seed, cuts, record, |run, tick, cut| {
@@ -81,7 +79,7 @@ pub fn alone(seed: u64, cuts: u64) -> Result<Counts> {
     })
 }
 
-/// Three nodes, cut together `cuts` times.
+/// Checks `cuts` power cuts that hit three nodes together.
 pub fn together(seed: u64, cuts: u64) -> Result<Counts> {
     let record = |seed| on_a_stopped_clock(record_three(seed));
     sweep("cuts of three nodes", seed, cuts, record, |run, tick, cut| {
@@ -93,8 +91,7 @@ pub fn together(seed: u64, cuts: u64) -> Result<Counts> {
     })
 }
 
-/// A follower that is cut `cuts` times while it receives a snapshot, and then goes on with the
-/// others.
+/// Checks `cuts` power cuts of a follower that receives a snapshot. Then the follower catches up.
 pub fn receiving(seed: u64, cuts: u64) -> Result<Counts> {
     let record = |seed| on_a_stopped_clock(record_reception(seed));
     sweep("cuts of a reception", seed, cuts, record, |run, tick, cut| {
@@ -108,7 +105,7 @@ pub fn receiving(seed: u64, cuts: u64) -> Result<Counts> {
     })
 }
 
-/// All phases of a run on nodes that run, with what the operator does in between.
+/// Runs all phases of a run, with checkpoints and restarts.
 async fn phases(nodes: &mut Trio, ledger: &Ledger, seed: u64) -> Result<()> {
     let (all, sets) = (ledger.scripts[0].ops.len(), 30);
     let dice = Dice::new(seed ^ 0xa11);
@@ -122,7 +119,7 @@ async fn phases(nodes: &mut Trio, ledger: &Ledger, seed: u64) -> Result<()> {
         futures::future::try_join(working, checkpoints).await?;
         client.close(std::time::Duration::from_secs(1)).await;
         if phase < 3 {
-            // A graceful stop and a start: leadership moves, segments begin anew.
+            // A graceful restart moves leadership and begins a new segment.
             let id = *dice.pick(&nodes.nodes.keys().copied().collect::<Vec<_>>());
             nodes.stop(id).await;
             nodes.run(id).await;
@@ -135,7 +132,7 @@ async fn phases(nodes: &mut Trio, ledger: &Ledger, seed: u64) -> Result<()> {
 async fn checkpoints(client: &Client, dice: &Dice) -> Result<()> {
     for _ in 0..3 {
         tokio::time::sleep(std::time::Duration::from_millis(50 + dice.below(600))).await;
-        // There may be nothing to fold yet, nor a database of that name.
+        // The database may not exist yet, or have nothing to fold.
         let _ = client.checkpoint(CHAINS[0]).await;
     }
     Ok(())
@@ -154,7 +151,7 @@ pub(super) async fn record_alone(seed: u64) -> Result<Run> {
     Ok(Run { ledger, disks, from: 0, to })
 }
 
-/// Three nodes that all vote.
+/// Starts three nodes and waits until all vote.
 async fn start_three(disks: &BTreeMap<NodeId, FakeDisk>) -> Trio {
     let mut nodes = run::nodes(disks.clone());
     for id in 1..=3 {
@@ -176,7 +173,7 @@ pub(super) async fn record_three(seed: u64) -> Result<Run> {
     Ok(Run { ledger, disks, from, to })
 }
 
-/// Node 3 is away until the others have purged what it lacks.
+/// Records a run in which the others purge the log that node 3 lacks.
 pub(super) async fn record_reception(seed: u64) -> Result<Run> {
     let (ticks, disks) = run::disks(3);
     let ledger = Ledger::new(ticks, seed, 36, 0)?;
@@ -187,7 +184,7 @@ pub(super) async fn record_reception(seed: u64) -> Result<Run> {
     run::agree(&nodes).await?;
     let has = nodes.member(3).catalog().applied().last.map_or(0, |last| last.index);
     nodes.stop(3).await;
-    // A restart begins a segment; a purge forgets whole ones.
+    // A restart begins a segment, and a purge removes only whole segments.
     for (upto, set, again) in [(24, 18, 1), (36, 30, 2)] {
         run::phase(&client, &ledger, seed, upto, set).await?;
         nodes.stop(again).await;
@@ -202,7 +199,7 @@ pub(super) async fn record_reception(seed: u64) -> Result<Run> {
     let from = ledger.now();
     nodes.run(3).await;
     run::agree(&nodes).await?;
-    // Until the install record is gone and a checkpoint is made.
+    // The record lasts until the install record is gone and a checkpoint is made.
     nodes.member(3).checkpoint().await?;
     let installed =
         nodes.disks[&3].transcript().iter().any(|call| call.contains("incoming/install"));
@@ -212,7 +209,7 @@ pub(super) async fn record_reception(seed: u64) -> Result<Run> {
     Ok(Run { ledger, disks, from, to })
 }
 
-/// The node opens and holds what it must; then it goes on.
+/// Opens the node, checks its content, and writes.
 async fn opens(mut nodes: Trio, ledger: &Ledger, bounds: &Bounds) -> Result<()> {
     nodes.try_run(1).await.context("the node does not open")?;
     let member = run::leader(&nodes).await;
@@ -224,7 +221,7 @@ async fn opens(mut nodes: Trio, ledger: &Ledger, bounds: &Bounds) -> Result<()> 
     Ok(())
 }
 
-/// All that is there is right and sound.
+/// Checks that all content is right and sound.
 async fn healthy(
     member: &Arc<quire::member::Member>,
     ledger: &Ledger,
@@ -236,8 +233,8 @@ async fn healthy(
     reader.check_sound().await
 }
 
-/// Two of the nodes open first, which ones `cut` says; they hold what they must, for any two are a
-/// quorum. Then the third comes, and all are the same.
+/// Opens two nodes and checks their content, because any two are a quorum. Then opens the third
+/// one, which `cut` selects, and waits until all are equal.
 async fn open_together(mut nodes: Trio, ledger: &Ledger, bounds: &Bounds, cut: u64) -> Result<()> {
     let last = if cut == u64::MAX { 3 } else { 1 + cut % 3 };
     for id in (1..=3).filter(|id| *id != last) {

@@ -1,16 +1,15 @@
-//! R4: bytes of a stopped node change: bits and bytes, blocks of zeros, of elsewhere and of an
-//! earlier time, files that end early; in its log, its checkpoint record, checkpoint files, bases
-//! and page hashes, in `node.toml`, and in what it was receiving.
+//! R4: bytes of a stopped node change. Single bits and bytes change, a file ends early, or a block
+//! is replaced. The new block is zeros, or comes from elsewhere or from an earlier time. All files
+//! of the data directory are hit, also those of a snapshot that the node was receiving.
 //!
-//! Whatever was damaged, the node refuses to start and says why, or it starts and answers every
-//! read rightly or not at all. A record of the log that is damaged before a valid later one is
-//! never taken for a torn tail: only where the damage reaches the very end of the log may what it
-//! covers be missing, for nothing can tell that from a write that was torn.
+//! The node refuses to start and says why, or it answers every read correctly or not at all. A
+//! damaged log record before a valid later one never counts as a torn tail. Records may be missing
+//! only if the damage reaches the very end of the log. Such damage looks like a torn write.
 //!
-//! Four sweeps: a node by itself; one of three, which is whole again afterwards, to the byte; a
-//! follower in the middle of a snapshot, likewise; and all three ([`all`]).
+//! Four sweeps damage a lone node, one of three, a follower that receives a snapshot, and all three
+//! ([`all`]). In the second and third, a node that starts is repaired to the byte.
 //!
-//! *Invariant*: what is right is what the undamaged directory holds, read from a copy of it.
+//! *Invariant*: the right content is read from a copy of the undamaged directory.
 
 mod all;
 
@@ -19,10 +18,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use quire::base::{Executor, NodeId};
-use quire::disk::{Disk, FakeDisk};
-use quire::log::{Log, LogOptions};
 use quire::node::NodeError;
+use quire_base::{Executor, NodeId};
+use quire_disk::Disk;
+use quire_fake_disk::FakeDisk;
+use quire_store::log::{Log, LogOptions};
 use tokio::time::timeout;
 
 use super::cuts::{self, Run};
@@ -32,39 +32,38 @@ use crate::memory::{Trio, until};
 
 pub use all::all_three;
 
-/// Damages to the directories of one run; then another is recorded.
+/// Number of damages of one recorded run.
 const DAMAGES_OF_A_RUN: u64 = 400;
 
-/// The same of three nodes.
+/// Number of damages of one recorded run of three nodes.
 const OF_THREE_OF_A_RUN: u64 = 30;
 
-/// A node that has been told of nothing it could do waits for a peer for ever.
+/// Time limit of a start. A node that needs a peer would wait without end.
 const START_MAX: Duration = Duration::from_secs(30);
 
-/// The last group of a log that was ended is no longer than this.
+/// Length limit of the last group in a log after [`end_the_log`].
 const LAST_GROUP_BYTES_MAX: u64 = 96;
 
-/// A data directory at rest.
+/// A data directory of a stopped node.
 struct Image {
     disk: FakeDisk,
-    /// Its log's last group is no longer than this: what nothing can tell from a torn one.
+    /// Length limit of the log's last group. Damage to that group looks like a torn write.
     last_group_bytes_max: u64,
-    /// The same directory earlier.
+    /// The same directory at an earlier time.
     earlier: FakeDisk,
     bounds: Bounds,
 }
 
-/// What was changed.
 #[derive(Clone, Debug)]
 struct Damage {
     path: String,
     kind: &'static str,
-    /// The first byte changed, and the first one behind.
+    /// First changed byte, and the byte after the last changed one.
     from: u64,
     to: u64,
 }
 
-/// A node by itself, damaged `damages` times.
+/// Checks `damages` damages of a lone node.
 pub fn alone(seed: u64, damages: u64) -> Result<Counts> {
     let mut counts = Counts::new();
     let mut done = 0;
@@ -82,7 +81,7 @@ pub fn alone(seed: u64, damages: u64) -> Result<Counts> {
             }
             let dice = Dice::nth(seed, nth);
             let image = dice.pick(&images);
-            let disk = image.disk.cut(quire::disk::Cut::Keep);
+            let disk = image.disk.cut(quire_fake_disk::Cut::Keep);
             let Some(damage) = inflict(&disk, &image.earlier, &dice)? else {
                 count(&mut counts, "nothing changed", 1);
                 continue;
@@ -99,7 +98,7 @@ pub fn alone(seed: u64, damages: u64) -> Result<Counts> {
     Ok(counts)
 }
 
-/// Directories of one run: as a stop left it, and as cuts while a checkpoint was made left it.
+/// Returns directories of one run: after a stop, a power cut, and cuts during checkpoints.
 fn images(seed: u64) -> Result<(Run, Vec<Image>)> {
     let run = on_a_stopped_clock(cuts::record_alone(seed))?;
     let disk = &run.disks[&1];
@@ -108,7 +107,7 @@ fn images(seed: u64) -> Result<(Run, Vec<Image>)> {
     let transcript = disk.transcript();
     let published = |call: &&String| call.starts_with("Rename") && call.contains(".ckpt\"");
     for (at, _) in transcript.iter().enumerate().filter(|(_, call)| published(call)) {
-        // Soon after its commit point, and when its base is half written.
+        // Soon after the checkpoint's commit point, and when its base is half written.
         wanted.extend([at as u64 + 2, (at as u64 + 6).min(calls)]);
     }
     let dice = Dice::new(seed);
@@ -125,14 +124,14 @@ fn images(seed: u64) -> Result<(Run, Vec<Image>)> {
             last_write_to_the_log(&transcript[..n as usize])
         };
         let earlier = disk.after_cut(n - dice.below(n / 3), 1);
-        let reads = after.cut(quire::disk::Cut::Keep);
+        let reads = after.cut(quire_fake_disk::Cut::Keep);
         let bounds = on_a_stopped_clock(what_is_there(&run.ledger, reads))?;
         images.push(Image { disk: after, last_group_bytes_max, earlier, bounds });
     }
     Ok((run, images))
 }
 
-/// How long the last write to a segment of the log was.
+/// Returns the length of the last write to a segment of the log.
 fn last_write_to_the_log(transcript: &[String]) -> u64 {
     let (mut segments, mut bytes) = (Vec::new(), 0);
     for (call, next) in transcript.iter().zip(transcript.iter().skip(1).chain([&String::new()])) {
@@ -149,7 +148,7 @@ fn last_write_to_the_log(transcript: &[String]) -> u64 {
     bytes
 }
 
-/// Ends the log in a group of its own that says nothing new.
+/// Ends the log with a group of its own that changes nothing.
 fn end_the_log(disk: &FakeDisk) -> Result<()> {
     let options = LogOptions { segment_bytes: 64 << 10, ..LogOptions::default() };
     let log = Log::open(Arc::new(disk.clone()), Executor::Inline, options)?;
@@ -160,7 +159,7 @@ fn end_the_log(disk: &FakeDisk) -> Result<()> {
     Ok(())
 }
 
-/// Exactly what a directory holds.
+/// Reads the exact content of a directory.
 async fn what_is_there(ledger: &Ledger, disk: FakeDisk) -> Result<Bounds> {
     let mut nodes = run::nodes_again([(1, disk)]);
     nodes.try_run(1).await?;
@@ -179,16 +178,15 @@ async fn what_is_there(ledger: &Ledger, disk: FakeDisk) -> Result<Bounds> {
     Ok(Bounds { chains, set: (set, below) })
 }
 
-/// Changes something, as the dice fall. `None` where nothing is another than before.
+/// Changes a random file. Returns `None` if the bytes stay the same.
 fn inflict(disk: &FakeDisk, earlier: &FakeDisk, dice: &Dice) -> Result<Option<Damage>> {
     inflict_on(disk, earlier, dice, &choose(disk, dice))
 }
 
-/// A file.
 fn choose(disk: &FakeDisk, dice: &Dice) -> String {
     let mut paths = disk.paths();
     paths.retain(|path| !path.starts_with("tmp/") && !path.ends_with(".tmp"));
-    // Files of each kind alike, however many there are of it.
+    // Each kind of file has the same chance, however many files it has.
     let kinds = ["log/", "node.toml", "checkpoint", ".ckpt", ".db", ".sum", "incoming/", ".db"];
     let kind = *dice.pick(&kinds);
     let of_kind: Vec<&String> = paths.iter().filter(|path| path.contains(kind)).collect();
@@ -203,7 +201,7 @@ fn inflict_on(
 ) -> Result<Option<Damage>> {
     let before = disk.bytes(path)?;
     let written = before.iter().rposition(|byte| *byte != 0).map_or(0, |at| at as u64 + 1);
-    // Mostly where something stands.
+    // Most damages hit the written part.
     let len = before.len() as u64;
     let within = if dice.below(20) == 0 { len } else { written };
     let at = dice.below(within.max(1));
@@ -234,11 +232,11 @@ fn inflict_on(
             let from = dice.pick(&paths);
             let start = dice.below(disk.bytes(from)?.len() as u64) / 512 * 512;
             disk.misdirect((path, block), disk, (from, start), *dice.pick(&[512, 4096]))?;
-            "a block of elsewhere"
+            "a block from another place"
         }
         6 if earlier.exists(path)? => {
             disk.misdirect((path, block), earlier, (path, block), 4096)?;
-            "a block of before"
+            "an older block"
         }
         _ => {
             disk.truncate(path, at)?;
@@ -252,7 +250,7 @@ fn inflict_on(
     Ok(Some(Damage { path: path.to_owned(), kind, from: from as u64, to }))
 }
 
-/// How it ended; an error where something wrong was served.
+/// Starts the damaged node and returns how the test ended. A wrong answer is an error.
 async fn judge(
     ledger: &Ledger,
     image: &Image,
@@ -270,10 +268,13 @@ async fn judge(
     let found = match reader.compare(ledger, &image.bounds).await {
         Ok(found) => found,
         Err(error) => {
-            // What is left if all behind the damage is gone.
+            // Least content that must be left: the log up to the damage.
             let least = at_the_end(ledger, image, damage).await?.ok_or(error)?;
             let found = reader.compare(ledger, &least).await?;
-            ensure!(!found.contains(&Found::Damaged), "lost and damaged");
+            ensure!(
+                !found.contains(&Found::Damaged),
+                "the end of the log is lost, and a copy is damaged"
+            );
             return Ok("the end of the log, lost");
         }
     };
@@ -284,17 +285,17 @@ async fn judge(
     }
     match sound {
         Ok(()) if disk.paths().iter().any(|path| path.starts_with("log/damaged/")) => {
-            Ok("mended by proof")
+            Ok("repaired by proof")
         }
-        Ok(()) => Ok("harmless"),
+        Ok(()) => Ok("no effect"),
         Err(error) if format!("{error:#}").contains("damaged") => Ok("found by the deep digest"),
         Err(error) => Err(error),
     }
 }
 
-/// Where the damage reaches the end of the log: what a log that ends before it holds, at least.
+/// Returns the least content of a log up to the damage, if the damage reaches the end of the log.
 async fn at_the_end(ledger: &Ledger, image: &Image, damage: &Damage) -> Result<Option<Bounds>> {
-    let cut = image.disk.cut(quire::disk::Cut::Keep);
+    let cut = image.disk.cut(quire_fake_disk::Cut::Keep);
     let Some((path, end)) = end_of_log(&cut)? else { return Ok(None) };
     if damage.path != path || damage.to + image.last_group_bytes_max + 8 < end {
         return Ok(None);
@@ -308,7 +309,7 @@ async fn at_the_end(ledger: &Ledger, image: &Image, damage: &Damage) -> Result<O
     Ok(Some(least))
 }
 
-/// The segment in which a log ends, and where.
+/// Returns the last segment of the log, and the end of its data.
 fn end_of_log(disk: &FakeDisk) -> Result<Option<(String, u64)>> {
     let mut head = None;
     for path in disk.paths().into_iter().filter(|path| path.ends_with(".seg")) {
@@ -320,7 +321,7 @@ fn end_of_log(disk: &FakeDisk) -> Result<Option<(String, u64)>> {
     Ok(head)
 }
 
-/// What a refusal to start is about; an error where it does not say that, or not what to do.
+/// Returns the subject of a refusal to start. A message without a subject or advice is an error.
 fn refusal(error: &NodeError) -> Result<&'static str> {
     let said = error.to_string();
     let about = [
@@ -337,7 +338,7 @@ fn refusal(error: &NodeError) -> Result<&'static str> {
     found.with_context(|| format!("it refuses and does not say what is wrong: {said}"))
 }
 
-/// One of three nodes, damaged `damages` times.
+/// Checks `damages` damages of one of three nodes.
 pub fn one_of_three(seed: u64, damages: u64) -> Result<Counts> {
     let mut counts = Counts::new();
     let mut done = 0;
@@ -374,8 +375,7 @@ pub fn one_of_three(seed: u64, damages: u64) -> Result<Counts> {
     Ok(counts)
 }
 
-/// A follower that was stopped in the middle of receiving a snapshot, damaged `damages` times in
-/// what it had received of it.
+/// Checks `damages` damages of a partly received snapshot, after the follower was stopped.
 pub fn receiving(seed: u64, damages: u64) -> Result<Counts> {
     let mut counts = Counts::new();
     let mut done = 0;
@@ -420,12 +420,12 @@ pub fn receiving(seed: u64, damages: u64) -> Result<Counts> {
     Ok(counts)
 }
 
-/// Whether a file has been received and is not in its place yet, or says what is to be put there.
+/// Returns true for a received file that is not in its place yet, and for the install record.
 fn is_received(path: &str) -> bool {
     path.starts_with("incoming/") || path.starts_with("databases/.")
 }
 
-/// All moments between the first file that is received and the end of the install.
+/// Returns all moments between the first received file and the end of the install.
 fn of_a_reception(disk: &FakeDisk) -> Result<Vec<u64>> {
     let transcript = disk.transcript();
     let of_it = |call: &String| call.contains("incoming/") || call.contains("databases/.");
@@ -434,7 +434,7 @@ fn of_a_reception(disk: &FakeDisk) -> Result<Vec<u64>> {
     Ok((from as u64 + 1..=to as u64).collect())
 }
 
-/// The two others serve; the damaged one refuses to start, or is the same as they are in the end.
+/// Checks that the others serve. The damaged node refuses to start, or becomes equal to them.
 async fn whole_again(
     mut nodes: Trio,
     hurt: NodeId,
@@ -456,14 +456,14 @@ async fn whole_again(
         nodes.stop_all().await;
         return Ok(refused);
     }
-    // Nothing wrong is told by it, whatever it has noticed yet.
+    // The damaged node gives no wrong answer, even before it notices the damage.
     let hurt_member = nodes.member(hurt).clone();
     let told = timeout(START_MAX, Reader::local(&hurt_member).compare(ledger, bounds)).await;
     let noticed = match told.context("no answer from the damaged node")? {
         Ok(found) => found.contains(&Found::Damaged),
-        // It does not read before it has heard from the others.
+        // The node does not read before it has heard from the others.
         Err(error) if format!("{error:#}").contains("has just started") => false,
-        // It may lag behind; what it tells must be of some time all the same.
+        // The node may lag behind, but its answers must be right for an earlier time.
         Err(_) => {
             Reader::local(&hurt_member).compare(ledger, &ledger.at_least_nothing()).await?;
             false
@@ -485,11 +485,11 @@ async fn whole_again(
     Ok(match (noticed, at_once) {
         (true, _) => "found by a read, repaired",
         (false, false) => "found by the deep digest, repaired",
-        (false, true) => "harmless",
+        (false, true) => "no effect",
     })
 }
 
-/// Checkpoints everywhere, and then the databases' files are the same to the byte.
+/// Makes all nodes checkpoint, and checks that their database files are byte-identical.
 async fn same_files(nodes: &Trio) -> Result<()> {
     let mut files: Vec<BTreeMap<String, Vec<u8>>> = Vec::new();
     for (id, node) in &nodes.nodes {
@@ -503,7 +503,10 @@ async fn same_files(nodes: &Trio) -> Result<()> {
     }
     for (id, other) in nodes.nodes.keys().zip(&files) {
         for (path, bytes) in &files[0] {
-            ensure!(other.get(path) == Some(bytes), "{path} of node {id} is another");
+            ensure!(
+                other.get(path) == Some(bytes),
+                "{path} differs between node {id} and the first node"
+            );
         }
     }
     Ok(())

@@ -1,58 +1,58 @@
-//! R5: the N-th call to a disk fails: EIO, ENOSPC, a sync, a read; once, or all from then on. The
-//! node refuses what it cannot do or stops; what it acknowledges is durable: after a power cut, on
-//! a disk that is whole again, it is there, and nothing that was never attempted.
+//! R5: the N-th call to a disk fails with EIO or ENOSPC, once or from then on. The node refuses
+//! what it cannot do, or stops. After a power cut and on a good disk, all acknowledged transactions
+//! are there. Nothing is there that was never attempted.
 //!
-//! A node by itself, and a leader or a follower of three, whose others go on.
+//! The disk belongs to a lone node, or to the leader or a follower of three nodes.
 //!
-//! *Invariant*: what is not acknowledged may be there or not, wholly.
+//! *Invariant*: a transaction without an acknowledgement may be there, but only whole.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quire::base::NodeId;
-use quire::disk::{FakeDisk, Fault};
-use quire::driver::Client;
+use quire_base::NodeId;
+use quire_client::Client;
+use quire_fake_disk::{FakeDisk, Fault};
 use tokio::time::timeout;
 
 use super::run::{self, Bounds, CHAINS, End, Found, Ledger, Reader};
 use super::{Counts, Dice, Repeat, count, on_a_stopped_clock};
 use crate::memory::Trio;
 
-/// After the failing call so many transactions are tried still.
+/// Number of transactions to try after the failing call.
 const MORE: u64 = 14;
 
-/// So many are tried in all, if it is not reached.
+/// Limit of transactions if the failing call is never made.
 const TRANSACTIONS_MAX: u64 = 1500;
 
-/// Up to this call, every kind of node meets it; beyond it, one of them.
+/// Calls below this number fail on every kind of node. Each later one fails on one kind only.
 const ALL_MEET: u64 = 400;
 
-/// A node that does nothing for so long will do nothing.
+/// Time after which a node without an answer counts as stuck.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Where calls fail.
+/// Node with the failing disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Whose {
+enum FailingNode {
     Alone,
     Starting,
     Leader,
     Follower,
 }
 
-const ALL: [Whose; 4] = [Whose::Alone, Whose::Starting, Whose::Leader, Whose::Follower];
+const ALL: [FailingNode; 4] =
+    [FailingNode::Alone, FailingNode::Starting, FailingNode::Leader, FailingNode::Follower];
 
-/// The calls that fail, how, and for how long.
+/// A planned failure of calls to a disk.
 #[derive(Clone, Copy, Debug)]
 struct Failing {
     nth: u64,
     fault: Fault,
-    /// From then on.
+    /// True when all later calls fail, too.
     stays: bool,
     reads: bool,
 }
 
-/// Each call up to the `upto`-th fails in some way: on a node by itself, on one that starts, on a
-/// leader, on a follower.
+/// Fails each of the first `upto` calls: on a lone node, a starting node, a leader and a follower.
 pub fn calls(seed: u64, upto: u64) -> Result<Counts> {
     let mut counts = Counts::new();
     for nth in 0..upto {
@@ -64,14 +64,16 @@ pub fn calls(seed: u64, upto: u64) -> Result<Counts> {
             reads: dice.below(4) == 0,
         };
         let one_of_them = [ALL[nth as usize % ALL.len()]];
-        for whose in if nth < ALL_MEET { &ALL[..] } else { &one_of_them } {
-            let whose = *whose;
-            let said = format!("R5 seed {seed}, call {nth}, {whose:?}: {failing:?}");
+        for node in if nth < ALL_MEET { &ALL[..] } else { &one_of_them } {
+            let node = *node;
+            let said = format!("R5 seed {seed}, call {nth}, {node:?}: {failing:?}");
             let _repeat = Repeat(said.clone());
             let seed = seed.wrapping_mul(1000) + nth;
-            let done = match whose {
-                Whose::Starting => on_a_stopped_clock(starting(seed, nth, failing, &mut counts)),
-                _ => on_a_stopped_clock(one(seed, nth, whose, failing, &mut counts)),
+            let done = match node {
+                FailingNode::Starting => {
+                    on_a_stopped_clock(starting(seed, nth, failing, &mut counts))
+                }
+                _ => on_a_stopped_clock(one(seed, nth, node, failing, &mut counts)),
             };
             done.context(said)?;
         }
@@ -82,11 +84,11 @@ pub fn calls(seed: u64, upto: u64) -> Result<Counts> {
 async fn one(
     seed: u64,
     cut: u64,
-    whose: Whose,
+    node: FailingNode,
     failing: Failing,
     counts: &mut Counts,
 ) -> Result<()> {
-    let (ticks, disks) = run::disks(if whose == Whose::Alone { 1 } else { 3 });
+    let (ticks, disks) = run::disks(if node == FailingNode::Alone { 1 } else { 3 });
     let ledger = Ledger::new(ticks, seed, 14, 0)?;
     let mut nodes = run::nodes(disks.clone());
     for id in disks.keys() {
@@ -96,22 +98,22 @@ async fn one(
     let client = run::client(&nodes)?;
     run::make_set(&client).await?;
     let leader = run::leader(&nodes).await.id();
-    let sick = match whose {
-        Whose::Follower => disks.keys().copied().find(|id| *id != leader).unwrap_or(leader),
-        Whose::Alone | Whose::Starting | Whose::Leader => leader,
+    let sick = match node {
+        FailingNode::Follower => disks.keys().copied().find(|id| *id != leader).unwrap_or(leader),
+        FailingNode::Alone | FailingNode::Starting | FailingNode::Leader => leader,
     };
     plan(&disks[&sick], failing);
     let ended = work(&nodes, sick, &client, &ledger, failing, seed).await?;
-    if whose == Whose::Follower {
-        // One of three is not needed, whatever becomes of it.
-        ensure!(ended.acknowledged_last, "the others do not go on");
+    if node == FailingNode::Follower {
+        // The two other nodes are a quorum, so they must continue.
+        ensure!(ended.acknowledged_last, "the other two nodes accept no writes");
     }
     *counts.entry("acknowledged").or_default() += ledger.acknowledged();
-    count(counts, if ended.stopped { "nodes that stopped" } else { "nodes that went on" }, 1);
+    count(counts, if ended.stopped { "nodes that stopped" } else { "nodes that continued" }, 1);
     count(counts, "transactions not acknowledged", ended.failed);
     count_reached(counts, ended.reached);
 
-    // The power fails everywhere; the disk is replaced by a good one with what it holds.
+    // The power fails on all nodes. Good disks with the same content replace the old ones.
     drop(nodes);
     let after = disks.iter().map(|(id, disk)| {
         disk.heal();
@@ -121,7 +123,7 @@ async fn one(
     opens(nodes, sick, &ledger, &ledger.at_end()).await
 }
 
-/// A start after a power cut meets the failing call; the next one is on a good disk.
+/// Fails a call while a node starts after a power cut. The next start has a good disk.
 async fn starting(seed: u64, nth: u64, failing: Failing, counts: &mut Counts) -> Result<()> {
     let run = super::cuts::record_alone(seed % 64).await?;
     let tick = Dice::nth(seed, 1).below(run.to);
@@ -132,21 +134,25 @@ async fn starting(seed: u64, nth: u64, failing: Failing, counts: &mut Counts) ->
     let at = failing.made(&start) + failing.nth;
     plan(&start, failing);
     let mut nodes = run::nodes([(1, start.clone())]);
-    let started = timeout(PATIENCE, nodes.try_run(1)).await.context("it hangs")?;
+    let started =
+        timeout(PATIENCE, nodes.try_run(1)).await.context("the node did not start in time")?;
     let bounds = run.ledger.at(tick);
     match &started {
         Err(error) => ensure!(!error.to_string().is_empty(), "it does not say why"),
         Ok(()) => {
-            // What it answers is right of some time, or it answers nothing.
+            // The answers must be right for some earlier time, or missing.
             let member = nodes.member(1).clone();
             let (local, any) = (Reader::local(&member), run.ledger.at_least_nothing());
             let told = timeout(PATIENCE, local.compare(&run.ledger, &any)).await;
             if let Ok(Err(error)) = told {
-                ensure!(!run::is_wrong(&error), "it tells what never was: {error:#}");
+                ensure!(
+                    !run::is_wrong(&error),
+                    "the node answered with content that never existed: {error:#}"
+                );
             }
         }
     }
-    let what = if started.is_ok() { "starts that went on" } else { "starts that were refused" };
+    let what = if started.is_ok() { "starts that continued" } else { "starts that were refused" };
     count(counts, what, 1);
     count_reached(counts, failing.made(&start) > at);
     drop(nodes);
@@ -155,13 +161,13 @@ async fn starting(seed: u64, nth: u64, failing: Failing, counts: &mut Counts) ->
     opens(run::nodes([(1, after)]), 1, &run.ledger, &bounds).await
 }
 
-/// A call that was never made did not fail.
+/// Counts calls that failed, and planned ones that were never made.
 fn count_reached(counts: &mut Counts, reached: bool) {
     count(counts, if reached { "failing calls" } else { "calls that were not reached" }, 1);
 }
 
 impl Failing {
-    /// How many calls of its kind there were.
+    /// Returns the number of calls of this kind so far.
     fn made(&self, disk: &FakeDisk) -> u64 {
         if self.reads { disk.reads() } else { disk.calls() }
     }
@@ -177,16 +183,15 @@ fn plan(disk: &FakeDisk, failing: Failing) {
     }
 }
 
-/// How a run ended.
 struct Ended {
     stopped: bool,
-    /// Whether the failing call was made.
+    /// True when the failing call was made.
     reached: bool,
     failed: u64,
     acknowledged_last: bool,
 }
 
-/// Writes, checkpoints and reads, whatever fails.
+/// Writes, checkpoints and reads while calls fail.
 async fn work(
     nodes: &Trio,
     sick: NodeId,
@@ -201,12 +206,12 @@ async fn work(
     let (at, mut more) = (failing.made(disk) + failing.nth, 0);
     for number in 0..TRANSACTIONS_MAX {
         more += u64::from(failing.made(disk) > at);
-        // Reads are few where nothing is looked for on the disk.
+        // Transactions rarely read from the disk, so more of them would not reach the failing read.
         if more > MORE || failing.reads && number > 40 {
             break;
         }
         if number % 7 == 3 {
-            // A checkpoint may fail; it is tried again.
+            // The checkpoint may fail. A later round repeats it.
             let at = client.at(&crate::memory::address(sick))?;
             let _ = timeout(PATIENCE, at.checkpoint(CHAINS[0])).await;
         }
@@ -222,7 +227,7 @@ async fn work(
         if dice.below(6) == 0 {
             tokio::time::sleep(Duration::from_millis(dice.below(700))).await;
         }
-        // A node by itself that has stopped answers nobody any more.
+        // A lone node that has stopped gives no more answers.
         if given_up > 3 && nodes.disks.len() == 1 {
             break;
         }

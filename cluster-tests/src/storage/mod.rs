@@ -1,16 +1,15 @@
 //! Disks that lose power, rot and fail under whole nodes: rungs R3, R4 and R5 of the ladder.
 //!
-//! The nodes run on one thread, on disks in memory, with a clock that stands still while anybody
-//! has work ([`crate::memory`]): no real time passes, so that tens of thousands of restarts are a
-//! matter of minutes. [`cuts`] fails the power at every call to the disk, [`damage`] changes bytes
-//! of a stopped node, [`fails`] lets calls fail. Each is a function of a seed and of how many, that
-//! returns what it counted.
+//! The nodes run on one thread, on disks in memory, with a simulated clock ([`crate::memory`]). The
+//! clock moves only while all tasks wait, so tens of thousands of restarts take minutes. [`cuts`]
+//! fails the power at every call to the disk. [`damage`] changes bytes of a stopped node. [`fails`]
+//! makes calls fail. Each sweep takes a seed and a number, and returns its counts.
 //!
-//! What must be there afterwards is known from a ledger ([`run`]): what was attempted and what was
-//! acknowledged, at which moment, and what stock SQLite holds after each transaction ([`ops`]).
+//! A ledger ([`run`]) has the times of all attempted and acknowledged transactions. Stock SQLite
+//! provides the right content after each transaction ([`ops`]).
 //!
-//! *Invariant*: nothing here reads the machine's clock or draws randomness but from the seed; an
-//! error says rung, seed and number, which repeat it.
+//! *Invariant*: random numbers come only from the seed, and no code here reads the machine's clock.
+//! An error has the rung, the seed and the number that repeat it.
 
 pub mod cuts;
 pub mod damage;
@@ -21,12 +20,11 @@ pub mod run;
 use std::collections::BTreeMap;
 use std::future::Future;
 
-use quire::base::{Randomness, SplitMix};
+use quire_base::{Randomness, SplitMix};
 
-/// What a sweep counted.
+/// Counts of a sweep.
 pub type Counts = BTreeMap<&'static str, u64>;
 
-/// Adds what another sweep counted.
 pub fn add_all(counts: &mut Counts, more: Counts) {
     for (what, count) in more {
         *counts.entry(what).or_default() += count;
@@ -37,9 +35,9 @@ fn count(counts: &mut Counts, what: &'static str, by: u64) {
     *counts.entry(what).or_default() += by;
 }
 
-/// Runs on this thread, on a clock that moves only when nobody has anything to do.
+/// Runs a future on this thread, with a clock that moves only while all tasks wait.
 pub fn on_a_stopped_clock<T>(future: impl Future<Output = T>) -> T {
-    // So that a run is the same each time.
+    // The fixed seed makes each run the same.
     quire::raft::runtime::seed_thread(1);
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     #[cfg(tokio_unstable)]
@@ -50,7 +48,7 @@ pub fn on_a_stopped_clock<T>(future: impl Future<Output = T>) -> T {
     runtime.expect("a runtime without threads").block_on(future)
 }
 
-/// Numbers drawn from a seed.
+/// Random numbers from a seed.
 struct Dice(SplitMix);
 
 impl Dice {
@@ -58,7 +56,7 @@ impl Dice {
         Dice(SplitMix::new(seed))
     }
 
-    /// One that goes its own way for each `n`.
+    /// Creates an independent sequence for each `n`.
     fn nth(seed: u64, n: u64) -> Dice {
         let mixed = SplitMix::new(seed ^ n.wrapping_mul(0x9E37_79B9_7F4A_7C15));
         Dice(SplitMix::new(mixed.next_u64()))
@@ -78,7 +76,7 @@ impl Dice {
     }
 }
 
-/// Says what repeats a panic on its way out.
+/// Prints how to repeat the test if it panics.
 struct Repeat(String);
 
 impl Drop for Repeat {

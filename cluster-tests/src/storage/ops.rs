@@ -1,37 +1,33 @@
-//! Transactions drawn from a seed, and what stock SQLite holds after each of them: the content of a
-//! database is right if it is that of some number of them, executed in order.
+//! Transactions drawn from a seed, and the content that stock SQLite has after each of them. The
+//! content of a database is right if some number of them, executed in order, leads to it.
 //!
-//! *Invariant*: nothing in a transaction depends on time, on randomness or on who executes it.
+//! *Invariant*: a transaction does not depend on time, randomness or the executing node.
 
 use std::collections::hash_map::DefaultHasher;
 use std::hash::{Hash, Hasher};
 
 use anyhow::Result;
 use quire::sqlite::{Columns, RowSink, SqlError};
-use quire::wire::{Value, ValueRef};
+use quire_client::wire::{Value, ValueRef};
 
 use super::Dice;
 
-/// The content of a database, but for what is the node's own; `None` where there is none.
+/// Hash of a database's content without the node's own tables. `None` if there is no content.
 pub type Content = Option<u64>;
 
-/// One statement with its parameters.
 pub type Statement = (String, Vec<Value>);
 
-/// One transaction.
 #[derive(Clone, Debug)]
 pub enum Op {
-    /// A statement by itself.
     One(Statement),
     /// An interactive transaction.
     Several(Vec<Statement>),
 }
 
-/// Transactions on one database, and its content after each number of them.
+/// Transactions on one database, and its content after each of them.
 pub struct Script {
-    /// The transactions.
     pub ops: Vec<Op>,
-    /// One more than there are transactions.
+    /// Contents before the first transaction and after each one.
     pub states: Vec<Content>,
 }
 
@@ -40,7 +36,7 @@ fn plain(sql: impl Into<String>) -> Statement {
 }
 
 impl Script {
-    /// `count` transactions; `large` of them change more than an entry of the log can carry.
+    /// Draws `count` transactions, of which `large` are too large for one entry of the log.
     pub fn new(seed: u64, count: usize, large: usize) -> Result<Script> {
         let dice = Dice::new(seed);
         let mut ops = vec![
@@ -64,7 +60,7 @@ impl Script {
             });
         }
         for n in 0..large {
-            // In the place of one that defines nothing.
+            // Replaces a transaction that defines nothing.
             let from = count / 3 + n * count / (3 * large);
             let small = |op: &Op| matches!(op, Op::One((sql, _)) if sql.contains(" t SET"));
             let Some(at) = (from..ops.len()).find(|at| small(&ops[*at])) else { break };
@@ -76,8 +72,7 @@ impl Script {
         Ok(Script { ops, states })
     }
 
-    /// How many of the transactions make this content: the most that do and are not more than
-    /// `at_most`.
+    /// Returns the largest number of transactions, up to `at_most`, that leads to this content.
     pub fn prefix(&self, content: Content, at_most: usize) -> Option<usize> {
         self.states[..=at_most].iter().rposition(|state| *state == content)
     }
@@ -139,7 +134,7 @@ fn definition(dice: &Dice, number: usize, tables: &mut Vec<String>) -> String {
     format!("CREATE TABLE {name} AS SELECT id, n FROM t WHERE id % 2 = 0")
 }
 
-/// What stock SQLite holds after each number of transactions.
+/// Returns the contents of stock SQLite before the first transaction and after each one.
 fn states(ops: &[Op]) -> Result<Vec<Content>> {
     let connection = rusqlite::Connection::open_in_memory()?;
     let mut states = vec![None];
@@ -202,30 +197,26 @@ fn ours(value: rusqlite::types::ValueRef<'_>) -> ValueRef<'_> {
     }
 }
 
-/// What is defined in a database.
+/// Query for all definitions in a database.
 pub const TABLES: &str = "SELECT type, name, sql FROM sqlite_schema \
                           WHERE name NOT LIKE '\\_quire%' ESCAPE '\\' ORDER BY type, name";
 
-/// Another part of its content.
+/// Query for the user version, which is also part of the content.
 pub const VERSION: &str = "PRAGMA user_version";
 
-/// All rows of a table.
 pub fn rows_of(table: &str) -> String {
     format!("SELECT rowid, * FROM \"{table}\" ORDER BY rowid")
 }
 
-/// Takes rows in; the first of them are those of [`TABLES`].
+/// Hash of rows. The first rows must be those of [`TABLES`].
 #[derive(Default)]
 pub struct Digest {
     hasher: DefaultHasher,
-    /// The tables seen.
     pub tables: Vec<String>,
-    /// Rows so far.
     pub rows: u64,
 }
 
 impl Digest {
-    /// Takes a row in.
     pub fn take(&mut self, values: &[ValueRef<'_>]) {
         if let [ValueRef::Text(b"table"), ValueRef::Text(name), ValueRef::Text(sql)] = values
             && sql.starts_with(b"CREATE TABLE")
@@ -244,7 +235,6 @@ impl Digest {
         }
     }
 
-    /// Of all rows so far.
     pub fn finish(&self) -> u64 {
         self.hasher.finish()
     }

@@ -1,8 +1,8 @@
-//! A run of transactions on nodes whose disks record, the ledger of it, and whether a node that was
-//! started afterwards holds what the ledger says that it must.
+//! Runs transactions on nodes with recording disks, and keeps a ledger of them. Compares the
+//! content of a node that was started later with the ledger.
 //!
-//! *Invariant*: the ledger notes an acknowledgement when it has arrived and a beginning before it
-//! is sent, each by the count of calls that all disks share.
+//! *Invariant*: the ledger notes a beginning before the transaction is sent, and an acknowledgement
+//! after it has arrived. Both times are counts of the calls to all disks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,22 +11,22 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use parking_lot::Mutex;
-use quire::base::{DatabaseName, NodeId};
-use quire::disk::FakeDisk;
-use quire::driver::{Client, DriverError, ReadLevel};
 use quire::member::{Member, Session};
 use quire::node::Config;
 use quire::sqlite::{Cancel, Value, ValueRef};
+use quire_base::{DatabaseName, NodeId};
+use quire_client::{Client, DriverError, ReadLevel};
+use quire_fake_disk::FakeDisk;
 use tokio::time::sleep;
 
 use super::Dice;
 use super::ops::{Content, Digest, Op, Script, TABLES, VERSION, rows_of};
 use crate::memory::{Trio, address, until};
 
-/// The databases whose transactions come one after the other.
+/// Databases that execute one transaction at a time.
 pub const CHAINS: [&str; 2] = ["shop", "till"];
 
-/// The database with many writers at a time.
+/// Database with several writers at a time.
 pub const SET: &str = "set";
 
 const WRITERS: u64 = 3;
@@ -34,21 +34,21 @@ const WRITERS: u64 = 3;
 /// Rows of each transaction on the set.
 const PARTS: u64 = 3;
 
-/// Small, so that segments, checkpoints and purges are many.
+/// Sets small limits, so that there are many segments, checkpoints and purges.
 pub fn configure(config: &mut Config) {
     config.limits.log_segment_bytes = 64 << 10;
     config.limits.log_keep_bytes = 24 << 10;
     config.limits.overlay_bytes = 128 << 10;
 }
 
-/// Nodes on these disks, which do not run yet.
+/// Prepares nodes on these disks without starting them.
 pub fn nodes(disks: impl IntoIterator<Item = (NodeId, FakeDisk)>) -> Trio {
     let mut nodes = Trio::on(disks.into_iter().collect());
     nodes.configure = configure;
     nodes
 }
 
-/// The same, for nodes that know who they are from their directories alone.
+/// Prepares nodes that take their identity only from their directories.
 pub fn nodes_again(disks: impl IntoIterator<Item = (NodeId, FakeDisk)>) -> Trio {
     let mut nodes = nodes(disks);
     nodes.configure = |config| {
@@ -58,26 +58,24 @@ pub fn nodes_again(disks: impl IntoIterator<Item = (NodeId, FakeDisk)>) -> Trio 
     nodes
 }
 
-/// Disks that record and share a count of their calls.
+/// Creates recording disks that share a count of their calls.
 pub fn disks(count: u64) -> (Arc<AtomicU64>, BTreeMap<NodeId, FakeDisk>) {
     let ticks = Arc::new(AtomicU64::new(0));
     let disks = (1..=count).map(|id| (id, FakeDisk::counted_by(ticks.clone()))).collect();
     (ticks, disks)
 }
 
-/// A way to nodes that may not be whole: one attempt takes no longer than the others' patience.
+/// Creates a client for all nodes, also for those that do not run.
 pub fn client(nodes: &Trio) -> Result<Client> {
     Ok(Client::new(nodes.disks.keys().copied().map(address), nodes.options())?)
 }
 
-/// What became of one transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
-    /// It was acknowledged.
     Acknowledged,
-    /// It was certainly not executed.
+    /// The transaction was certainly not executed.
     Refused,
-    /// Nobody can tell.
+    /// The transaction may have been executed.
     Unknown,
 }
 
@@ -90,33 +88,33 @@ fn end_of<T>(result: &Result<T, DriverError>) -> End {
     }
 }
 
-/// When a transaction was sent, and when it was acknowledged.
+/// Times when a transaction was sent and acknowledged.
 #[derive(Clone, Copy, Debug)]
 struct Noted {
     begun: u64,
     acknowledged: Option<u64>,
 }
 
-/// What was attempted and what was acknowledged.
+/// Attempted and acknowledged transactions.
 pub struct Ledger {
     ticks: Arc<AtomicU64>,
-    /// The transactions of each of [`CHAINS`].
+    /// Transactions of each of [`CHAINS`].
     pub scripts: Vec<Script>,
     chains: Mutex<Vec<Vec<Noted>>>,
     set: Mutex<Vec<Noted>>,
 }
 
-/// How much must, and may, be there.
+/// Required and allowed content.
 #[derive(Clone, Debug)]
 pub struct Bounds {
-    /// Of each chain, so many transactions at least and at most.
+    /// Least and largest number of transactions of each chain.
     pub chains: Vec<(usize, usize)>,
-    /// Of the set, these transactions for certain, and none from this number on.
+    /// Required transactions of the set, and the first number that is not allowed.
     pub set: (Vec<u64>, u64),
 }
 
 impl Ledger {
-    /// A ledger of transactions drawn from `seed`, `count` on each chain.
+    /// Creates a ledger with `count` transactions for each chain, drawn from `seed`.
     pub fn new(ticks: Arc<AtomicU64>, seed: u64, count: usize, large: usize) -> Result<Ledger> {
         let scripts: Result<Vec<Script>> = (0..CHAINS.len())
             .map(|n| Script::new(seed + n as u64, count, if n == 0 { large } else { 0 }))
@@ -125,25 +123,24 @@ impl Ledger {
         Ok(Ledger { ticks, scripts: scripts?, chains, set: Mutex::default() })
     }
 
-    /// Now, in calls to the disks.
+    /// Returns the present time, in calls to the disks.
     pub fn now(&self) -> u64 {
         self.ticks.load(Ordering::SeqCst)
     }
 
-    /// How many transactions were acknowledged.
     pub fn acknowledged(&self) -> u64 {
         let chains = self.chains.lock();
         let all = chains.iter().flatten().chain(&*self.set.lock()).copied().collect::<Vec<_>>();
         all.iter().filter(|noted| noted.acknowledged.is_some()).count() as u64
     }
 
-    /// What must be there if only the first `tick` calls were made.
+    /// Returns the bounds if only the first `tick` calls to the disks were made.
     pub fn at(&self, tick: u64) -> Bounds {
         let by = |noted: &&Noted| noted.acknowledged.is_some_and(|at| at <= tick);
         let chains = self.chains.lock();
         let bounds = chains.iter().map(|chain| {
             let acknowledged = chain.iter().rposition(|noted| by(&noted)).map_or(0, |at| at + 1);
-            // One that changed nothing made no call.
+            // A transaction that changed nothing made no call.
             let begun = chain.iter().filter(|noted| noted.begun < tick).count();
             (acknowledged, begun.max(acknowledged))
         });
@@ -152,20 +149,19 @@ impl Ledger {
         Bounds { chains: bounds.collect(), set: (acknowledged.collect(), set.len() as u64) }
     }
 
-    /// Nothing must be there, and all that was attempted may.
+    /// Returns bounds that require nothing and allow all attempted transactions.
     pub fn at_least_nothing(&self) -> Bounds {
         let all = self.at(u64::MAX);
         let chains = all.chains.into_iter().map(|(_, most)| (0, most)).collect();
         Bounds { chains, set: (Vec::new(), all.set.1) }
     }
 
-    /// What must be there after all of it.
     pub fn at_end(&self) -> Bounds {
         self.at(u64::MAX)
     }
 }
 
-/// The transactions of one phase, several databases and writers at a time.
+/// Runs the transactions of one phase, on several databases and with several writers at a time.
 pub async fn phase(
     client: &Client,
     ledger: &Ledger,
@@ -204,8 +200,8 @@ async fn chain(
     }
 }
 
-/// Executes the next transaction of a chain on which one may fail: from the first on that was not
-/// acknowledged nothing more is sent, and it may be there or not.
+/// Executes the next transaction of a chain, which may fail. After a failure the chain sends
+/// nothing more, and the failed transaction may be there or not.
 pub async fn chain_step(client: &Client, ledger: &Ledger, at: usize) -> Result<(), DriverError> {
     let number = {
         let mut chains = ledger.chains.lock();
@@ -222,8 +218,7 @@ pub async fn chain_step(client: &Client, ledger: &Ledger, at: usize) -> Result<(
     Ok(())
 }
 
-/// Executes one transaction.
-pub async fn execute(database: &quire::driver::Database, op: &Op) -> Result<(), DriverError> {
+pub async fn execute(database: &quire_client::Database, op: &Op) -> Result<(), DriverError> {
     match op {
         Op::One((sql, params)) => database.execute(sql, params.clone()).await.map(drop),
         Op::Several(statements) => {
@@ -244,7 +239,6 @@ async fn rest(pause: &Dice) {
     }
 }
 
-/// Makes the set's tables.
 pub async fn make_set(client: &Client) -> Result<(), DriverError> {
     let set = client.database(SET);
     let table = "CREATE TABLE IF NOT EXISTS s(tx INTEGER, part INTEGER, body BLOB, \
@@ -265,7 +259,7 @@ async fn set_writer(client: &Client, ledger: &Ledger, upto: u64, pause: &Dice) -
     Ok(())
 }
 
-/// Adds the next transaction to the set; notes it if it is acknowledged.
+/// Adds the next transaction to the set, and notes its acknowledgement.
 pub async fn add_to_set(client: &Client, ledger: &Ledger) -> (End, Result<(), DriverError>) {
     let tx = {
         let mut set = ledger.set.lock();
@@ -277,14 +271,14 @@ pub async fn add_to_set(client: &Client, ledger: &Ledger) -> (End, Result<(), Dr
         let body = Dice::nth(tx, part).bytes(40 + tx * 37 % 700);
         [Value::Integer(tx as i64), Value::Blob(body.into())]
     });
-    let result = client.database(SET).execute(sql, params.collect()).await.map(drop);
+    let result = client.database(SET).execute(sql, params.collect::<Vec<_>>()).await.map(drop);
     if result.is_ok() {
         ledger.set.lock()[tx as usize].acknowledged = Some(ledger.now());
     }
     (end_of(&result), result)
 }
 
-/// Something is there that must not be, or is not there that must.
+/// Error for content that is missing or must not exist.
 #[derive(Debug)]
 struct Wrong(String);
 
@@ -296,12 +290,12 @@ impl std::fmt::Display for Wrong {
 
 impl std::error::Error for Wrong {}
 
-/// Whether an error of a comparison says that an answer was wrong; else there was none.
+/// Returns true when the error means a wrong answer, and false when there was no answer.
 pub fn is_wrong(error: &anyhow::Error) -> bool {
     error.is::<Wrong>()
 }
 
-/// Fails as wrong unless it is so.
+/// Returns a `Wrong` error unless the condition holds.
 macro_rules! must {
     ($so:expr, $($said:tt)*) => {
         if !$so {
@@ -310,30 +304,26 @@ macro_rules! must {
     };
 }
 
-/// Where reads of everything come from.
+/// Reads whole databases from one member.
 pub struct Reader<'a> {
     member: &'a Arc<Member>,
     level: ReadLevel,
 }
 
-/// What a read of everything gave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// It was answered, and right: so many transactions are there.
+    /// The content is right and has this many transactions.
     Right(u64),
-    /// It was refused with an error that says that the copy is damaged.
+    /// The read was refused with an error that says that the copy is damaged.
     Damaged,
-    /// There is no such database.
     Absent,
 }
 
 impl<'a> Reader<'a> {
-    /// Reads as a client that asks the leader.
     pub fn linearizable(member: &'a Arc<Member>) -> Reader<'a> {
         Reader { member, level: ReadLevel::Linearizable }
     }
 
-    /// Reads what this member has applied.
     pub fn local(member: &'a Arc<Member>) -> Reader<'a> {
         Reader { member, level: ReadLevel::Local }
     }
@@ -351,13 +341,12 @@ impl<'a> Reader<'a> {
         Ok(Some(session))
     }
 
-    /// Everything in a database.
     pub async fn content(&self, name: &str) -> Result<Content> {
         let Some(mut session) = self.session(name)? else { return Ok(None) };
         let session = &mut session;
         let mut digest = self.query(session, TABLES, Digest::default()).await?;
         if digest.rows == 0 {
-            // Nothing was ever committed to it.
+            // No transaction was ever committed to this database.
             return Ok(None);
         }
         digest = self.query(session, VERSION, digest).await?;
@@ -367,7 +356,7 @@ impl<'a> Reader<'a> {
         Ok(Some(digest.finish()))
     }
 
-    /// The transactions that are in the set, each whole and as it was sent.
+    /// Returns the transactions in the set. Checks that each is whole and unchanged.
     pub async fn set(&self) -> Result<Option<Vec<u64>>> {
         let Some(mut session) = self.session(SET)? else { return Ok(None) };
         let tables = self.query(&mut session, TABLES, Digest::default()).await?;
@@ -381,7 +370,10 @@ impl<'a> Reader<'a> {
             for (part, row) in (0..).zip(parts) {
                 let (tx, number, body) = row;
                 let right = Dice::nth(*tx as u64, part).bytes(40 + *tx as u64 * 37 % 700);
-                must!(*number == part as i64 && *body == right, "half of transaction {tx}");
+                must!(
+                    *number == part as i64 && *body == right,
+                    "transaction {tx} is incomplete or changed"
+                );
             }
             must!(parts.len() as u64 == PARTS, "a part of a transaction");
             found.push(parts[0].0 as u64);
@@ -399,8 +391,8 @@ impl<'a> Reader<'a> {
         Ok(answer.with_context(|| sql.to_owned())?.into_sink().0)
     }
 
-    /// Reads everything and compares it with the ledger. What was found of each database, chains
-    /// first; an error where something is there that must not be, or is not there that must.
+    /// Reads everything and compares it with the ledger. Returns a result for each database, chains
+    /// first. Missing or forbidden content is an error.
     pub async fn compare(&self, ledger: &Ledger, bounds: &Bounds) -> Result<Vec<Found>> {
         let mut found = Vec::new();
         for (at, name) in CHAINS.iter().enumerate() {
@@ -415,7 +407,10 @@ impl<'a> Reader<'a> {
             let (least, most) = bounds.chains[at];
             let Some(prefix) = ledger.scripts[at].prefix(content, most) else {
                 let between = format!("between {least} and {most} transactions");
-                return Err(Wrong(format!("{name} is what it never was ({between})")).into());
+                return Err(Wrong(format!(
+                    "{name} has content that no number of transactions explains ({between})"
+                ))
+                .into());
             };
             must!(prefix >= least, "{name}: {least} acknowledged, and lost from {prefix} on");
             found.push(content.map_or(Found::Absent, |_| Found::Right(prefix as u64)));
@@ -437,7 +432,7 @@ impl<'a> Reader<'a> {
         Ok(found)
     }
 
-    /// SQLite and the digests find nothing wrong in any database.
+    /// Checks all databases with SQLite's integrity check and with the deep digest.
     pub async fn check_sound(&self) -> Result<()> {
         for store in self.member.catalog().all() {
             let name = store.name().to_string();
@@ -455,7 +450,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// A refusal to read: only one that says that the copy is damaged will do.
+/// Accepts a refusal to read only if its message says that the copy is damaged.
 fn damaged(name: &str, error: anyhow::Error) -> Result<Found> {
     let said = format!("{error:#}");
     ensure!(said.contains("damaged"), "{name} is refused without saying why: {said}");
@@ -492,7 +487,7 @@ pub async fn leader(nodes: &Trio) -> Arc<Member> {
     until("a leader", look).await
 }
 
-/// Waits until all nodes have applied the same, and it is the same to the byte.
+/// Waits until all nodes have applied the same versions, and verifies every page.
 pub async fn agree(nodes: &Trio) -> Result<()> {
     let points = |member: &Arc<Member>| {
         let all = member.catalog().all().into_iter();

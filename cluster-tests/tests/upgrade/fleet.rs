@@ -1,9 +1,7 @@
-//! What the tests of upgrades stand on: builds, three nodes with a gate, a client that writes all
-//! the while.
+//! Helpers of the upgrade tests: builds, three nodes with a schema gate, and a client that writes.
 //!
-//! A build is a schema directory: what `quire serve --schema` is given. The project's own module
-//! has two updates, so a directory without updates and with one extension is level (2,1), and one
-//! with an update and two extensions is (3,2).
+//! A build is a schema directory for `quire serve --schema`. Quire's own module has two updates. So
+//! one more update and two extensions mean level (3,2).
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,16 +10,15 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
-use quire::driver::{Client, Database, Options as ClientOptions, ReadLevel, SchemaStatus, Value};
+use quire_client::{Client, Database, Options as ClientOptions, ReadLevel, SchemaStatus, Value};
 use tokio::task::JoinHandle;
 
-/// The database that the builds are for; `schema.database` is not set.
+/// Database of the builds, because `schema.database` is not set.
 pub const DATABASE: &str = "main";
 
 pub const OPEN: &str = "Database is online";
 pub const BEHIND: &str = "Database is not ready yet: this node's version is behind, please upgrade";
 
-/// The gate of a node that waits.
 pub fn waits_for(behind: usize) -> String {
     format!(
         "Database is waiting for an upgrade: {behind} cluster members have not yet received the \
@@ -29,12 +26,11 @@ pub fn waits_for(behind: usize) -> String {
     )
 }
 
-/// The update of the new build. It can be applied once only: the table is there then.
+/// Update of the new build. It cannot run twice, because the table exists then.
 pub const WORDS: &str = "-- Words get a table of their own.\n\
     CREATE TABLE words(n INTEGER PRIMARY KEY, word TEXT NOT NULL);\n\
     INSERT INTO words(word) VALUES ('first');\n";
 
-/// What is installed: schema directories, side by side.
 pub struct Builds(pub tempfile::TempDir);
 
 impl Builds {
@@ -42,7 +38,6 @@ impl Builds {
         Ok(Builds(tempfile::tempdir()?))
     }
 
-    /// Makes a build and answers its directory.
     pub fn make(
         &self,
         name: &str,
@@ -58,18 +53,15 @@ impl Builds {
         Ok(dir)
     }
 
-    /// Level (2,1).
     pub fn old(&self) -> Result<PathBuf> {
         self.make("old", &["base"], &[])
     }
 
-    /// Level (3,2).
     pub fn new_words(&self) -> Result<PathBuf> {
         self.make("new", &["base", "words"], &[("0001_words.sql", WORDS)])
     }
 }
 
-/// A cluster whose nodes have a gate.
 pub struct Fleet {
     pub cluster: Cluster,
     pub builds: Builds,
@@ -77,7 +69,7 @@ pub struct Fleet {
     pub new: PathBuf,
 }
 
-/// A line of what the operator sees: id, status, level.
+/// One line of the operator's view: id, status, level.
 pub type Seen = (u64, String, (u64, u64));
 
 pub fn seen(id: u64, status: &str, level: (u64, u64)) -> Seen {
@@ -85,12 +77,11 @@ pub fn seen(id: u64, status: &str, level: (u64, u64)) -> Seen {
 }
 
 impl Fleet {
-    /// Three nodes at the old level that let clients in; node 1 leads.
+    /// Starts three nodes at the old level with open gates. Node 1 leads.
     pub async fn old() -> Result<Fleet> {
         Fleet::old_with(Options::new(3)).await
     }
 
-    /// The same with options.
     pub async fn old_with(options: Options) -> Result<Fleet> {
         let builds = Builds::new()?;
         let (old, new) = (builds.old()?, builds.new_words()?);
@@ -108,8 +99,7 @@ impl Fleet {
         Ok(fleet)
     }
 
-    /// A client that waits as long as the tests do, and has each write executed once, whatever
-    /// becomes of its answer.
+    /// Returns a client with the time limit of the tests. Its writes have request ids.
     pub fn client(&self) -> Result<Client> {
         let (call_timeout, request_ids) = (PATIENCE, true);
         let options = ClientOptions { call_timeout, request_ids, ..ClientOptions::default() };
@@ -120,23 +110,21 @@ impl Fleet {
         Ok(self.client()?.database(DATABASE))
     }
 
-    /// A client of one node.
     pub fn at(&self, id: usize) -> Result<Client> {
         let all = self.cluster.client()?;
         Ok(all.at(self.cluster.address(id))?)
     }
 
-    /// The database as one node has it.
+    /// Returns the database for local reads on one node.
     pub fn local(&self, id: usize) -> Result<Database> {
         Ok(self.at(id)?.database(DATABASE).read_level(ReadLevel::Local))
     }
 
-    /// Another build, from the node's next start on.
+    /// Sets a node's build from its next start on.
     pub fn install(&mut self, id: usize, build: &Path) {
         self.cluster.flag(id, &["--set", &format!("schema.dir={}", build.display())]);
     }
 
-    /// Stops a node, gives it another build and starts it.
     pub fn upgrade(&mut self, id: usize, build: &Path) -> Result<()> {
         let ended = self.cluster.stop(id)?;
         ensure!(ended == Some(0), "node {id} ended with {ended:?}");
@@ -144,7 +132,6 @@ impl Fleet {
         self.cluster.restart(id)
     }
 
-    /// One node after the other.
     pub async fn upgrade_all(&mut self, build: &Path) -> Result<()> {
         for id in [3, 2, 1] {
             self.upgrade(id, build)?;
@@ -158,7 +145,7 @@ impl Fleet {
         self.at(id).ok()?.schema().await.ok()
     }
 
-    /// Waits until the gate of a node says this.
+    /// Waits until the gate of a node has this status text.
     pub async fn wait_gate(&self, id: usize, gate: &str) -> Result<()> {
         let mut last = None;
         let what = format!("the gate of node {id} to say: {gate}");
@@ -178,13 +165,13 @@ impl Fleet {
         Ok(())
     }
 
-    /// Waits until each node that runs tells this of all nodes.
+    /// Waits until each running node shows these lines.
     pub async fn wait_seen(&self, expected: &[Seen]) -> Result<()> {
         for id in self.cluster.running() {
             let mut last = Vec::new();
             let waited = wait_for("the operator's view", async || {
                 let report = self.report(id).await.unwrap_or_default();
-                let line = |node: &quire::driver::SchemaNode| {
+                let line = |node: &quire_client::SchemaNode| {
                     let level = (node.schema, node.api_extensions);
                     (node.id, node.status.to_string(), level)
                 };
@@ -199,7 +186,7 @@ impl Fleet {
         let mut listed = Vec::new();
         for line in lines.lines() {
             let line: serde_json::Value = serde_json::from_str(line)?;
-            // A member that has no row yet has none.
+            // A member without a row in `nodes` has no status.
             if let Some(status) = line["status"].as_str() {
                 listed.push((line["id"].as_u64().context("an id")?, status.to_owned()));
             }
@@ -210,13 +197,12 @@ impl Fleet {
         Ok(())
     }
 
-    /// All three, at one level.
     pub async fn wait_all_online(&self, level: (u64, u64)) -> Result<()> {
         let all: Vec<Seen> = (1..=3).map(|id| seen(id, "Online", level)).collect();
         self.wait_seen(&all).await
     }
 
-    /// The bookkeeping tells of these updates, and the nodes' copies are the same.
+    /// Checks the applied updates, and that the nodes' copies are equal.
     pub async fn check_migrated(&self, versions: &[u64]) -> Result<()> {
         let db = self.database()?;
         let found: Vec<u64> =
@@ -233,26 +219,26 @@ impl Fleet {
         .await
     }
 
-    /// The words of the new build's table; as many as there are updates that ran.
+    /// Returns the words of the new build's table. Each run of the update adds one.
     pub async fn words(&self) -> Result<Vec<String>> {
         Ok(self.database()?.query_as("SELECT word FROM words ORDER BY n", vec![]).await?)
     }
 
-    /// Whether the leader's database has this table. Asked through a node that lets clients in.
+    /// Returns true when the leader's database has this table.
     pub async fn has_table(&self, name: &str) -> Result<bool> {
         let sql = "SELECT count(*) FROM sqlite_schema WHERE name = ?";
         let found: Vec<u64> = self.database()?.query_as(sql, vec![Value::from(name)]).await?;
         Ok(found == [1])
     }
 
-    /// The last life of a node, as its log tells it.
+    /// Returns the log of a node since its last start.
     pub fn last_life(&self, id: usize) -> String {
         let log = self.cluster.log(id);
-        let start = log.rfind("no client is let in before all nodes have this level");
+        let start = log.rfind("clients are refused until all nodes have this schema level");
         log.get(start.unwrap_or(0)..).unwrap_or_default().to_owned()
     }
 
-    /// Waits until a node has given up, and answers the line that it says at the end.
+    /// Waits until a node has ended with an error, and returns its last line.
     pub async fn gives_up(&mut self, id: usize) -> Result<String> {
         let code = self.cluster.wait_for_end(id).await?;
         let life = self.last_life(id);
@@ -262,7 +248,6 @@ impl Fleet {
     }
 }
 
-/// A client that writes all the while, one row at a time.
 pub struct Writer {
     acknowledged: Arc<Mutex<Vec<i64>>>,
     stop: Arc<AtomicBool>,
@@ -270,7 +255,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Each call may take [`PATIENCE`]: an error is one that the driver did not mend by itself.
+    /// Each call may take [`PATIENCE`], so an error shows a failure beyond the client's retries.
     pub async fn start(db: Database) -> Result<Writer> {
         db.execute("CREATE TABLE IF NOT EXISTS written(n INTEGER PRIMARY KEY)", vec![]).await?;
         let acknowledged = Arc::new(Mutex::new(Vec::new()));
@@ -285,7 +270,7 @@ impl Writer {
                 let written = db.execute("INSERT INTO written VALUES (?)", row).await;
                 written.with_context(|| format!("row {n}"))?;
                 to.lock().map_err(|_| anyhow!("a test failed"))?.push(n);
-                // The pace of a client that has other things to do.
+                // The pace of a client with other work.
                 tokio::time::sleep(Duration::from_millis(3)).await;
             }
             Ok(())
@@ -297,7 +282,6 @@ impl Writer {
         self.acknowledged.lock().map(|rows| rows.len()).unwrap_or_default()
     }
 
-    /// Waits until it has written more.
     pub async fn wait_progress(&mut self) -> Result<()> {
         let before = self.count();
         wait_for("the writing client to go on", async || {
@@ -310,7 +294,6 @@ impl Writer {
         .await
     }
 
-    /// Ends it; every row that was acknowledged must be there.
     pub async fn finish(self, db: &Database) -> Result<()> {
         self.stop.store(true, Ordering::SeqCst);
         self.task.await??;

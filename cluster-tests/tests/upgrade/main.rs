@@ -1,5 +1,4 @@
-//! Rolling upgrades of real processes: three nodes that were built for one schema are stopped one
-//! after the other and started again with the next one.
+//! Rolling upgrades of three real nodes to the next schema, one after the other.
 
 mod fleet;
 mod tools;
@@ -12,13 +11,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use cluster_tests::raw::{self, Raw};
 use cluster_tests::{Cluster, Options, free_address, program, wait_for};
-use quire::driver::Value;
+use quire_client::Value;
 
 use fleet::{BEHIND, Builds, DATABASE, Fleet, OPEN, WORDS, Writer, seen, waits_for};
 
-// ---- the upgrade
-
-/// The whole of an upgrade, as its operator and its clients see it.
+/// A whole upgrade, as its operator and its clients see it.
 #[tokio::test(flavor = "multi_thread")]
 async fn three_nodes_are_upgraded_one_at_a_time_while_a_client_writes() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -27,7 +24,7 @@ async fn three_nodes_are_upgraded_one_at_a_time_while_a_client_writes() -> Resul
     let mut writer = Writer::start(fleet.database()?).await?;
     writer.wait_progress().await?;
 
-    // Node 3 waits; the other two serve.
+    // Node 3 waits, and the other two serve.
     fleet.upgrade(3, &new)?;
     fleet.wait_gate(3, &waits_for(2)).await?;
     let (needs, blocked) = ("Needs upgrade", "Blocked");
@@ -35,7 +32,7 @@ async fn three_nodes_are_upgraded_one_at_a_time_while_a_client_writes() -> Resul
     fleet.wait_seen(&one).await?;
     writer.wait_progress().await?;
 
-    // So does node 2; node 1 serves alone.
+    // Node 2 waits, too, and node 1 serves alone.
     fleet.upgrade(2, &new)?;
     fleet.wait_gate(2, &waits_for(1)).await?;
     fleet.wait_gate(3, &waits_for(1)).await?;
@@ -45,7 +42,7 @@ async fn three_nodes_are_upgraded_one_at_a_time_while_a_client_writes() -> Resul
     ensure!(!fleet.has_table("words").await?, "the schema has changed already");
     ensure!(fleet.cluster.leader().await == Some(1), "a node leads that lets no clients in");
 
-    // Nobody serves until node 1 is back.
+    // No node serves until node 1 is back.
     ensure!(fleet.cluster.stop(1)? == Some(0));
     let written = writer.count();
     let leader = fleet.cluster.wait_for_leader().await?;
@@ -54,7 +51,7 @@ async fn three_nodes_are_upgraded_one_at_a_time_while_a_client_writes() -> Resul
     let (_, why) = refused.context("a node that waits let a client in")?;
     let shut = format!("node {leader} lets no clients in yet: {}", waits_for(1));
     ensure!(why == shut, "{why}");
-    // One answer was on its way perhaps.
+    // One answer may have been under way.
     ensure!(writer.count() <= written + 1, "rows were acknowledged by a node that waits");
 
     fleet.install(1, &new);
@@ -67,10 +64,9 @@ async fn three_nodes_are_upgraded_one_at_a_time_while_a_client_writes() -> Resul
     fleet.check_migrated(&[2, 3]).await
 }
 
-// ---- drill (a): an old build
+// Drill (a): an old build.
 
-/// A node that is started with the old build once another has the new one gives up, and says why.
-/// With the new build it goes on.
+/// A node that starts with the old build after an upgrade of another one ends with the reason.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_build_gives_up() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -81,7 +77,7 @@ async fn an_old_build_gives_up() -> Result<()> {
     fleet.cluster.restart(2)?;
     let why = fleet.gives_up(2).await?;
     assert_eq!(why, "quire: this node's version is behind, please upgrade");
-    // Its row is what it was.
+    // The node's row is unchanged.
     let still = [
         seen(1, "Needs upgrade", (2, 1)),
         seen(2, "Needs upgrade", (2, 1)),
@@ -96,7 +92,7 @@ async fn an_old_build_gives_up() -> Result<()> {
     }
     fleet.wait_open(&[1, 2, 3]).await?;
     assert_eq!(fleet.words().await?, ["first"]);
-    // It never comes back to a schema that it does not know.
+    // An old build never returns to a newer schema.
     let old = fleet.old.clone();
     fleet.upgrade(2, &old)?;
     let why = fleet.gives_up(2).await?;
@@ -104,8 +100,8 @@ async fn an_old_build_gives_up() -> Result<()> {
     Ok(())
 }
 
-/// With the other policy it stays, lets nobody in, and goes on by itself when the new build was
-/// taken back; or when it is started with the new one.
+/// With `--when-behind wait`, the node keeps running without clients. It continues when the new
+/// build is taken back, or after a start with the new one.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_build_waits_where_it_is_told_to() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -118,7 +114,7 @@ async fn an_old_build_waits_where_it_is_told_to() -> Result<()> {
     let refused = fleet.local(2)?.query("SELECT 1", vec![]).await.unwrap_err();
     ensure!(refused.to_string().contains(BEHIND), "{refused}");
     ensure!(fleet.last_life(2).contains("this node's version is behind, please upgrade"));
-    // Node 1 serves all the while.
+    // Node 1 serves all the time.
     fleet.database()?.execute("CREATE TABLE t(a)", vec![]).await?;
 
     fleet.upgrade(3, &old)?;
@@ -136,9 +132,8 @@ async fn an_old_build_waits_where_it_is_told_to() -> Result<()> {
     fleet.check_migrated(&[2, 3]).await
 }
 
-// ---- drill (b): a node that is dead
+// Drill (b): a dead node.
 
-/// A node that does not come back blocks the upgrade until it is removed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_node_blocks_the_upgrade_until_it_is_removed() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -147,10 +142,10 @@ async fn a_dead_node_blocks_the_upgrade_until_it_is_removed() -> Result<()> {
     fleet.upgrade(3, &new)?;
     fleet.wait_gate(3, &waits_for(2)).await?;
     fleet.upgrade(1, &new)?;
-    // All that live are upgraded.
+    // All running nodes are upgraded.
     fleet.wait_gate(1, &waits_for(1)).await?;
     fleet.wait_gate(3, &waits_for(1)).await?;
-    // Nobody lets clients in; whoever leads is administered all the same.
+    // No node accepts clients, but an operator can still use the leader.
     let other = if fleet.cluster.wait_for_leader().await? == 1 { 3 } else { 1 };
     let handed = fleet.cluster.quire(&["cluster", "transfer", &other.to_string()])?;
     ensure!(handed.status.success(), "{handed:?}");
@@ -164,10 +159,10 @@ async fn a_dead_node_blocks_the_upgrade_until_it_is_removed() -> Result<()> {
     Ok(())
 }
 
-// ---- drill (c): an update that fails
+// Drill (c): an update that fails.
 
-/// The last node's update fails: it gives up, nothing has changed anywhere, the others go on
-/// waiting. A patch file repairs the data, and the next start brings all through.
+/// The last node's update fails. That node ends, nothing changes, and the other two wait. A patch
+/// file repairs the data, and the next start succeeds.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_update_that_fails_is_repaired_by_a_patch() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -205,7 +200,7 @@ async fn an_update_that_fails_is_repaired_by_a_patch() -> Result<()> {
     assert_eq!(fleet.words().await?, ["one", "none"]);
     ensure!(!patch.exists(), "the patch file is still there");
     fleet.check_migrated(&[2, 3]).await?;
-    // The same text again is not run: it could not be.
+    // The node does not run the same patch again. It would fail.
     std::fs::write(&patch, text)?;
     fleet.upgrade(1, &strict)?;
     fleet.wait_open(&[1]).await?;
@@ -213,8 +208,8 @@ async fn an_update_that_fails_is_repaired_by_a_patch() -> Result<()> {
     Ok(())
 }
 
-/// The same failure, and no way to repair it: the upgrade is taken back, as docs/upgrades.md says.
-/// Two nodes were upgraded, so that each of them finds the other one's row ahead of the old build.
+/// The same failure without a repair. The operator takes the upgrade back, as docs/upgrades.md
+/// describes. Two nodes were upgraded, so each finds the other one's row ahead of the old build.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_that_cannot_be_finished_is_taken_back() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -231,7 +226,7 @@ async fn an_upgrade_that_cannot_be_finished_is_taken_back() -> Result<()> {
         "quire: failed to apply update 2: 0001_wrong.sql: statement 1 (line 1, `INSERT INTO absent \
          VALUES (1);`): no such table: absent"
     );
-    // With the old build it is behind: nobody would serve.
+    // With the old build, node 1 is behind, so no node would serve.
     fleet.install(1, &old);
     fleet.cluster.restart(1)?;
     assert_eq!(fleet.gives_up(1).await?, "quire: this node's version is behind, please upgrade");
@@ -255,9 +250,9 @@ async fn an_upgrade_that_cannot_be_finished_is_taken_back() -> Result<()> {
     fleet.check_migrated(&[2]).await
 }
 
-// ---- drill (d): builds that do not belong together
+// Drill (d): builds that do not belong together.
 
-/// Neither is the other's next one: the second of them gives up, and the right build goes on.
+/// Neither build is the successor of the other, so the second node ends.
 #[tokio::test(flavor = "multi_thread")]
 async fn inconsistent_builds() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -274,7 +269,7 @@ async fn inconsistent_builds() -> Result<()> {
         seen(3, "Blocked", (3, 1)),
     ];
     fleet.wait_seen(&view).await?;
-    // The right build goes on.
+    // The right build continues.
     fleet.install(2, &only_updates);
     fleet.cluster.restart(2)?;
     fleet.wait_gate(2, &waits_for(1)).await?;
@@ -284,9 +279,6 @@ async fn inconsistent_builds() -> Result<()> {
     fleet.check_migrated(&[2, 3]).await
 }
 
-// ---- nodes that come together
-
-/// Two nodes are the last, both at once: one of them migrates.
 #[tokio::test(flavor = "multi_thread")]
 async fn two_nodes_that_arrive_together_migrate_once() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -305,8 +297,7 @@ async fn two_nodes_that_arrive_together_migrate_once() -> Result<()> {
     fleet.check_migrated(&[2, 3]).await
 }
 
-/// Three nodes of a new cluster come at once: the first of them makes the schema, the others join
-/// at its level.
+/// Of three nodes of a new cluster, the first creates the schema, and two join at its level.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_cluster_makes_its_schema_once() -> Result<()> {
     let builds = Builds::new()?;
@@ -319,8 +310,7 @@ async fn a_new_cluster_makes_its_schema_once() -> Result<()> {
     fleet.check_migrated(&[2, 3]).await
 }
 
-/// A node that joins must have the level of all others. One that has another gives up, and is no
-/// node of the table; with the right build it joins.
+/// A joining node needs the level of the cluster. With another level it ends and gets no row.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_joins_has_the_level_of_the_others() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -345,9 +335,7 @@ async fn a_node_that_joins_has_the_level_of_the_others() -> Result<()> {
     fleet.wait_open(&[id]).await
 }
 
-// ---- a node that waits
-
-/// It lets no clients in, to read what it has either; it is administered as any other.
+/// A waiting node accepts no clients, not even for local reads. Operators can use it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_waits_serves_no_clients() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -371,8 +359,8 @@ async fn a_node_that_waits_serves_no_clients() -> Result<()> {
     Ok(())
 }
 
-/// Leadership is given to a node that waits, by hand, while another lets clients in: it gives it
-/// on, and a client that writes all the while notices nothing.
+/// An operator gives the leadership to a waiting node. That node passes it on to one with an open
+/// gate, and a writing client gets no error.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_waits_does_not_keep_the_leadership() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -384,7 +372,7 @@ async fn a_node_that_waits_does_not_keep_the_leadership() -> Result<()> {
     let leads = "this node leads";
     for _ in 0..3 {
         let before = fleet.last_life(3).matches(leads).count();
-        // It may be given on before the answer.
+        // The node may pass it on before the answer.
         let _ = fleet.client()?.transfer(Some(3)).await;
         wait_for("node 3 to have led, and another one to lead", async || {
             let led = fleet.last_life(3).matches(leads).count() > before;
@@ -397,9 +385,7 @@ async fn a_node_that_waits_does_not_keep_the_leadership() -> Result<()> {
     writer.finish(&fleet.database()?).await
 }
 
-// ---- expand, then contract
-
-/// The updates of the worked example in docs/upgrades.md: each begins with its file's name.
+/// Returns the updates of the example in docs/upgrades.md. Each begins with its file's name.
 fn worked_example() -> Result<Vec<(String, String)>> {
     let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/upgrades.md");
     let text = std::fs::read_to_string(document)?;
@@ -411,7 +397,7 @@ fn worked_example() -> Result<Vec<(String, String)>> {
     blocks.map(update).collect()
 }
 
-/// A column gets another name in two upgrades; in between, programs of both levels work on it.
+/// A column gets a new name in two upgrades. In between, programs of both levels can use it.
 #[tokio::test(flavor = "multi_thread")]
 async fn expand_then_contract() -> Result<()> {
     let example = worked_example()?;
@@ -449,9 +435,7 @@ async fn expand_then_contract() -> Result<()> {
     fleet.check_migrated(&[2, 3, 4, 5]).await
 }
 
-// ---- what is no schema
-
-/// A directory that is none: the command line must be mended, and nothing was written.
+/// Invalid schema directories. The node ends with an error that names the file, and writes nothing.
 #[tokio::test]
 async fn a_schema_directory_that_is_none() -> Result<()> {
     let builds = Builds::new()?;
@@ -486,10 +470,7 @@ async fn a_schema_directory_that_is_none() -> Result<()> {
     Ok(())
 }
 
-// ---- killed in the middle
-
-/// The last node is killed in the middle of its migration, again and again, each time a little
-/// later: it happens once, wholly.
+/// The last node is killed during its migration, each time later. It must happen exactly once.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_last_node_is_killed_in_the_middle_of_its_migration() -> Result<()> {
     const KILLS: u64 = 8;
@@ -518,7 +499,7 @@ async fn the_last_node_is_killed_in_the_middle_of_its_migration() -> Result<()> 
             Ok(fleet.last_life(1).contains("an update is applied").then_some(()))
         })
         .await?;
-        // Somewhere within it.
+        // A moment within the migration.
         tokio::time::sleep(Duration::from_millis(40 * kill)).await;
         fleet.cluster.kill(1)?;
         ensure!(!fleet.last_life(1).contains("the schema gate is open"), "it was over: more steps");

@@ -1,29 +1,27 @@
-//! What an operator and an application's author see: `quire schema`, and which nodes are alive.
+//! Tools for operators and authors of applications: `quire schema`, and the list of running nodes.
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::{Cluster, Options, program, wait_for};
-use quire::params;
+use quire_client::params;
 
 use crate::fleet::{Builds, OPEN, WORDS};
 
-/// `quire schema` of a directory: no cluster.
 fn schema(arguments: &[&str], dir: &Path) -> Result<Output> {
     let mut command = Command::new(program()?);
     command.arg("schema").args(arguments).arg("--dir").arg(dir);
     Ok(command.stdin(Stdio::null()).output()?)
 }
 
-/// What a command printed that must succeed.
 fn good(output: Output) -> Result<String> {
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{:?}: {said}", output.status);
     Ok(String::from_utf8(output.stdout)?)
 }
 
-/// The complaint of a command that must fail, with exit code 1 and nothing printed beside it.
+/// Returns the error line of a command that must fail with exit code 1.
 fn bad(output: Output) -> Result<String> {
     ensure!(output.status.code() == Some(1), "{output:?}");
     ensure!(output.stdout.is_empty(), "{output:?}");
@@ -82,10 +80,10 @@ fn new_makes_the_next_file_and_never_overwrites_one() -> Result<()> {
     assert_eq!(second, format!("{}\n", dir.join("0002_add_email.sql").display()));
     assert_eq!(std::fs::read_to_string(&first)?, WORDS);
     assert_eq!(names(&dir)?, ["0001_add_email.sql", "0002_add_email.sql"]);
-    // What it made is an update, of no statement yet.
+    // The new file is an update without statements.
     ensure!(good(schema(&["check"], &dir)?)?.contains("level (4, 0)"));
 
-    // Where there is a gap, no number is the next one.
+    // With a gap in the numbers, there is no next number.
     std::fs::remove_file(&first)?;
     let said = bad(schema(&["new", "third"], &dir)?)?;
     ensure!(said.contains("0002_add_email.sql"), "{said}");
@@ -93,7 +91,7 @@ fn new_makes_the_next_file_and_never_overwrites_one() -> Result<()> {
     Ok(())
 }
 
-/// The statuses of nodes 1, 2, ... as `quire schema status --json` has them.
+/// Returns the statuses of nodes 1, 2, ... from `quire schema status --json`.
 fn statuses(cluster: &Cluster) -> Result<Vec<serde_json::Value>> {
     let said = good(cluster.quire(&["schema", "status", "--json"])?)?;
     Ok(said.lines().map(serde_json::from_str).collect::<Result<_, _>>()?)
@@ -103,7 +101,7 @@ fn field<'a>(lines: &'a [serde_json::Value], key: &str) -> Vec<&'a str> {
     lines.iter().map(|line| line[key].as_str().unwrap_or("-")).collect()
 }
 
-/// `status` and `dump` ask a cluster; a node that is killed is told from those that live.
+/// `status` and `dump` ask a cluster. `status` also shows a killed node.
 #[tokio::test(flavor = "multi_thread")]
 async fn status_and_dump_of_another_database_and_who_is_alive() -> Result<()> {
     let builds = Builds::new()?;
@@ -128,7 +126,7 @@ async fn status_and_dump_of_another_database_and_who_is_alive() -> Result<()> {
     ensure!(table.matches("Online: fully operational").count() == 3, "{table}");
     ensure!(table.matches(OPEN).count() == 3, "{table}");
 
-    // The schema is shop's, and of no other database.
+    // Only `shop` has the schema.
     let client = cluster.client()?;
     let shop = client.database("shop");
     assert_eq!(shop.query_as::<String>("SELECT word FROM words", params![]).await?, ["first"]);
@@ -141,7 +139,7 @@ async fn status_and_dump_of_another_database_and_who_is_alive() -> Result<()> {
     let dump = ["schema", "dump", "--dir", &dir, "--database"];
     let of_cluster = good(cluster.quire(&[&dump[..], &["shop"]].concat())?)?;
     assert_eq!(of_dir, of_cluster);
-    // An empty database has all that the text says.
+    // The dump is complete: it works on an empty database.
     rusqlite::Connection::open_in_memory()?.execute_batch(&format!(
         "CREATE TABLE schema(id INTEGER PRIMARY KEY, version INTEGER, updated_at TEXT); {of_dir}"
     ))?;

@@ -1,22 +1,20 @@
-//! Nodes that wait: for a slow update, for room on a disk, for a row to go; and how they go on.
+//! Nodes that wait for a slow update, for disk space, or for the removal of a row.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
-use quire::driver::{ReadLevel, Value};
+use quire_client::{ReadLevel, Value};
 use tokio::task::JoinHandle;
 
 use crate::fleet::{DATABASE, Fleet, OPEN, seen, waits_for};
 
-/// A node that waits looks all the same after 30 s: who goes on within this was woken.
+/// A waiting node checks again after 30 s, so within this time only a notification can wake it.
 const WAKE_MAX: Duration = Duration::from_secs(10);
 
-// ---- going on
-
-/// Reads the new table on one node's own copy, again and again, until clients are let in: the
-/// first answer has the new schema. When that was.
+/// Reads the new table on one node until the node accepts clients. The first answer must have the
+/// new schema. Returns the time of that answer.
 fn first_read(cluster: &Cluster, id: usize) -> Result<JoinHandle<Result<Instant>>> {
     let client = cluster.client()?.at(cluster.address(id))?;
     let db = client.database(DATABASE).read_level(ReadLevel::Local);
@@ -32,7 +30,7 @@ fn first_read(cluster: &Cluster, id: usize) -> Result<JoinHandle<Result<Instant>
                 Err(error) if error.to_string().contains("no such table") => {
                     bail!("node {id} lets clients in to the old schema: {error}")
                 }
-                // Shut.
+                // The node accepts no clients yet.
                 Err(_) => tokio::time::sleep(Duration::from_millis(1)).await,
             }
         }
@@ -40,13 +38,12 @@ fn first_read(cluster: &Cluster, id: usize) -> Result<JoinHandle<Result<Instant>
     }))
 }
 
-/// The last node's migration wakes the others: they do not wait for their next look. Each of them
-/// has the new schema itself when it lets clients in. Afterwards a node is replaced by one with
-/// another id at the same address: it waits until the old one's row is gone.
+/// The last migration wakes the waiting nodes, which apply it before they accept clients. Then a
+/// new node takes over an address, and waits until the old row is gone.
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_that_wait_are_woken_and_a_node_is_replaced_at_its_address() -> Result<()> {
     let mut fleet = Fleet::old().await?;
-    // More than a moment's work for a replica.
+    // Large enough to take a replica some time.
     let update = "CREATE TABLE ballast(b BLOB);\n\
         INSERT INTO ballast WITH RECURSIVE c(n) AS (VALUES (1) UNION ALL SELECT n + 1 FROM c \
         LIMIT 40) SELECT randomblob(200000) FROM c;\n\
@@ -57,7 +54,7 @@ async fn nodes_that_wait_are_woken_and_a_node_is_replaced_at_its_address() -> Re
         fleet.upgrade(id, &new)?;
         fleet.wait_gate(id, &waits_for(id - 1)).await?;
     }
-    // Node 1 leads all the while, so that only the changed row can have woken node 3.
+    // Node 1 leads all the time, so only the changed row can wake node 3.
     let published = Instant::now();
     fleet.wait_gate(3, &waits_for(1)).await?;
     ensure!(published.elapsed() < WAKE_MAX, "node 3 was not woken by node 2's new level");
@@ -83,8 +80,7 @@ async fn nodes_that_wait_are_woken_and_a_node_is_replaced_at_its_address() -> Re
 
 async fn replaced_at_its_address(fleet: &mut Fleet, build: &Path) -> Result<()> {
     let db = fleet.database()?;
-    // A row of an application's is not the leader's to take away: so it stays as long as is
-    // needed here.
+    // The leader never removes a row that an application has changed, so this one stays.
     let rename = "UPDATE nodes SET name = ? WHERE id = 3";
     db.execute(rename, vec![Value::from("kept")]).await?;
     fleet.cluster.kill(3)?;
@@ -95,7 +91,10 @@ async fn replaced_at_its_address(fleet: &mut Fleet, build: &Path) -> Result<()> 
     fleet.install(id, build);
     fleet.cluster.restart(id)?;
     wait_for("the new node to find the old row", async || {
-        Ok(fleet.last_life(id).contains("the schema gate waits for that row to go").then_some(()))
+        Ok(fleet
+            .last_life(id)
+            .contains("the schema gate waits until the leader removes")
+            .then_some(()))
     })
     .await?;
     ensure!(fleet.local(id)?.query("SELECT 1", vec![]).await.is_err(), "it lets clients in");
@@ -107,11 +106,8 @@ async fn replaced_at_its_address(fleet: &mut Fleet, build: &Path) -> Result<()> 
     Ok(())
 }
 
-// ---- what is in the way
-
-/// Two voters have no room: nothing can be written, not even a level. The node that was upgraded
-/// last goes on trying, the one that waits goes on waiting, and when there is room they go on by
-/// themselves. Then the one that was not upgraded, the leader, is removed while it runs.
+/// Two voters have full disks, so no node can write. Upgraded nodes wait for space, and then
+/// continue. At the end the leader, which has the old build, is removed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_is_waited_for_and_the_old_leader_is_removed() -> Result<()> {
     let dir = tempfile::tempdir()?;
@@ -137,7 +133,7 @@ async fn a_full_disk_is_waited_for_and_the_old_leader_is_removed() -> Result<()>
     let room = "limits.disk_budget=400MiB";
     fleet.cluster.flag(2, &["--set", room]);
     fleet.upgrade(2, &new)?;
-    let not_yet = "the gate is not open; it will be tried again";
+    let not_yet = "the schema check failed; retrying";
     wait_for("node 2 to find no room for its level", async || {
         let life = fleet.last_life(2);
         let said = life.lines().find(|line| line.contains(not_yet));
@@ -154,7 +150,7 @@ async fn a_full_disk_is_waited_for_and_the_old_leader_is_removed() -> Result<()>
         fleet.wait_gate(id, &waits_for(1)).await?;
     }
 
-    // Should another have come to lead, it does not stay so: it waits.
+    // If another node leads, it passes the leadership on, because it waits.
     wait_for(
         "node 1 to lead",
         async || Ok((fleet.cluster.leader().await == Some(1)).then_some(())),
@@ -170,7 +166,7 @@ async fn a_full_disk_is_waited_for_and_the_old_leader_is_removed() -> Result<()>
     assert_eq!(ids, [2, 3]);
     let words: Vec<String> = db.query_as("SELECT word FROM words", vec![]).await?;
     assert_eq!(words, ["first"]);
-    // Nobody has ended.
+    // All nodes still run.
     ensure!(pids == [1, 2, 3].map(|id| fleet.cluster.pid(id)), "a node was started again");
     for id in [1, 2, 3] {
         fleet
@@ -181,9 +177,7 @@ async fn a_full_disk_is_waited_for_and_the_old_leader_is_removed() -> Result<()>
     Ok(())
 }
 
-// ---- a slow update
-
-/// How many rounds of counting take SQLite about this long here.
+/// Returns the number of counting steps that take SQLite about this time.
 fn rounds(time: Duration) -> Result<u64> {
     const SAMPLE: u64 = 2_000_000;
     let sqlite = rusqlite::Connection::open_in_memory()?;
@@ -204,11 +198,10 @@ fn count(rounds: u64) -> String {
     )
 }
 
-/// One statement takes longer than any other call of the driver may: it runs once, and the cluster
-/// goes on.
+/// One statement takes longer than the client's usual time limit. It must run only once.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_update_runs_once() -> Result<()> {
-    let call = quire::driver::Options::default().call_timeout;
+    let call = quire_client::Options::default().call_timeout;
     let mut fleet = Fleet::old().await?;
     let slow = count(rounds(call + call / 5)?);
     let update = format!(

@@ -1,22 +1,20 @@
-//! Figures: what a round measured, and what the rounds together say.
+//! Figures of one round, and their medians over all rounds.
 //!
-//! *Invariant*: a median is of figures that were really measured, never of a mean.
+//! *Invariant*: a median is a measured figure, never a mean.
 
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
 
-/// The longest latency told apart, in nanoseconds: a minute.
+/// Longest latency that the histogram can store, in nanoseconds: one minute.
 const LATENCY_NS_MAX: u64 = 60_000_000_000;
 
-/// What one round of one case measured.
 pub struct Sample {
     operations: u64,
     latencies_ns: Histogram<u64>,
 }
 
 impl Sample {
-    /// Nothing measured yet.
     pub fn new() -> anyhow::Result<Sample> {
         Ok(Sample {
             operations: 0,
@@ -24,21 +22,18 @@ impl Sample {
         })
     }
 
-    /// One operation took this long.
     pub fn record(&mut self, latency: Duration) {
         self.operations += 1;
         let ns = u64::try_from(latency.as_nanos()).unwrap_or(LATENCY_NS_MAX);
         self.latencies_ns.saturating_record(ns);
     }
 
-    /// Adds what another client measured in the same round.
     pub fn add(&mut self, other: &Sample) {
         self.operations += other.operations;
-        // Both have the same bounds.
+        // Both histograms have the same bounds, so there is no error.
         let _ = self.latencies_ns.add(&other.latencies_ns);
     }
 
-    /// The round's figures; `elapsed` is its length.
     pub fn figures(&self, elapsed: Duration) -> Figures {
         let us = |quantile| self.latencies_ns.value_at_quantile(quantile) as f64 / 1000.0;
         Figures {
@@ -49,19 +44,18 @@ impl Sample {
     }
 }
 
-/// The figures of a round, or the medians of several.
+/// Figures of one round, or medians of several rounds.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Figures {
-    /// Operations per second.
     pub rate_per_s: f64,
-    /// Half of the operations were not slower, in microseconds.
+    /// Median latency in microseconds.
     pub p50_us: f64,
-    /// 99 of a hundred operations were not slower, in microseconds.
+    /// Latency in microseconds that 99 % of the operations do not exceed.
     pub p99_us: f64,
 }
 
 impl Figures {
-    /// The median of each figure over the rounds; `None` without rounds.
+    /// Returns the median of each figure, or `None` without rounds.
     pub fn medians(rounds: &[Figures]) -> Option<Figures> {
         let of = |figure: fn(&Figures) -> f64| median(rounds.iter().map(figure).collect());
         Some(Figures {
@@ -72,7 +66,7 @@ impl Figures {
     }
 }
 
-/// The middle one; of an even number the lower of the two.
+/// Returns the middle value, or the lower of two middle values.
 fn median(mut values: Vec<f64>) -> Option<f64> {
     values.sort_by(f64::total_cmp);
     values.get(values.len().saturating_sub(1) / 2).copied()

@@ -1,8 +1,8 @@
-//! `quire bench`: how fast a cluster is, against one local SQLite file that fsyncs every commit.
+//! `quire bench`: speed of a cluster, compared with one local SQLite file that syncs every commit.
 //!
-//! Each round measures every case once, the cluster and the local file in turn, so that whatever
-//! else the machine does meets both; the medians over the rounds are the figures. Clients are
-//! closed loops: each sends its next operation when the one before is answered.
+//! Each round measures every case once, on the cluster and then on the local file. So other work of
+//! the machine affects both. The results are medians over the rounds. Each client sends its next
+//! operation after the answer to the last one.
 //!
 //! *Invariant*: the cluster and the local file are never under load at the same time.
 
@@ -21,7 +21,7 @@ use anyhow::{Context, Result, bail};
 use clap::{Args, ValueEnum as _};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use crate::base::ReadLevel;
+use quire_base::ReadLevel;
 
 use super::args::LogArgs;
 use super::local::{self, LocalCluster};
@@ -32,49 +32,47 @@ use report::Outcome;
 use workload::{Case, Workload};
 use yardstick::LocalFile;
 
-/// How long a cluster of our own has to come up.
+/// Time limit for the start of the benchmark's own cluster.
 const START_MAX: Duration = Duration::from_secs(60);
 
-/// No disk makes anything durable faster than this, in microseconds.
+/// Shortest plausible time of a sync to disk, in microseconds.
 const SYNC_US_LEAST: f64 = 5.0;
 
-/// `quire bench`.
 #[derive(Clone, Debug, Args)]
 pub struct BenchArgs {
-    /// What the clients do [default: all; with --check what its bars need]
+    /// Operations to measure [default: all; with --check those that have a minimum]
     #[arg(long, value_name = "WORKLOADS", value_delimiter = ',')]
     workload: Vec<Workload>,
-    /// How many clients at once [default: 1,8,64,256]
+    /// Numbers of concurrent clients [default: 1,8,64,256]
     #[arg(long, value_name = "NUMBERS", value_delimiter = ',',
           value_parser = clap::value_parser!(u16).range(1..=1000))]
     clients: Vec<u16>,
     /// Read levels of `select` [default: all]
     #[arg(long, value_name = "LEVELS", value_delimiter = ',')]
     read: Vec<ReadLevel>,
-    /// How long each measurement of a round takes
+    /// Length of each measurement, in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 2.0, value_parser = seconds)]
     seconds: f64,
-    /// How many rounds; medians count
+    /// Number of rounds; the results are medians
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=99))]
     rounds: u16,
     /// Print a JSON object for each case, one on a line
     #[arg(long)]
     json: bool,
-    /// Exit with 1 if a figure is below its bar
+    /// Exit with 1 if a result is below its minimum
     #[arg(long)]
     check: bool,
     /// Members of a running cluster [default: start one, and stop it at the end]
     #[arg(long, value_name = "ADDRESSES", value_delimiter = ',')]
     server: Vec<String>,
-    /// Where the local file, and the cluster's data if one is started, are kept meanwhile
+    /// Directory for the local file, and for the data of a started cluster
     /// [default: the system's directory for temporary files]
     #[arg(long)]
     dir: Option<PathBuf>,
-    /// How many nodes the cluster that is started has
+    /// Number of nodes of a started cluster
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=15))]
     nodes: u16,
-    /// A key of the configuration of the nodes that are started, as in limits.overlay_bytes=1MiB;
-    /// may be repeated
+    /// Configuration key for the started nodes, such as limits.overlay_bytes=1MiB; may be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
 }
@@ -88,7 +86,6 @@ fn seconds(text: &str) -> Result<f64, String> {
     }
 }
 
-/// Runs it.
 pub fn run(args: &BenchArgs, log: &LogArgs) -> Result<(), Failure> {
     logging::start_client(log)?;
     local::check_settings(&args.set, log)?;
@@ -115,18 +112,18 @@ pub fn run(args: &BenchArgs, log: &LogArgs) -> Result<(), Failure> {
     }
     if args.check {
         let (lines, passed) = report::check(&outcomes);
-        // The figures are on stdout, for programs too; the verdict is for people.
+        // Programs may read the figures from stdout. The verdict is for people.
         for line in &lines {
             let _ = writeln!(std::io::stderr(), "{line}");
         }
         if !passed {
-            return Err(anyhow::anyhow!("below the bar").into());
+            return Err(anyhow::anyhow!("a result is below its minimum").into());
         }
     }
     Ok(())
 }
 
-/// A directory of our own, removed at the end.
+/// Temporary directory, removed at the end.
 struct Scratch {
     path: PathBuf,
 }
@@ -181,7 +178,6 @@ async fn until_stopped(
     Ok(outcome?)
 }
 
-/// The cases asked for.
 fn cases(args: &BenchArgs) -> Vec<Case> {
     if args.check && args.workload.is_empty() && args.clients.is_empty() {
         return report::cases_of_bars();
@@ -210,7 +206,6 @@ fn cases(args: &BenchArgs) -> Vec<Case> {
     cases
 }
 
-/// The figures of all rounds so far.
 #[derive(Default)]
 struct Rounds {
     cluster: Vec<(Case, Figures)>,
@@ -219,7 +214,7 @@ struct Rounds {
     errors: Vec<(Case, u64)>,
 }
 
-/// The case that a local measurement answers: read levels are no matter of a local file.
+/// Returns the case to measure on the local file, which has no read levels.
 fn local_case(case: Case) -> Case {
     Case { level: None, ..case }
 }
@@ -278,7 +273,7 @@ impl Rounds {
     }
 }
 
-/// A bar on a terminal, nothing elsewhere.
+/// Returns a progress bar on a terminal, or a hidden one elsewhere.
 fn progress(steps: usize) -> ProgressBar {
     if !std::io::stderr().is_terminal() {
         return ProgressBar::hidden();

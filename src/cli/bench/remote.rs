@@ -1,6 +1,6 @@
-//! The load on the cluster, through the driver.
+//! Load on the cluster, through the driver.
 //!
-//! *Invariant*: an operation that failed is counted as an error and as nothing else.
+//! *Invariant*: a failed operation counts only as an error.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,24 +9,21 @@ use anyhow::{Context, Result, anyhow, bail};
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
 
-use crate::driver::{Client, Database, DriverError, Options, Session, Statement};
-use crate::params;
+use quire_client::params;
+use quire_client::{Client, Database, DriverError, Options, Session, Statement};
 
 use super::measure::{Figures, Sample};
 use super::workload::{
     Case, Data, INSERT, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
 };
 
-/// The database of the load: nobody's but ours, for its table is dropped.
+/// Database of the load. Only the benchmark uses it, because it drops the table.
 const DATABASE: &str = "quire_bench";
 
-/// Rows in one statement when the table is filled.
 const FILL_ROWS: i64 = 500;
 
-/// The pause of a client whose operation failed.
 const ERROR_PAUSE: Duration = Duration::from_millis(10);
 
-/// An operation slower than this has failed.
 const OPERATION_MAX: Duration = Duration::from_secs(30);
 
 fn client(addresses: &[String], connections_max: usize) -> Result<Client> {
@@ -34,7 +31,7 @@ fn client(addresses: &[String], connections_max: usize) -> Result<Client> {
     Ok(Client::new(addresses.iter().cloned(), options)?)
 }
 
-/// Creates the table anew, with the rows that are there before the load.
+/// Creates a new table with the initial rows.
 pub async fn prepare(addresses: &[String]) -> Result<()> {
     let database = client(addresses, 1)?.database(DATABASE);
     let run = async |sql: String| database.execute_batch(&sql).await.map(drop);
@@ -52,7 +49,7 @@ pub async fn prepare(addresses: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// One round of one case: its figures, and how many operations failed.
+/// Measures one round of one case. Returns its figures and the number of failed operations.
 pub async fn run(
     addresses: &[String],
     case: Case,
@@ -96,13 +93,11 @@ pub async fn run(
     }
 }
 
-/// One client.
 struct Worker {
     operation: Operation,
     data: Data,
 }
 
-/// What it does, with all that can be prepared before.
 enum Operation {
     Insert(Statement),
     Txn100(Session),
@@ -111,7 +106,6 @@ enum Operation {
     Ping(Client),
 }
 
-/// What it measured.
 struct Done {
     sample: Sample,
     errors: u64,
@@ -119,7 +113,7 @@ struct Done {
 }
 
 impl Worker {
-    /// Connects and prepares, and does one operation that is not measured.
+    /// Connects, prepares, and runs one operation that is not measured.
     async fn start(client: Client, case: Case, data: Data) -> Result<Worker> {
         let level = case.level.unwrap_or_default();
         let database: Database = client.database(DATABASE).read_level(level);

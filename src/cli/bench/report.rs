@@ -1,25 +1,22 @@
-//! The figures as a table or as JSON, and the bars they are held against.
+//! Output of the figures as a table or JSON, and the minimum ratios for `--check`.
 //!
-//! *Invariant*: a bar whose cases were not measured is not passed.
+//! *Invariant*: a minimum without measured cases counts as missed.
 
 use comfy_table::{Cell, CellAlignment, Table, presets};
 use serde::Serialize;
 
-use crate::base::ReadLevel;
+use quire_base::ReadLevel;
 
 use super::measure::Figures;
 use super::workload::{Case, Workload};
 
-/// What was measured of one case.
 #[derive(Clone, Copy, Debug)]
 pub struct Outcome {
-    /// Which case.
     pub case: Case,
-    /// The cluster's figures.
     pub cluster: Figures,
-    /// The local file's, where there is something to compare.
+    /// Figures of the local file, if the case runs there.
     pub local: Option<Figures>,
-    /// Operations that failed, in all rounds.
+    /// Number of failed operations in all rounds.
     pub errors: u64,
 }
 
@@ -43,7 +40,6 @@ struct Line<'a> {
     errors: u64,
 }
 
-/// One JSON object for each outcome, and one for the disk.
 pub fn json(outcomes: &[Outcome], disk: Figures) -> anyhow::Result<Vec<String>> {
     let disk = Line {
         workload: "fdatasync",
@@ -75,7 +71,6 @@ fn tenth(value: f64) -> f64 {
     (value * 10.0).round() / 10.0
 }
 
-/// The same for people.
 pub fn table(outcomes: &[Outcome], disk: Figures) -> String {
     let mut table = Table::new();
     table.load_style(presets::UTF8_FULL_CONDENSED);
@@ -116,16 +111,15 @@ fn time(us: f64) -> String {
     }
 }
 
-/// What a figure is divided by.
+/// Divisor of a ratio.
 #[derive(Clone, Copy, Debug)]
 enum Against {
-    /// The same load on the local file.
+    /// Rate of the same load on the local file.
     Local,
-    /// Empty requests of as many clients.
+    /// Rate of empty requests from the same number of clients.
     Ping,
 }
 
-/// A ratio that must be reached.
 #[derive(Clone, Copy, Debug)]
 struct Bar {
     case: Case,
@@ -153,12 +147,12 @@ const BARS: [Bar; 3] = [
 
 const PING: Case = Case { workload: Workload::Ping, level: None, clients: 8 };
 
-/// The cases that the bars need.
+/// Lists the cases that the minimum ratios need.
 pub fn cases_of_bars() -> Vec<Case> {
     BARS.iter().map(|bar| bar.case).chain([PING]).collect()
 }
 
-/// Holds the outcomes against the bars: a line for each, and whether all are passed.
+/// Compares the outcomes with the minimum ratios: a line for each, and true if all are reached.
 pub fn check(outcomes: &[Outcome]) -> (Vec<String>, bool) {
     let mut lines = Vec::new();
     let mut passed = true;

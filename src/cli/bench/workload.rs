@@ -1,34 +1,28 @@
-//! What the load consists of; the same for the cluster and for the local file.
+//! Statements and data of the load.
 //!
-//! *Invariant*: both sides run the same statements on the same schema with the same data.
+//! *Invariant*: the cluster and the local file run the same statements on the same data.
 
 use clap::ValueEnum;
 
-use crate::base::ReadLevel;
-use crate::base::{Randomness, SplitMix};
+use quire_base::ReadLevel;
+use quire_base::{Randomness, SplitMix};
 
-/// The table and its one index.
 pub const SCHEMA: [&str; 2] = [
     "CREATE TABLE IF NOT EXISTS bench(id INTEGER PRIMARY KEY, v TEXT NOT NULL)",
     "CREATE INDEX IF NOT EXISTS bench_v ON bench(v)",
 ];
 
-/// The statement of `insert`, `txn100` and `batch100`.
 pub const INSERT: &str = "INSERT INTO bench(v) VALUES(?1)";
 
-/// The statement of `select`.
 pub const SELECT: &str = "SELECT v FROM bench WHERE id = ?1";
 
-/// Rows that are there before the load begins; `select` asks for one of them.
+/// Initial rows of the table. `select` reads one of them.
 pub const ROWS_BEFORE: i64 = 10_000;
 
-/// Rows of one transaction of `txn100` and `batch100`.
 pub const TRANSACTION_ROWS: usize = 100;
 
-/// The length of the text of a row.
 const TEXT_BYTES: usize = 100;
 
-/// What a client does, again and again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Workload {
     /// Durable single-row INSERTs: integer key, 100-byte text, one index
@@ -44,7 +38,6 @@ pub enum Workload {
 }
 
 impl Workload {
-    /// Its name.
     pub fn name(self) -> &'static str {
         match self {
             Workload::Insert => "insert",
@@ -56,27 +49,22 @@ impl Workload {
     }
 }
 
-/// One measurement: a workload, for `select` a read level, a number of clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Case {
-    /// What each client does.
     pub workload: Workload,
-    /// For `select`.
+    /// Read level, for `select` only.
     pub level: Option<ReadLevel>,
-    /// How many do it at once.
     pub clients: usize,
 }
 
-/// The data of one client: reproducible from its number and the round.
+/// Random data of one client. The same client and round always get the same data.
 pub struct Data(SplitMix);
 
 impl Data {
-    /// For client number `client` in round number `round`.
     pub fn new(client: usize, round: usize) -> Data {
         Data(SplitMix::new(((round as u64) << 32) | client as u64))
     }
 
-    /// The text of a new row.
     pub fn text(&self) -> String {
         let mut text = String::with_capacity(TEXT_BYTES + 16);
         while text.len() < TEXT_BYTES {
@@ -86,7 +74,7 @@ impl Data {
         text
     }
 
-    /// The key of a row that is there.
+    /// Returns the key of an initial row.
     pub fn key(&self) -> i64 {
         let rows = ROWS_BEFORE.unsigned_abs();
         i64::try_from(self.0.next_u64() % rows).unwrap_or_default() + 1

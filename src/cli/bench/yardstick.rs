@@ -1,7 +1,7 @@
-//! What the cluster is measured against: the same load on one local SQLite file (WAL,
-//! `synchronous=FULL`, one connection shared behind a lock), and the disk's fdatasync.
+//! Local measurements for comparison: the same load on one SQLite file, and the disk's fdatasync.
+//! The file uses WAL and `synchronous=FULL`. All threads share one connection behind a lock.
 //!
-//! *Invariant*: the file is on the same file system as the data of the cluster that is compared.
+//! *Invariant*: the file is on the same file system as the cluster that `quire bench` starts.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -16,19 +16,16 @@ use rusqlite::Connection;
 use super::measure::{Figures, Sample};
 use super::workload::{Data, INSERT, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload};
 
-/// How many fdatasyncs a round measures.
 const SYNCS: u64 = 100;
 
-/// What is written before each of them.
 const SYNC_BYTES: usize = 4096;
 
-/// A local SQLite file.
 pub struct LocalFile {
     connection: Mutex<Connection>,
 }
 
 impl LocalFile {
-    /// Creates it with the rows that are there before the load.
+    /// Creates the file with the initial rows.
     pub fn create(path: &Path) -> Result<LocalFile> {
         let at = || path.display().to_string();
         let connection = Connection::open(path).with_context(at)?;
@@ -45,7 +42,7 @@ impl LocalFile {
         Ok(LocalFile { connection: Mutex::new(connection) })
     }
 
-    /// One round with as many threads as the cluster gets clients.
+    /// Measures one round. `threads` equals the number of the cluster's clients.
     pub fn run(
         &self,
         workload: Workload,
@@ -108,13 +105,13 @@ impl LocalFile {
                 std::hint::black_box(text);
                 Ok(())
             }
-            // There is nothing local to compare an empty request with.
+            // An empty request has no local counterpart.
             Workload::Ping => Ok(()),
         }
     }
 }
 
-/// How long the disk takes to make 4 KiB at the end of a file durable.
+/// Measures the time that the disk needs to sync 4 KiB at the end of a file.
 pub fn fdatasync(path: &Path) -> Result<Figures> {
     let at = || path.display().to_string();
     let file = File::create(path).with_context(at)?;

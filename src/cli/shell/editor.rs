@@ -1,7 +1,6 @@
-//! The line editor of the interactive shell: history, statements over several lines, completion of
-//! keywords and of the database's names.
+//! Line editor of the shell: history, statements over several lines, completion of words.
 //!
-//! *Invariant*: the editor never talks to a server; the names that it completes are given to it.
+//! *Invariant*: the editor never talks to a server. The shell gives it the names.
 
 use std::borrow::Cow;
 use std::path::PathBuf;
@@ -14,9 +13,9 @@ use reedline::{
     ReedlineMenu, Span, Suggestion, ValidationResult, Validator, default_emacs_keybindings,
 };
 
-use crate::driver::sql;
+use quire_client::sql;
 
-/// Table, view and column names, shared with whoever learns them.
+/// Table, view and column names, shared with the shell.
 pub type Names = Arc<Mutex<Vec<String>>>;
 
 const HISTORY_LINES_MAX: usize = 10_000;
@@ -35,7 +34,7 @@ const KEYWORDS: &str = "ABORT ADD ALL ALTER ANALYZE AND AS ASC AUTOINCREMENT BEG
 
 const DOT_COMMANDS: &str = ".exit .help .mode .quit .read .schema .tables .timer";
 
-/// Whether an input can be run: a dot command, nothing, or statements with their semicolons.
+/// Returns true if an input can run: a dot command, no text, or complete statements.
 pub fn is_ready(input: &str) -> bool {
     let text = input.trim_start();
     text.is_empty() || text.starts_with('.') || sql::is_complete(text)
@@ -53,7 +52,7 @@ struct Words {
     names: Names,
 }
 
-/// The words that continue what stands before the cursor, and where that begins.
+/// Returns the words that complete the text before the cursor, and the start of that text.
 fn candidates(line: &str, names: &[String]) -> (usize, Vec<String>) {
     let is_part = |c: char| c.is_alphanumeric() || c == '_' || c == '$';
     let start = line.rfind(|c| !is_part(c)).map_or(0, |at| {
@@ -89,7 +88,7 @@ impl Completer for Words {
     }
 }
 
-/// Where the history is kept: `$XDG_DATA_HOME/quire/history` or `~/.local/share/quire/history`.
+/// Returns the history's path: `$XDG_DATA_HOME/quire/history` or `~/.local/share/quire/history`.
 fn history_path() -> Option<PathBuf> {
     let set = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let data =
@@ -97,7 +96,7 @@ fn history_path() -> Option<PathBuf> {
     Some(data.join("quire/history"))
 }
 
-/// The editor. Without a place for its history it forgets it at the end.
+/// Creates the editor. Without a path the history lasts until the end of the process.
 pub fn editor(names: Names) -> Reedline {
     const MENU: &str = "completions";
     let mut keys = default_emacs_keybindings();
@@ -118,9 +117,8 @@ pub fn editor(names: Names) -> Reedline {
     editor
 }
 
-/// `shop> `, or `shop*> ` while a transaction is open.
+/// Prompt: `shop> `, or `shop*> ` while a transaction is open.
 pub struct ShellPrompt {
-    /// What stands before `> `.
     pub text: String,
 }
 

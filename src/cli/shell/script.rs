@@ -1,63 +1,52 @@
-//! A script, step by step: which statements are sent together, which dot commands stand between
-//! them, and the line that each begins on.
+//! Division of a script into steps: batches of statements, single statements and dot commands.
 //!
-//! Statements that answer without rows go to the server together, up to [`BATCH_BYTES`]. A batch
-//! is put between BEGIN and COMMIT, or into a savepoint where a transaction is open; when one of
-//! its statements fails it is rolled back and its statements run again one by one, so that the
-//! error names the right line and those before it stay, as if each had been sent alone. (One thing
-//! differs: a deferred foreign key may be violated until the batch's end.)
+//! Statements without result rows go to the server together, up to [`BATCH_BYTES`]. A batch runs
+//! between BEGIN and COMMIT, or in a savepoint if a transaction is open. If a statement fails, the
+//! batch is rolled back and its statements run one by one. So the error names the right line, and
+//! the statements before it take effect. There is one difference to single statements: deferred
+//! foreign keys are checked at the end of the batch.
 //!
-//! A script may be the text of a dump, which has the tables of the node's own (`_quire_..`). Only the
-//! node may write to those, and it makes them when it needs them. So the script leaves them out.
+//! A dump also contains the node's own tables (`_quire_..`). Only the node may write to them, and
+//! it creates them when it needs them. So the script leaves them out.
 //!
-//! *Invariant*: only statements that may stand in a transaction and do not control one are sent
-//! together.
+//! *Invariant*: a batch has only statements that may run in a transaction and do not control one.
 
-use crate::driver::sql::{self, Piece};
 use crate::sqlite::is_reserved;
+use quire_client::sql::{self, Piece};
 
-/// Statements are sent together up to this many bytes of text.
+/// Limit of the text of a batch, in bytes.
 pub const BATCH_BYTES: usize = 256 << 10;
 
-/// The next thing to do of a script.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step<'a> {
-    /// A line that begins with a dot.
-    Dot {
-        /// The command, without the line's end.
-        text: &'a str,
-        /// Its line.
-        line: usize,
-    },
-    /// One statement, which may answer with rows.
+    /// Line that begins with a dot.
+    Dot { text: &'a str, line: usize },
+    /// One statement, which may return rows.
     Statement(Piece<'a>),
-    /// Statements without rows, at least two.
+    /// At least two statements without result rows.
     Batch(Vec<Piece<'a>>),
 }
 
-/// Cuts a script into steps.
 pub struct Script<'a> {
     text: &'a str,
     at: usize,
-    /// The line of the byte at `at`.
+    /// Line number of the byte at `at`.
     line: usize,
-    /// A statement that was read and did not fit into the last batch.
+    /// Statement that was read but did not fit into the last batch.
     held: Option<Piece<'a>>,
     left_out: usize,
 }
 
 impl<'a> Script<'a> {
-    /// Of a whole text.
     pub fn new(text: &'a str) -> Script<'a> {
         Script { text, at: 0, line: 1, held: None, left_out: 0 }
     }
 
-    /// How many statements were left out until now.
     pub fn left_out(&self) -> usize {
         self.left_out
     }
 
-    /// The next statement or dot line; for a dot line the piece is that line.
+    /// Returns the next statement or dot line.
     fn piece(&mut self) -> Option<Piece<'a>> {
         if let Some(held) = self.held.take() {
             return Some(held);
@@ -116,7 +105,7 @@ impl<'a> Iterator for Script<'a> {
     }
 }
 
-/// Whether a statement answers without rows and may stand in any transaction.
+/// Returns true if a statement returns no rows and may run in any transaction.
 fn goes_together(statement: &str) -> bool {
     const FIRST: [&str; 7] = ["INSERT", "REPLACE", "UPDATE", "DELETE", "CREATE", "DROP", "ALTER"];
     let end = statement.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(statement.len());
@@ -124,7 +113,7 @@ fn goes_together(statement: &str) -> bool {
     FIRST.iter().any(|word| word.eq_ignore_ascii_case(first)) && !sql::may_yield_rows(statement)
 }
 
-/// Whether a statement of a dump makes or fills a table of the node's own.
+/// Returns true if a statement of a dump creates or fills one of the node's own tables.
 fn restores_reserved(statement: &str) -> bool {
     let words = statement.split([' ', '\n', '\r', '\t', '(']).filter(|word| !word.is_empty());
     let is = |word: &str, expected: &str| word.eq_ignore_ascii_case(expected);
@@ -139,12 +128,11 @@ fn restores_reserved(statement: &str) -> bool {
     is_reserved(name.trim_start_matches(['"', '\'', '`', '[']))
 }
 
-/// The statements of a batch as one text.
 pub fn join(batch: &[Piece<'_>]) -> String {
     let mut text = String::new();
     for piece in batch {
         text.push_str(piece.text);
-        // The last statement of a script may lack its semicolon, or end with a comment.
+        // The last statement of a script may have no semicolon, or may end with a comment.
         text.push_str(if piece.complete { "\n" } else { "\n;\n" });
     }
     text
@@ -204,8 +192,8 @@ mod tests {
         );
     }
 
-    /// A dump of a database whose clients had used request ids could not be put back: its second
-    /// statement makes the table of these ids, and that was refused.
+    /// A dump could not be restored if clients had used request ids. Its second statement creates
+    /// the table of these ids, and the node refused that.
     #[test]
     fn the_nodes_own_tables_of_a_dump_are_left_out() {
         let dump = "BEGIN TRANSACTION;\nCREATE TABLE _quire_requests(id BLOB);\n\

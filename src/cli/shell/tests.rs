@@ -1,4 +1,4 @@
-//! The shell through the driver and the protocol against a small server of real SQLite.
+//! The shell with the driver and the protocol, against a small server of real SQLite.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -11,7 +11,7 @@ use rusqlite::fallible_iterator::FallibleIterator;
 use rusqlite::{Connection, types};
 
 use super::*;
-use crate::wire::{
+use quire_client::wire::{
     End, Frame, FrameDecoder, Params, Request, Response, RowsEncoder, ValueRef, code,
 };
 
@@ -140,7 +140,7 @@ fn query(
                 types::ValueRef::Blob(blob) => ValueRef::Blob(blob),
             })
             .collect();
-        if encoder.row(out, &values).unwrap() == crate::wire::Batch::Full {
+        if encoder.row(out, &values).unwrap() == quire_client::wire::Batch::Full {
             encoder.finish(out, End::Part).unwrap();
             encoder.begin(out);
         }
@@ -150,7 +150,7 @@ fn query(
 }
 
 impl Server {
-    /// Runs a script: what it prints, and the line and message of its error.
+    /// Runs a script. Returns its output, and the line and message of its error.
     async fn run(&self, mode: Mode, text: &str) -> (String, Option<(usize, String)>) {
         let args = SqlArgs {
             server: vec![self.address.clone()],
@@ -211,13 +211,13 @@ async fn the_error_names_the_line_and_what_ran_before_stays() {
     assert_eq!(error, Some((6, "UNIQUE constraint failed: t.a".to_owned())));
     assert_eq!(server.csv("SELECT count(*) FROM t").await, "count(*) 2 ");
 
-    // The same within a transaction, which the end of the script rolls back.
+    // The same within a transaction. The end of the script rolls it back.
     let text = format!("BEGIN;\nDELETE FROM t;\n{inserts}COMMIT;");
     let (_, error) = server.run(Mode::Csv, &text).await;
     assert_eq!(error, Some((6, "UNIQUE constraint failed: t.a".to_owned())));
     assert_eq!(server.csv("SELECT count(*) FROM t").await, "count(*) 2 ");
 
-    // A temporary table outlives a batch that failed.
+    // A temporary table survives a failed batch.
     let text = "CREATE TEMP TABLE v(a PRIMARY KEY);\nSELECT 1;\nINSERT INTO v VALUES(1);\n\
                 INSERT INTO v VALUES(1);";
     let (_, error) = server.run(Mode::Csv, text).await;

@@ -1,18 +1,17 @@
-//! Several statements in one request. They run in one pass: one turn in the write slot, one delta,
-//! one wait for the commit.
+//! Several statements in one request, with one turn in the write slot, one delta and one commit.
 
 use rusqlite::ffi;
 
-use crate::base::sql;
 use crate::sqlite::{BatchStatement, Cancel, RowSink, SqlError};
+use quire_base::sql;
 
 use super::super::Failure;
 use super::work::Work;
 use super::{Answer, Session, only_statement};
 
 impl Session {
-    /// Runs statements as one transaction, or as a part of the open one: all are kept, or none.
-    /// `sink` gets a row for each: `last_insert_rowid()`, and how many rows it changed.
+    /// Runs statements as one transaction, or as a part of the open one: all take effect, or none.
+    /// `sink` gets a row for each: `last_insert_rowid()` and the number of changed rows.
     pub async fn batch<S: RowSink + Send + 'static>(
         &mut self,
         statements: Vec<BatchStatement>,
@@ -27,7 +26,7 @@ impl Session {
         answer.map_err(|failure| self.after_failure(outside, failure))
     }
 
-    /// Each text must be one statement, and none may begin or end a transaction.
+    /// Checks that each text is one statement, and that none begins or ends a transaction.
     fn check_batch(&mut self, statements: &[BatchStatement]) -> Result<(), Failure> {
         for (number, BatchStatement { sql, .. }) in (1..).zip(statements) {
             let wrong = match only_statement(sql) {

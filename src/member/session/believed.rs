@@ -1,40 +1,37 @@
-//! The transaction in which the client believes itself to be. The node can end one behind the
-//! client's back: the limit for idle transactions, an interrupt, a full disk, a change of
-//! leadership. The client learns of it by an error, and programs go on after errors.
+//! State of the transaction as the client believes it. The node can end a transaction without a
+//! request of the client. The reasons are a time limit, an interrupt, a full disk and a change of
+//! leadership. The client gets an error, but programs often continue after errors.
 //!
-//! *Invariant*: after the node has ended a transaction, no statement runs before the client has
-//! ended it, too.
+//! *Invariant*: after the node ended a transaction, no statement runs until the client ends it.
 
 use rusqlite::ffi;
 
-use crate::base::sql::{self, Control};
 use crate::sqlite::SqlError;
+use quire_base::sql::{self, Control};
 
 use super::super::Failure;
 use super::{Session, only_statement};
 
-/// State of the client's transaction.
 #[derive(Debug, Default)]
-pub enum Believed {
-    /// No transaction.
+pub enum ClientTransaction {
     #[default]
     None,
-    /// One is open. `savepoint`: the savepoint that opened it, where it was not BEGIN.
+    /// A transaction is open. `savepoint` is the savepoint that opened it, if any.
     Open { savepoint: Option<String> },
-    /// The node rolled it back because of `why`, and the client has not ended it yet.
+    /// The node rolled the transaction back because of `why`, and the client has not ended it yet.
     Ended { savepoint: Option<String>, why: String },
 }
 
-impl Believed {
-    /// Whether the client has no transaction.
+impl ClientTransaction {
     pub fn is_none(&self) -> bool {
-        matches!(self, Believed::None)
+        matches!(self, ClientTransaction::None)
     }
 
-    /// Before a statement: whether it is to run. ROLLBACK of an ended transaction has nothing left
-    /// to do; COMMIT fails and ends it, and so does RELEASE of the savepoint that opened it.
+    /// Returns true if the statement may run. After the node ended a transaction, the client must
+    /// end it, too. ROLLBACK succeeds without running, and COMMIT fails. So does RELEASE of the
+    /// savepoint that opened it.
     pub fn admit(&mut self, statement: &str) -> Result<bool, Failure> {
-        let Believed::Ended { savepoint, why } = self else { return Ok(true) };
+        let ClientTransaction::Ended { savepoint, why } = self else { return Ok(true) };
         let message = ended_because(why);
         let releases_opener = || {
             savepoint.is_some()
@@ -43,33 +40,33 @@ impl Believed {
         };
         match sql::control(statement) {
             Some(Control::Rollback) => {
-                *self = Believed::None;
+                *self = ClientTransaction::None;
                 Ok(false)
             }
             Some(Control::Commit) => {
-                *self = Believed::None;
+                *self = ClientTransaction::None;
                 Err(Failure::TransactionEnded(message))
             }
             Some(Control::Release) if releases_opener() => {
-                *self = Believed::None;
+                *self = ClientTransaction::None;
                 Err(Failure::TransactionEnded(message))
             }
             _ => Err(Failure::TransactionEnded(format!("{message}: send ROLLBACK first"))),
         }
     }
 
-    /// After a statement: `open` tells whether SQLite has a transaction open now.
+    /// Updates the state after a statement. `open` is true if SQLite has an open transaction now.
     pub fn follow(&mut self, statement: &str, open: bool, error: Option<&SqlError>) {
         match self {
-            Believed::None if open => {
+            ClientTransaction::None if open => {
                 let begun = sql::control(statement);
                 let savepoint =
                     (begun == Some(Control::Savepoint)).then(|| sql::savepoint(statement));
-                *self = Believed::Open { savepoint: savepoint.flatten() };
+                *self = ClientTransaction::Open { savepoint: savepoint.flatten() };
             }
-            Believed::Open { .. } if !open => match sql::control(statement) {
-                Some(Control::Commit | Control::Rollback) => *self = Believed::None,
-                Some(Control::Release) if error.is_none() => *self = Believed::None,
+            ClientTransaction::Open { .. } if !open => match sql::control(statement) {
+                Some(Control::Commit | Control::Rollback) => *self = ClientTransaction::None,
+                Some(Control::Release) if error.is_none() => *self = ClientTransaction::None,
                 _ => {
                     let error = error.map_or(String::new(), |error| format!(" ({error})"));
                     self.end(&format!("a statement in it failed{error}"));
@@ -79,16 +76,15 @@ impl Believed {
         }
     }
 
-    /// The node has rolled the transaction back, if one was open.
     pub fn end(&mut self, why: &str) {
-        if let Believed::Open { savepoint } = self {
-            *self = Believed::Ended { savepoint: savepoint.take(), why: why.to_owned() };
+        if let ClientTransaction::Open { savepoint } = self {
+            *self = ClientTransaction::Ended { savepoint: savepoint.take(), why: why.to_owned() };
         }
     }
 
-    /// Says better why the transaction was rolled back. Whether it was.
+    /// Replaces the reason for the rollback. Returns true if the node had rolled back.
     pub fn explain(&mut self, reason: &str) -> bool {
-        let Believed::Ended { why, .. } = self else { return false };
+        let ClientTransaction::Ended { why, .. } = self else { return false };
         reason.clone_into(why);
         true
     }
@@ -98,8 +94,8 @@ fn ended_because(why: &str) -> String {
     format!("the transaction was rolled back because {why}")
 }
 
-/// Whether SQLite may have ended the transaction by this error. Its documentation leaves that open
-/// for these codes, and dqlite's Python client takes it for certain.
+/// Returns true if SQLite may have ended the transaction by this error. For these codes SQLite's
+/// documentation does not say. dqlite's Python client assumes that they end it.
 fn may_end_transaction(failure: &Failure) -> bool {
     const CODES: &[i32] = &[
         ffi::SQLITE_NOMEM,
@@ -115,16 +111,15 @@ fn may_end_transaction(failure: &Failure) -> bool {
     }
 }
 
-/// Whether the client has no transaction after statements that failed. `outside`: it had none
-/// before.
+/// Returns true if the client has no transaction after `sql` failed. `outside`: it had none before.
 ///
-/// A BEGIN that failed has begun none. A COMMIT that failed ends the transaction: SQLite may keep
-/// it open, but Go's `database/sql` sends its next statements as if there were none.
+/// A failed BEGIN begins no transaction. A failed COMMIT ends it here, though SQLite may keep it
+/// open: Go's `database/sql` then continues without a transaction.
 pub fn leaves_none(sql: &str, outside: bool) -> bool {
     outside && only_statement(sql).is_ok() || ends_transaction(sql)
 }
 
-/// Whether the last word about transactions is COMMIT or ROLLBACK.
+/// Returns true if the last statement about transactions is COMMIT or ROLLBACK.
 fn ends_transaction(sql: &str) -> bool {
     let controls = sql::pieces(sql).filter_map(|piece| sql::control(piece.text));
     let last = controls.filter(|it| !matches!(it, Control::Savepoint | Control::Release)).last();
@@ -132,7 +127,7 @@ fn ends_transaction(sql: &str) -> bool {
 }
 
 impl Session {
-    /// Leaves a connection that may have seen versions which were dropped since.
+    /// Closes the own connection if it may have seen dropped versions.
     pub(super) fn leave_old_epoch(&mut self) -> Result<(), Failure> {
         let epoch = self.database.store().epoch();
         if self.own.as_ref().is_some_and(|own| own.borrowed.epoch != epoch) {
@@ -141,7 +136,6 @@ impl Session {
         if self.state_lost { Err(Failure::NotLeader) } else { Ok(()) }
     }
 
-    /// Rolls back what SQLite has open.
     pub(super) fn roll_back(&mut self) {
         if !self.in_transaction() {
             return;
@@ -151,18 +145,17 @@ impl Session {
         }
         (self.once, self.is_exempt) = (None, false);
         if self.in_transaction() {
-            // SQLite could not, for lack of memory perhaps: closing the connection does it.
+            // If SQLite could not roll back, closing the connection does it.
             self.drop_own();
         } else {
             self.give_back();
         }
     }
 
-    /// After a request that failed: follows what the client makes of its transaction, and returns
-    /// what the client is told.
+    /// Updates the client's transaction after a failed request. Returns the error for the client.
     pub(super) fn after_failure(&mut self, leaves_none: bool, failure: Failure) -> Failure {
         if leaves_none {
-            self.believed = Believed::None;
+            self.believed = ClientTransaction::None;
             self.roll_back();
             return failure;
         }
@@ -171,7 +164,7 @@ impl Session {
         }
         self.expire(&format!("a statement in it failed ({failure})"));
         match &self.believed {
-            Believed::Ended { why, .. } => Failure::TransactionEnded(ended_because(why)),
+            ClientTransaction::Ended { why, .. } => Failure::TransactionEnded(ended_because(why)),
             _ => failure,
         }
     }
@@ -181,14 +174,14 @@ impl Session {
 mod tests {
     use super::*;
 
-    fn ended(begin: &str) -> Believed {
-        let mut believed = Believed::default();
+    fn ended(begin: &str) -> ClientTransaction {
+        let mut believed = ClientTransaction::default();
         believed.follow(begin, true, None);
         believed.end("it was idle for too long");
         believed
     }
 
-    /// A program that ignored the first error committed its later statements one by one.
+    /// A program ignored the first error. Its later statements were committed one by one.
     #[test]
     fn an_ended_transaction_stays_ended_until_the_client_ends_it() {
         for (end, runs) in [("ROLLBACK", Some(false)), ("COMMIT", None), ("end;", None)] {
@@ -201,33 +194,33 @@ mod tests {
         }
     }
 
-    /// Django begins by a savepoint, and knows no other end than its release.
+    /// Django begins a transaction by a savepoint, and ends it only by the release.
     #[test]
     fn a_transaction_begun_by_a_savepoint_ends_with_it() {
         let mut believed = ended("SAVEPOINT \"a\"");
         assert!(believed.admit("RELEASE b").is_err() && believed.admit("ROLLBACK TO a").is_err());
-        assert!(matches!(believed, Believed::Ended { .. }));
+        assert!(matches!(believed, ClientTransaction::Ended { .. }));
         assert!(believed.admit("RELEASE SAVEPOINT a").is_err());
-        assert!(matches!(believed, Believed::None));
+        assert!(matches!(believed, ClientTransaction::None));
     }
 
     #[test]
     fn statements_that_end_their_transaction_are_told_apart() {
-        let mut believed = Believed::default();
+        let mut believed = ClientTransaction::default();
         believed.follow("BEGIN", true, None);
         believed.follow("COMMIT", false, None);
-        assert!(matches!(believed, Believed::None));
+        assert!(matches!(believed, ClientTransaction::None));
         believed.follow("BEGIN", true, None);
         believed.follow("INSERT OR ROLLBACK INTO t VALUES(1)", false, None);
-        assert!(matches!(believed, Believed::Ended { .. }));
+        assert!(matches!(believed, ClientTransaction::Ended { .. }));
     }
 
-    /// A BEGIN was refused with "not leader", and the node ran it again where it led on. The client was
-    /// told "send ROLLBACK first", though it had no transaction.
+    /// BEGIN failed with "not leader", and the node ran it again because it still led. The client
+    /// had no transaction, but got the error "send ROLLBACK first".
     #[test]
     fn a_begin_that_failed_leaves_nothing_to_end() {
         assert!(leaves_none("BEGIN", true) && leaves_none("COMMIT", false));
-        // The script may have failed behind its BEGIN.
+        // The script may have failed after its BEGIN.
         assert!(!leaves_none("BEGIN; INSERT INTO t VALUES(1)", true));
         assert!(!leaves_none("INSERT INTO t VALUES(1)", false));
     }

@@ -1,39 +1,37 @@
-//! What an answer still waits for: the versions above applied that it was computed on or made,
-//! and the read level's check where no delta follows.
+//! Debts of an answer: the versions above applied that it depends on or made. If an answer has no
+//! delta, its read level may also need a check.
 //!
-//! *Invariant*: a debt is settled by the version being applied in the same epoch, or by an error.
+//! *Invariant*: a debt is settled when its version is applied in the same epoch, or by an error.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::base::planted::{Bug, planted};
-use crate::base::wake_pipe::woken_by_pipe;
-use crate::base::{Freshness, ReadLevel};
-use crate::pages::Store;
-use crate::pages::store::{Resolution, Waiting};
 use crate::sqlite::{Connection, Published, Seen};
+use quire_base::planted::{Bug, planted};
+use quire_base::wake_pipe::woken_by_pipe;
+use quire_base::{Freshness, ReadLevel};
+use quire_store::pages::{Resolution, Store, Waiting};
 
 use super::super::{Failure, Member};
 
-/// The debts of an answer.
 #[derive(Default)]
 pub struct Debts {
     published: Vec<Published>,
-    /// The last version seen in each epoch, in the order of the epochs.
+    /// Last version seen in each epoch, in the order of the epochs.
     seen: Vec<Seen>,
-    /// The read level's check was made after the request had arrived.
+    /// Set after the read level was checked for this request.
     level_checked: bool,
 }
 
 impl Debts {
-    /// What `connection` has published and seen since it was last asked.
+    /// Takes the versions that `connection` has published and seen since the last call.
     pub fn of(connection: &Connection) -> Debts {
         let seen = connection.take_seen().into_iter().collect();
         Debts { published: connection.take_published(), seen, level_checked: false }
     }
 
-    /// As [`Debts::of`], of a statement that was prepared only: SQLite takes what it says of it from
-    /// a schema that the connection may have read long ago.
+    /// Like [`Debts::of`], for a statement that was only prepared. SQLite describes it from a
+    /// schema that the connection may have read long ago.
     pub fn of_description(connection: &Connection) -> Debts {
         let mut debts = Debts::of(connection);
         let link = connection.link();
@@ -47,22 +45,20 @@ impl Debts {
         debts
     }
 
-    /// Adds those of a later statement.
     pub fn add(&mut self, later: Debts) {
         self.published.extend(later.published);
         for seen in later.seen {
-            // A version of an epoch stands on all of its versions before.
+            // A version depends on all earlier versions of its epoch.
             self.seen.retain(|earlier| earlier.epoch != seen.epoch);
             self.seen.push(seen);
         }
     }
 
-    /// Whether a transaction was published.
     pub fn any_published(&self) -> bool {
         !self.published.is_empty()
     }
 
-    /// Makes the read level's check now, before anything is seen.
+    /// Checks the read level now, before the statement reads anything.
     pub async fn check_level(
         &mut self,
         member: &Arc<Member>,
@@ -73,7 +69,6 @@ impl Debts {
         Ok(())
     }
 
-    /// Waits until all are settled.
     pub async fn settle(
         &mut self,
         member: &Arc<Member>,
@@ -92,7 +87,7 @@ impl Debts {
         for delta in published {
             match resolve(store, delta.waiting, limit).await {
                 Some(Resolution::Applied) => any_applied = true,
-                // "Not leader" would say that nothing of the request was executed.
+                // `NotLeader` would say that nothing of the request was executed.
                 Some(Resolution::Dropped { proposed: false }) if !any_applied => {
                     return Err(Failure::NotLeader);
                 }
@@ -107,18 +102,18 @@ impl Debts {
         let any_seen = !seen.is_empty();
         for seen in seen {
             let waited = wait_version(store, seen, limit).await;
-            // "Not leader" would say that nothing of the request was executed.
+            // `NotLeader` would say that nothing of the request was executed.
             waited.map_err(|lost| if any { Failure::LeadershipLost } else { lost })?;
         }
         if any_seen && !any && !self.level_checked {
-            // With nothing appended, nothing else would stop a leader that was deposed.
+            // Without an append, nothing else detects that another node leads now.
             check_level(member, level).await?;
         }
         Ok(())
     }
 
-    /// The versions seen that waiting for what was published does not cover: a statement after the
-    /// one that published may have run on top of other sessions' transactions.
+    /// Returns the seen versions that are not covered by the published ones. A statement after a
+    /// published one may have read other sessions' transactions.
     fn seen_beyond_published(&self) -> Vec<Seen> {
         let uncovered = |seen: &&Seen| {
             let covers = |delta: &Published| {
@@ -134,13 +129,13 @@ async fn wait_version(store: &Arc<Store>, seen: Seen, limit: Duration) -> Result
     let waiting = store.wait_applied(seen.version, seen.epoch);
     match resolve(store, waiting, limit).await {
         Some(Resolution::Applied) => Ok(()),
-        // Whatever was computed on it changed nothing.
+        // The request changed nothing, so it can be repeated on another node.
         Some(Resolution::Dropped { .. }) | None => Err(Failure::NotLeader),
     }
 }
 
-/// How a wait ends; `None` when nothing at all was applied to the database for as long as `limit`.
-/// (A large transaction takes as long as it takes, but its parts arrive.)
+/// Waits for the resolution. Returns `None` if nothing was applied to the database for `limit`. A
+/// large transaction may take longer, because its parts count as progress.
 async fn resolve(store: &Store, waiting: Waiting, limit: Duration) -> Option<Resolution> {
     let mut resolved = std::pin::pin!(waiting.resolved());
     loop {
@@ -153,7 +148,7 @@ async fn resolve(store: &Store, waiting: Waiting, limit: Duration) -> Option<Res
     }
 }
 
-/// What a read level asks of this node now.
+/// Checks what the read level requires of this node now.
 pub async fn check_level(member: &Arc<Member>, level: Freshness) -> Result<(), Failure> {
     match level.level {
         ReadLevel::Local => member.confirm_local(level.staleness_max).await,
@@ -171,7 +166,7 @@ pub async fn check_level(member: &Arc<Member>, level: Freshness) -> Result<(), F
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pages::Point;
+    use quire_store::pages::Point;
 
     fn published(version: u64, epoch: u64) -> Published {
         let waiting = Waiting::Now(Resolution::Applied);
@@ -182,9 +177,9 @@ mod tests {
         Debts { seen: vec![Seen { version, epoch }], ..Debts::default() }
     }
 
-    /// A script inserted a row, and its second statement, an UPDATE that met no row, ran on top of
-    /// what another session had inserted meanwhile. The answer "0 rows changed" left as soon as
-    /// the script's own row was applied; the other session's could still be dropped.
+    /// A script inserted a row. Its second statement, an UPDATE without a matching row, ran on top
+    /// of another session's insert. The answer "0 rows changed" left when the script's own row was
+    /// applied. The other session's row could still be dropped.
     #[test]
     fn a_later_statement_that_changed_nothing_is_waited_for_too() {
         let mut debts = Debts { published: vec![published(5, 1)], ..seen(5, 1) };
@@ -193,8 +188,7 @@ mod tests {
         assert_eq!(debts.seen_beyond_published(), [Seen { version: 7, epoch: 1 }]);
     }
 
-    /// The same, with a rewind between two statements: what the first saw was forgotten for what
-    /// the second saw.
+    /// The same with a rewind between two statements: the second debt replaced the first one.
     #[test]
     fn what_was_seen_before_a_rewind_is_not_forgotten() {
         let mut debts = seen(7, 1);

@@ -1,16 +1,16 @@
-//! A session's requests that are executed once: which statements may carry an id, and how the
-//! id of a transaction goes from its BEGIN to its COMMIT. What is remembered of them, and where, is
-//! in [`crate::sqlite::connection`].
+//! Requests of a session that are executed once. This module decides which statements may carry a
+//! request id. It also carries the id of a transaction from BEGIN to COMMIT.
+//! [`crate::sqlite::connection`] stores the results.
 //!
-//! *Invariant*: the id goes with the one statement that follows it, whatever that is; a statement
-//! that cannot carry it is refused, never run without.
+//! *Invariant*: a request id belongs to the next statement only. A statement that cannot carry the
+//! id is refused and does not run.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::base::sql::{self, Verb};
-use crate::base::{RequestId, limits};
 use crate::sqlite::{Request, Retention, Stored};
+use quire_base::sql::{self, Verb};
+use quire_base::{RequestId, limits};
 
 use super::super::Failure;
 use super::debts::Debts;
@@ -26,16 +26,15 @@ const NO_TRANSACTION: &str = "no transaction with a request id is open";
 const OUTCOME_TOO_LARGE: &str = "the outcome of the transaction is too large to be remembered; it \
     was not committed";
 
-/// The open transaction's request.
 pub struct OnceTransaction {
     request: Request,
-    /// What a repeat is told; `None` if that was too much.
+    /// Bytes for the answer to a repeat, or `None` if they were too many.
     outcome: Option<Vec<u8>>,
 }
 
 impl Session {
-    /// The next statement, or the transaction that it begins, is executed once, however often it
-    /// is sent with this id. `age`: how long ago that was first done, at most.
+    /// Sets the id of the next statement, or of the transaction that it begins. It is executed
+    /// once, even if it is sent several times. `age` is the longest time since it was first sent.
     pub fn set_request(&mut self, id: RequestId, age: Duration) {
         let clock = &self.member.env().clock;
         self.request = Some(Request {
@@ -48,7 +47,7 @@ impl Session {
         });
     }
 
-    /// What a repeat of the open transaction will be told.
+    /// Stores the bytes for the answer to a repeat of the open transaction.
     pub fn set_outcome(&mut self, outcome: &[u8]) -> Result<(), Failure> {
         let Some(once) = &mut self.once else { return Err(Failure::Once(NO_TRANSACTION)) };
         let fits = outcome.len() < limits::REQUEST_RESULT_BYTES_MAX;
@@ -56,7 +55,7 @@ impl Session {
         Ok(())
     }
 
-    /// Whether the request's statement may carry its id. Otherwise the id is used up.
+    /// Checks that the statement may carry its request id. Drops the id if not.
     pub(super) fn check_request(&mut self, sql: &str) -> Result<(), Failure> {
         if self.request.is_none() {
             return Ok(());
@@ -83,9 +82,9 @@ impl Session {
         }
     }
 
-    /// Before BEGIN: whether the transaction was executed before. Then it does not begin, and the
-    /// failure says what it came to. It is looked for outside of the transaction, which takes its
-    /// snapshot as late as one without an id; one that is committed meanwhile is found by COMMIT.
+    /// Before BEGIN: returns an error with the result if the transaction was executed before. The
+    /// search runs outside of the transaction, so the transaction takes its snapshot no earlier
+    /// than without an id. COMMIT finds a repeat that is committed meanwhile.
     pub(super) fn begin_once(&mut self, debts: &mut Debts) -> Result<(), Failure> {
         let (Some(request), Some(own)) = (self.request.take(), &self.own) else { return Ok(()) };
         let connection = &own.borrowed.connection;
@@ -105,8 +104,7 @@ impl Session {
         }
     }
 
-    /// Before COMMIT: remembers the transaction with what it changed. One that has never written
-    /// has nothing that could happen twice.
+    /// Before COMMIT: stores the transaction's id and result, unless it has written nothing.
     pub(super) fn remember_transaction(&self) -> Result<(), Failure> {
         let (Some(once), Some(own)) = (&self.once, &self.own) else { return Ok(()) };
         if own.slot.is_none() {
@@ -125,8 +123,8 @@ impl Session {
         remembered.map_err(Failure::from)
     }
 
-    /// After a statement: what the node itself has changed does not count, and is undone where the
-    /// COMMIT has failed.
+    /// After a statement: removes the node's own changes from the counters. If COMMIT has failed,
+    /// also removes the stored id.
     pub(super) fn after_once(&mut self, carried: bool, commits: bool) {
         let Some(own) = &self.own else { return };
         let committing = commits && self.once.is_some() && own.slot.is_some();

@@ -1,12 +1,11 @@
-//! Where a statement belongs, as far as its first words tell. SQLite has the last word: what it
-//! says of the prepared statement overrules this.
+//! Choice of the connection for a statement, from its first words. SQLite's description of the
+//! prepared statement can overrule it.
 //!
-//! *Invariant*: pure.
+//! *Invariant*: the functions are pure.
 
-use crate::base::sql::{self, Verb};
 use crate::sqlite::pragma;
+use quire_base::sql::{self, Verb};
 
-/// What the first words of a statement tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// Needs a connection of the session's own.
@@ -16,10 +15,9 @@ pub enum Kind {
     /// Writes, or fails.
     Write,
     /// Reads, unless SQLite says otherwise.
-    Perhaps,
+    ProbablyRead,
 }
 
-/// Where a statement belongs.
 pub fn kind_of(sql: &str) -> Kind {
     match Verb::of(sql) {
         Verb::Rollback => Kind::Rollback,
@@ -29,14 +27,13 @@ pub fn kind_of(sql: &str) -> Kind {
         | Verb::Release
         | Verb::Attach
         | Verb::Vacuum => Kind::Own,
-        Verb::Select | Verb::With | Verb::Explain => Kind::Perhaps,
-        Verb::Pragma if !pragma::writes(sql) => Kind::Perhaps,
+        Verb::Select | Verb::With | Verb::Explain => Kind::ProbablyRead,
+        Verb::Pragma if !pragma::writes(sql) => Kind::ProbablyRead,
         _ => Kind::Write,
     }
 }
 
-/// Whether it begins a transaction that writes from its start: SQLite calls BEGIN IMMEDIATE
-/// read-only.
+/// Returns true if the statement writes from its start. SQLite calls BEGIN IMMEDIATE read-only.
 pub fn begins_writing(sql: &str) -> bool {
     match Verb::of(sql) {
         Verb::Begin => {
@@ -57,11 +54,11 @@ mod tests {
     fn first_words() {
         assert_eq!(kind_of("-- hi\n begin immediate"), Kind::Own);
         assert_eq!(kind_of("insert into t values(1)"), Kind::Write);
-        assert_eq!(kind_of("SELECT 1"), Kind::Perhaps);
+        assert_eq!(kind_of("SELECT 1"), Kind::ProbablyRead);
         assert_eq!(kind_of("rollback;"), Kind::Rollback);
         assert!(begins_writing("BEGIN /* x */ IMMEDIATE") || !begins_writing("BEGIN"));
         assert!(begins_writing("begin exclusive") && !begins_writing("BEGIN DEFERRED"));
-        // SQLite calls it read-only where it analyzes one table.
+        // SQLite calls this read-only if it analyzes one table.
         assert!(kind_of("PRAGMA optimize") == Kind::Write && begins_writing("PRAGMA optimize"));
     }
 }

@@ -1,42 +1,39 @@
-//! A statement with all that it needs to run on any thread.
+//! A statement with everything that it needs to run on any thread.
 //!
-//! *Invariant*: nothing here waits for anything but SQLite.
+//! *Invariant*: the functions here wait only for SQLite.
 
 use std::sync::Arc;
 
-use crate::base::sql::{self, Verb};
 use crate::sqlite::connection::Surplus;
 use crate::sqlite::{
     BatchStatement, Cancel, Connection, Delivery, Ran, Request, RowSink, SqlError, Value,
 };
+use quire_base::sql::{self, Verb};
 
 use super::debts::Debts;
 use super::route::{Kind, kind_of};
 
-/// A statement with parameters and text up to this size may run on the spot.
+/// Largest size of a statement with its parameters that may run on a thread of the sockets.
 const SMALL_BYTES_MAX: usize = 64 << 10;
 
-/// A statement, or a batch of them, on its way to its place.
+/// Statement or batch that is ready to run.
 pub struct Work<S> {
-    /// The statement, one. Of a batch: the last one that sets `changes()`, if any does.
+    /// The statement. For a batch, the last one that sets `changes()`, else the first one.
     pub sql: Arc<str>,
-    /// Its first word.
     pub verb: Verb,
-    /// What the first words of the statement tell. A batch writes.
+    /// Kind of the statement. A batch counts as a write.
     pub kind: Kind,
     params: Vec<Value>,
     surplus: Surplus,
-    /// The statements of a batch, which run instead of `sql`.
+    /// Statements of a batch. They run instead of `sql`.
     batch: Vec<BatchStatement>,
-    /// What it is to be executed once for.
+    /// Request id, if the statement has one.
     pub request: Option<Request>,
-    /// Stops it.
     pub cancel: Cancel,
-    /// Takes its rows.
     pub sink: S,
 }
 
-/// What begins a query that is read slice by slice.
+/// Start of a query that is read slice by slice.
 pub struct Query {
     sql: Arc<str>,
     params: Vec<Value>,
@@ -44,26 +41,23 @@ pub struct Query {
 }
 
 impl Query {
-    /// As [`Work::shape`].
+    /// Same as [`Work::shape`].
     pub fn shape(&self) -> u64 {
         sql::fingerprint(&self.sql)
     }
 }
 
-/// What a statement that writes left behind.
+/// Result of a statement that writes.
 pub struct Done {
-    /// What SQLite says.
     pub result: Result<Ran, SqlError>,
-    /// The counters afterwards, also where it failed.
+    /// Counters afterwards, even if the statement failed.
     pub ran: Option<Ran>,
-    /// What its answer owes.
     pub debts: Debts,
-    /// It has not run: it needs a connection of the session's own.
+    /// Set if the statement has not run, because it needs a connection of the session's own.
     pub needs_own_connection: bool,
 }
 
 impl<S: RowSink> Work<S> {
-    /// One statement.
     pub fn new(
         sql: &str,
         params: Vec<Value>,
@@ -76,7 +70,7 @@ impl<S: RowSink> Work<S> {
         Work { sql: sql.into(), verb, kind, params, surplus, batch: vec![], request, cancel, sink }
     }
 
-    /// Several statements, as one transaction.
+    /// Creates the work for several statements that run as one transaction.
     pub fn batch(
         batch: Vec<BatchStatement>,
         request: Option<Request>,
@@ -89,12 +83,12 @@ impl<S: RowSink> Work<S> {
         Work { kind: Kind::Write, batch, ..work }
     }
 
-    /// Number that statements share which differ in literals alone, and batches of as many of them.
+    /// Returns a hash of the text without literals, and of the length of a batch.
     pub fn shape(&self) -> u64 {
         sql::fingerprint(&self.sql).wrapping_add(self.batch.len() as u64)
     }
 
-    /// Whether it can only take long by its own steps.
+    /// Returns true if only the number of SQLite's steps can make the statement slow.
     pub fn is_small(&self) -> bool {
         let bytes = |params: &[Value]| -> usize {
             let bytes = params.iter().map(|value| match value {
@@ -108,36 +102,33 @@ impl<S: RowSink> Work<S> {
         self.sql.len() + bytes(&self.params) + batch.sum::<usize>() <= SMALL_BYTES_MAX
     }
 
-    /// Runs a statement that reads; `None`, and nothing has happened, if it takes long or has more
-    /// rows than the sink takes.
+    /// Runs a reading statement. Returns `None` without effect if it is slow or fills the sink.
     pub fn read_quickly(&mut self, connection: &Connection) -> Option<Result<Ran, SqlError>> {
         let Work { sql, params, surplus, cancel, sink, .. } = self;
-        connection.run_quickly(sql, params, *surplus, cancel, sink)
+        connection.try_short(sql, params, *surplus, cancel, sink)
     }
 
-    /// Gives up on [`Work::read_quickly`].
+    /// Converts the work to a query after [`Work::read_quickly`] returned `None`.
     pub fn into_query(self) -> (Query, Cancel, S) {
         let Work { sql, params, surplus, cancel, sink, .. } = self;
         (Query { sql, params, surplus }, cancel, sink)
     }
 
-    /// Runs a statement that writes, outside of a transaction; `None`, and nothing has happened, if
-    /// it takes long.
+    /// Runs a writing statement without a transaction. Returns `None` without effect if it is slow.
     pub fn write_quickly(&mut self, connection: &Connection) -> Option<Done> {
         let Work { sql, params, surplus, batch, request, cancel, sink, .. } = self;
         let result = match request {
             _ if !batch.is_empty() => {
-                connection.run_batch_quickly(request.as_ref(), batch, cancel, sink)?
+                connection.try_short_batch(request.as_ref(), batch, cancel, sink)?
             }
-            None => connection.run_quickly(sql, params, *surplus, cancel, sink)?,
+            None => connection.try_short(sql, params, *surplus, cancel, sink)?,
             Some(request) => {
-                connection.run_once_quickly(request, sql, params, *surplus, cancel, sink)?
+                connection.try_short_once(request, sql, params, *surplus, cancel, sink)?
             }
         };
         Some(done(connection, result))
     }
 
-    /// Runs a statement that writes to its end.
     pub fn write(&mut self, connection: &Connection) -> Done {
         let Work { sql, params, surplus, batch, request, cancel, sink, .. } = self;
         sink.begin(Delivery::Hold);
@@ -163,7 +154,7 @@ fn done(connection: &Connection, result: Result<Ran, SqlError>) -> Done {
     }
 }
 
-/// Reads until the sink is full: `None` when more rows follow. `query` begins a new one.
+/// Reads until the sink is full. Returns `None` if more rows follow. `query` begins a new query.
 pub fn read_slice(
     connection: &Connection,
     query: Option<Query>,

@@ -1,21 +1,20 @@
-//! What makes a configuration valid, beyond each value being of its type.
+//! Checks a configuration beyond the types of its values.
 //!
-//! *Invariant*: no file, no name service and no socket is asked; the answer is a function of the
-//! configuration alone.
+//! *Invariant*: the result depends on the configuration alone, not on files, names or sockets.
 
 use std::net::IpAddr;
 use std::time::Duration;
 
 use super::{Config, ConfigError};
-use crate::base::limits::{
+use quire_base::limits::{
     CLIENTS_MEMORY_BYTES_MIN, FRAME_BYTES_BEFORE_OPEN_MAX, LOG_SEGMENT_BYTES,
 };
-use crate::base::{DatabaseName, address};
+use quire_base::{DatabaseName, address};
 
-/// The smallest bound on a frame: what a client may send before it opens a database.
+/// Smallest `limits.frame_bytes`: the bytes that a client may send before it opens a database.
 const FRAME_BYTES_MIN: u64 = FRAME_BYTES_BEFORE_OPEN_MAX as u64;
 
-/// No file of the log is made smaller.
+/// Smallest `limits.log_segment_bytes`.
 const SEGMENT_BYTES_MIN: u64 = 64 << 10;
 
 type Check = Result<(), ConfigError>;
@@ -25,11 +24,11 @@ fn wrong(text: impl Into<String>) -> Check {
 }
 
 impl Config {
-    /// Checks everything that can be known without touching the machine.
+    /// Checks everything that the configuration alone can show.
     ///
     /// # Errors
     ///
-    /// One line: the key, what is wrong with it, and the mend.
+    /// One line: the key, the reason, and how to fix it.
     pub fn validate(&self) -> Result<(), ConfigError> {
         self.check_identity()?;
         self.check_addresses()?;
@@ -93,8 +92,9 @@ impl Config {
         for (key, address) in [("address", &*self.address), ("listen", self.listens_at())] {
             if !self.insecure && !is_local(address) {
                 return wrong(format!(
-                    "{key}: {address} is off loopback, and there is no TLS yet: use a loopback \
-                     address, or allow plain text on the network with --insecure (insecure = true)"
+                    "{key}: {address} is not a loopback address, and there is no TLS yet: use a \
+                     loopback address, or allow plain text on the network with --insecure \
+                     (insecure = true)"
                 ));
             }
         }
@@ -129,7 +129,7 @@ impl Config {
         if t.election_min < t.heartbeat * 2 {
             return wrong(
                 "timeouts.election_min: it must be at least twice timeouts.heartbeat, else one \
-                 late heartbeat costs the leader its place",
+                 late heartbeat starts an election",
             );
         }
         if t.election_max <= t.election_min {
@@ -141,7 +141,7 @@ impl Config {
         if t.idle_writer >= t.busy {
             return wrong(
                 "timeouts.idle_writer: it must be less than timeouts.busy, else one idle writer \
-                 fails everybody who waits",
+                 makes all waiting writers fail",
             );
         }
         if t.idle_writer > t.transaction {
@@ -154,7 +154,7 @@ impl Config {
         let r = &self.roles;
         if r.voters.is_multiple_of(2) {
             return wrong(format!(
-                "roles.voters: it must be odd: {} voters bear no more losses than {}",
+                "roles.voters: it must be odd: {} voters tolerate no more failures than {}",
                 r.voters,
                 r.voters.saturating_sub(1).max(1)
             ));
@@ -181,7 +181,7 @@ impl Config {
         if l.connections_per_address > l.connections {
             return wrong(
                 "limits.connections_per_address: it must not be more than limits.connections; 0 \
-                 stands for three quarters of that",
+                 means three quarters of that",
             );
         }
         if l.frame_bytes < FRAME_BYTES_MIN || l.frame_bytes > u64::from(u32::MAX) {
@@ -207,15 +207,15 @@ impl Config {
     }
 }
 
-/// Whether `text` is a level, or directives. A single word that is no level would be taken for the
-/// name of a module and silence everything else.
+/// True when `text` is a level or a list of directives. An unknown single word is refused: it would
+/// count as a module's name and silence all other modules.
 fn is_log_level(text: &str) -> bool {
     let word = !text.contains(['=', ',', ':', '[']);
     let level = text.parse::<tracing::level_filters::LevelFilter>().is_ok();
     !text.is_empty() && (level || !word) && tracing_subscriber::EnvFilter::try_new(text).is_ok()
 }
 
-/// Whether traffic to this address stays on the machine.
+/// True when traffic to this address stays on the machine.
 fn is_local(address: &str) -> bool {
     if address.starts_with('@') || address.contains('/') {
         return true;
@@ -227,7 +227,7 @@ fn is_local(address: &str) -> bool {
     }
 }
 
-/// Checks that `address` is one that others can be told.
+/// Checks that other nodes can use `address`.
 fn check_address(key: &str, address: &str) -> Check {
     address::check(address).map_err(|why| ConfigError(format!("{key}: {why}")))
 }
@@ -267,12 +267,12 @@ mod tests {
     fn an_address_off_loopback_is_refused_without_insecure() {
         assert_eq!(
             error(|c| c.address = "10.0.0.1:9001".into()),
-            "address: 10.0.0.1:9001 is off loopback, and there is no TLS yet: use a loopback \
-             address, or allow plain text on the network with --insecure (insecure = true)"
+            "address: 10.0.0.1:9001 is not a loopback address, and there is no TLS yet: use a \
+             loopback address, or allow plain text on the network with --insecure (insecure = true)"
         );
     }
 
-    /// A node in a container listens on all its addresses, and none of them is what others dial.
+    /// A node in a container listens on all its addresses. Other nodes dial a different one.
     #[test]
     fn a_node_may_listen_elsewhere_than_it_says() {
         for listen in ["0.0.0.0:9001", "[::]:9001", "10.0.0.1:1"] {
@@ -285,8 +285,8 @@ mod tests {
         assert_eq!(Config::default().listens_at(), "127.0.0.1:9001");
         assert_eq!(
             error(|c| c.listen = Some("0.0.0.0:9001".into())),
-            "listen: 0.0.0.0:9001 is off loopback, and there is no TLS yet: use a loopback \
-             address, or allow plain text on the network with --insecure (insecure = true)"
+            "listen: 0.0.0.0:9001 is not a loopback address, and there is no TLS yet: use a \
+             loopback address, or allow plain text on the network with --insecure (insecure = true)"
         );
         assert_eq!(
             error(|c| c.listen = Some("localhost".into())),
@@ -296,7 +296,7 @@ mod tests {
 
     #[test]
     fn addresses_that_are_none() {
-        let mend = "write host:port, the path of a Unix socket, or @name";
+        let advice = "write host:port, the path of a Unix socket, or @name";
         for (address, why) in [
             ("", "is not an address"),
             ("a b:1", "is not an address"),
@@ -304,16 +304,16 @@ mod tests {
             (":9001", "has no host"),
             ("localhost:", "has no valid port"),
             ("localhost:70000", "has no valid port"),
-            ("localhost:0", "has port 0, which nobody can dial"),
+            ("localhost:0", "has port 0, to which nothing can connect"),
             ("@", "has no name"),
         ] {
             let line = error(|c| c.address = address.into());
-            assert_eq!(line, format!("address: \"{address}\" {why}: {mend}"));
+            assert_eq!(line, format!("address: \"{address}\" {why}: {advice}"));
         }
         assert_eq!(
             error(|c| c.address = "0.0.0.0:9001".into()),
-            "address: nobody can dial 0.0.0.0:9001: name the host or address by which others \
-             reach this node"
+            "address: other nodes cannot connect to 0.0.0.0:9001: write this node's host name or \
+             IP address instead"
         );
         assert_eq!(
             error(|c| c.join = vec!["::1:9001".into()]),
@@ -349,8 +349,8 @@ mod tests {
     fn timeouts_and_limits_that_would_not_work() {
         assert_eq!(
             error(|c| c.timeouts.idle_writer = Duration::from_secs(5)),
-            "timeouts.idle_writer: it must be less than timeouts.busy, else one idle writer fails \
-             everybody who waits"
+            "timeouts.idle_writer: it must be less than timeouts.busy, else one idle writer makes \
+             all waiting writers fail"
         );
         assert_eq!(
             error(|c| c.timeouts.election_max = c.timeouts.election_min),
@@ -363,8 +363,8 @@ mod tests {
         );
         assert_eq!(
             error(|c| c.limits.connections_per_address = 1025),
-            "limits.connections_per_address: it must not be more than limits.connections; 0 stands \
-             for three quarters of that"
+            "limits.connections_per_address: it must not be more than limits.connections; 0 means \
+             three quarters of that"
         );
         assert_eq!(
             error(|c| c.limits.overlay_bytes = 7),
@@ -380,7 +380,7 @@ mod tests {
         );
         assert_eq!(
             error(|c| c.roles.voters = 4),
-            "roles.voters: it must be odd: 4 voters bear no more losses than 3"
+            "roles.voters: it must be odd: 4 voters tolerate no more failures than 3"
         );
         assert_eq!(
             error(|c| c.roles.offline_after = Duration::from_millis(899)),

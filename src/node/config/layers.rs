@@ -1,10 +1,7 @@
-//! A file, the environment and flags, put on top of each other.
+//! Merges the configuration file, the environment and the flags. Each becomes a list of keys with
+//! values and places, which are applied in order. So each error can name the exact place.
 //!
-//! Every layer is brought to the same form, a list of (key, value, where it stands), checked key
-//! by key against the defaults (which have every key), and applied in order. So each error can
-//! name the very place that is wrong.
-//!
-//! *Invariant*: a key that [`Config::default`] does not have is an error in every layer.
+//! *Invariant*: a key that [`Config::default`] does not have is an error in every source.
 
 use std::path::Path;
 
@@ -12,22 +9,20 @@ use serde::Deserialize;
 use toml::{Table, Value};
 
 use super::{Config, ConfigError};
-use crate::base::planted;
+use quire_base::planted;
 
-/// What stands before the name of a key in the environment.
 const PREFIX: &str = "QUIRE_";
 
-/// Variables with the prefix that are no configuration of a node: read by the client commands
-/// and by the tests.
+/// Variables with the prefix that only the client commands and the tests read.
 const RESERVED: [&str; 4] = ["QUIRE_CONFIG", "QUIRE_SERVER", "QUIRE_BIN", "QUIRE_HISTORY"];
 
-/// The same by how they begin. Kubernetes sets the last two for a service named `quire`.
+/// Prefixes of more such variables. Kubernetes sets the last two for a service named `quire`.
 const RESERVED_PREFIXES: [&str; 4] = ["QUIRE_TEST_", "QUIRE_LONG", "QUIRE_PORT", "QUIRE_SERVICE_"];
 
-/// Keys of earlier versions, which change nothing any more.
+/// Keys of earlier versions, which have no effect now.
 const OBSOLETE: [&str; 1] = ["timeouts.idle_transaction"];
 
-/// One value given by a flag: it wins over the environment and the file.
+/// Value from a flag. It overrides the environment and the file.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Override {
     key: String,
@@ -36,16 +31,16 @@ pub struct Override {
 }
 
 impl Override {
-    /// `flag` (as the user knows it, `--dir`) sets `key` to `value`.
+    /// Sets `key` to `value`. Errors name `flag`, such as `--dir`.
     pub fn new(flag: &str, key: &str, value: impl Into<Value>) -> Override {
         Override { key: key.to_owned(), value: value.into(), place: flag.to_owned() }
     }
 
-    /// The argument of `--set`: `key=value`, the value written as in the environment.
+    /// Parses `key=value`, the argument of `--set`. The value is written as in the environment.
     ///
     /// # Errors
     ///
-    /// There is no `=`, no such key, or the value is not of its type.
+    /// The `=` is missing, the key is unknown, or the value has the wrong type.
     pub fn parse(text: &str) -> Result<Override, ConfigError> {
         let Some((key, value)) = text.split_once('=') else {
             return Err(ConfigError(format!(
@@ -60,12 +55,11 @@ impl Override {
 }
 
 impl Config {
-    /// Puts `file`, `environment` (all variables of the process; others than `QUIRE_...` are
-    /// passed over) and `flags` on top of each other and validates what comes out.
+    /// Merges the sources and validates the result. Ignores variables without the prefix.
     ///
     /// # Errors
     ///
-    /// The file cannot be read, a key is unknown, a value is wrong: one line.
+    /// One line: the file cannot be read, a key is unknown, or a value is wrong.
     pub fn load(
         file: Option<&Path>,
         environment: impl IntoIterator<Item = (String, String)>,
@@ -82,11 +76,11 @@ impl Config {
         Ok(config)
     }
 
-    /// Reads one file on top of the defaults and validates it: what `quire config check` does.
+    /// Reads one file on top of the defaults and validates the result, for `quire config check`.
     ///
     /// # Errors
     ///
-    /// The file cannot be read, a key is unknown, a value is wrong: one line.
+    /// One line: the file cannot be read, a key is unknown, or a value is wrong.
     pub fn from_file(path: &Path) -> Result<Config, ConfigError> {
         let config = merge(from_file(path)?)?;
         config
@@ -104,7 +98,7 @@ fn merge(values: Vec<Override>) -> Result<Config, ConfigError> {
     let mut table = defaults();
     for Override { key, value, place } in values {
         if OBSOLETE.contains(&key.as_str()) {
-            tracing::warn!(%place, "this setting changes nothing any more: remove it");
+            tracing::warn!(%place, "this setting has no effect any more: remove it");
             continue;
         }
         let known = known_value(&table, &key, &place)?;
@@ -112,7 +106,7 @@ fn merge(values: Vec<Override>) -> Result<Config, ConfigError> {
             return Err(ConfigError(format!("{place}: it must be {}", kind(&known))));
         }
         set(&mut table, &key, value);
-        // Deserialized after each key, so that the error is known to be of this one.
+        // Deserialized after each key, so that an error belongs to this key.
         if let Err(error) = Config::deserialize(table.clone()) {
             let why = error.message().trim_end().replace('\n', " ");
             return Err(ConfigError(format!("{place}: {why}")));
@@ -155,7 +149,7 @@ fn from_environment(
     let mut values = Vec::new();
     for (name, text) in environment {
         let Some(key) = name.strip_prefix(PREFIX) else { continue };
-        // Where no bug can be planted, a node that is told to have one does not start.
+        // Without the feature `planted`, this variable is an unknown key.
         let plants = cfg!(feature = "planted") && name == planted::VARIABLE;
         if plants
             || RESERVED.contains(&name.as_str())
@@ -172,7 +166,7 @@ fn from_environment(
     Ok(values)
 }
 
-/// Reads `text` as a value of the same type as `known`.
+/// Parses `text` as a value of the same type as `known`.
 fn parse_like(known: &Value, text: &str, place: &str) -> Result<Value, ConfigError> {
     let parsed = match known {
         Value::String(_) => Some(Value::String(text.to_owned())),
@@ -201,7 +195,7 @@ fn kind(known: &Value) -> &'static str {
     }
 }
 
-/// The present value of `key`, or the error that there is no such key, with the nearest one.
+/// Returns the present value of `key`. The error for an unknown key names the nearest known one.
 fn known_value(table: &Table, key: &str, place: &str) -> Result<Value, ConfigError> {
     if let Some(value) = get(table, key)
         && !value.is_table()
@@ -210,7 +204,7 @@ fn known_value(table: &Table, key: &str, place: &str) -> Result<Value, ConfigErr
     }
     let mut leaves = Vec::new();
     flatten("", table, &mut leaves);
-    // Within the section that was meant, where there is such a one.
+    // Keys of the same section come first, if that section exists.
     let section = key.rsplit_once('.').map(|(section, _)| format!("{section}."));
     let within = |known: &&str| section.as_ref().is_some_and(|s| known.starts_with(s.as_str()));
     let keys = || leaves.iter().map(|(known, _)| known.as_str());
@@ -253,7 +247,7 @@ fn set(table: &mut Table, key: &str, value: Value) {
     }
 }
 
-/// How many letters must be added, dropped or changed to make `b` of `a` (Levenshtein).
+/// Number of letters to add, drop or change to turn `a` into `b` (Levenshtein).
 fn distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();

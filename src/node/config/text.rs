@@ -1,11 +1,11 @@
-//! How durations, sizes and optional values look in the configuration's text.
+//! Text forms of durations, sizes and optional values in the configuration.
 //!
-//! *Invariant*: what is written is read back as the same value.
+//! *Invariant*: a written value reads back as the same value.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// How an optional value that is not there is written.
+/// Text for a missing value.
 const NONE: &str = "none";
 
 fn parse_duration(text: &str) -> Result<Duration, String> {
@@ -32,7 +32,7 @@ fn write_size(bytes: u64) -> String {
     bytes.to_string()
 }
 
-/// Makes a serde `with` module of a pair of functions.
+/// Makes a serde `with` module from a function that parses and a function that writes.
 macro_rules! as_text {
     ($(#[$doc:meta])* $name:ident, $type:ty, $parse:expr, $write:expr) => {
         $(#[$doc])*
@@ -41,13 +41,11 @@ macro_rules! as_text {
             use super::*;
             use serde::{Deserialize, Deserializer, Serializer, de::Error};
 
-            /// Reads it.
             pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<$type, D::Error> {
                 let parse: fn(&str) -> Result<$type, String> = $parse;
                 parse(&String::deserialize(from)?).map_err(D::Error::custom)
             }
 
-            /// Writes it.
             pub fn serialize<S: Serializer>(value: &$type, to: S) -> Result<S::Ok, S::Error> {
                 let write: fn(&$type) -> String = $write;
                 to.serialize_str(&write(value))
@@ -56,51 +54,43 @@ macro_rules! as_text {
     };
 }
 
+as_text!(duration, Duration, parse_duration, |value| write_duration(*value));
 as_text!(
-    /// A length of time, as in `500ms`.
-    duration, Duration, parse_duration, |value| write_duration(*value)
-);
-as_text!(
-    /// A length of time, or `none`.
-    optional_duration, Option<Duration>,
+    optional_duration,
+    Option<Duration>,
     |text| if text == NONE { Ok(None) } else { parse_duration(text).map(Some) },
     |value| value.map_or(NONE.to_owned(), write_duration)
 );
+as_text!(size, u64, parse_size, |value| write_size(*value));
 as_text!(
-    /// A number of bytes, as in `64 MiB`.
-    size, u64, parse_size, |value| write_size(*value)
-);
-as_text!(
-    /// A number of bytes, or `none`.
-    optional_size, Option<u64>,
+    optional_size,
+    Option<u64>,
     |text| if text == NONE { Ok(None) } else { parse_size(text).map(Some) },
     |value| value.map_or(NONE.to_owned(), write_size)
 );
 
 as_text!(
-    /// A path; empty stands for none.
+    /// A path; empty text means none.
     path, Option<PathBuf>,
     |text| Ok(Some(text).filter(|text| !text.is_empty()).map(PathBuf::from)),
     |value| value.as_ref().map_or(String::new(), |path| path.to_string_lossy().into_owned())
 );
 
 as_text!(
-    /// A text; empty stands for none.
+    /// A text; an empty one means none.
     optional, Option<String>,
     |text| Ok(Some(text.to_owned()).filter(|text| !text.is_empty())),
     |value| value.clone().unwrap_or_default()
 );
 
-/// A node's id; 0 stands for none.
+/// A node's id; 0 means none.
 pub mod id {
     use serde::{Deserialize, Deserializer, Serializer};
 
-    /// Reads it.
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
         Ok(Some(u64::deserialize(from)?).filter(|id| *id != 0))
     }
 
-    /// Writes it.
     pub fn serialize<S: Serializer>(value: &Option<u64>, to: S) -> Result<S::Ok, S::Error> {
         to.serialize_u64(value.unwrap_or(0))
     }

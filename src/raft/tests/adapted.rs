@@ -1,14 +1,15 @@
-//! openraft's storage test-suite on the real state machine and the real log store, through an
-//! adapter. What is adapted, and why:
+//! openraft's storage test suite on the real state machine and the real log store, through an
+//! adapter. All cases run unchanged except these:
 //!
-//! | case of the suite | what the adapter does |
-//! |---|---|
-//! | `snapshot_meta`, `transfer_snapshot` build a snapshot and expect it at what is applied; ours answers with the durable checkpoint record | a build is preceded by a checkpoint |
-//! | `transfer_snapshot` expects no snapshot before the first build; ours is a view of whatever is applied, once consensus is built | the first build opens the views |
-//! | `transfer_snapshot` hands what one machine gives straight to another; ours goes through a transport | installing a view receives it through the real sink first |
-//! | `purge_logs_upto_0`, `_5`, `_20`, `append_to_log`, `try_get_log_entry`, `get_log_id`, `get_log_state`, `last_id_in_log`, `get_initial_state_log_ids`, `_re_apply_committed`, `_membership_from_log_insm_is_smaller`, `_last_log_lt_sm` purge with no checkpoint; ours refuses to purge beyond the checkpoint record | a purge is preceded by moving the limit that the record sets |
-//!
-//! All other cases run as they are.
+//! - `snapshot_meta` and `transfer_snapshot` expect a new snapshot to cover all applied entries.
+//!   Ours covers the durable checkpoint record. So the adapter makes a checkpoint before each
+//!   build.
+//! - `transfer_snapshot` expects no snapshot before the first build. Ours is a view of the applied
+//!   state. So the first build opens the views.
+//! - `transfer_snapshot` hands a snapshot directly to another machine. Ours needs a transfer. So
+//!   the adapter first receives the view through the real sink.
+//! - Many cases about the log purge without a checkpoint, which the real log refuses. So the
+//!   adapter first moves the purge limit.
 
 use std::fmt::Debug;
 use std::io;
@@ -32,12 +33,11 @@ use super::super::machine::{Machine, purge};
 use super::super::snapshot::{PageRange, SnapshotHandle, SnapshotOffer, SnapshotSink};
 use super::super::types::*;
 use super::super::view::IncomingSink;
-use crate::base::{DatabaseName, Env, Executor};
-use crate::disk::FakeDisk;
-use crate::log::{Log, LogId, LogOptions};
-use crate::pages::Catalog;
+use quire_base::{DatabaseName, Env, Executor};
+use quire_fake_disk::FakeDisk;
+use quire_store::log::{Log, LogId, LogOptions};
+use quire_store::pages::Catalog;
 
-/// The real machine, adapted.
 #[derive(Clone)]
 struct Adapted {
     machine: Machine,
@@ -106,7 +106,6 @@ impl RaftStateMachine<TypeConfig> for Adapted {
     }
 }
 
-/// The real log store, adapted.
 #[derive(Clone)]
 struct AdaptedLog {
     store: LogStore,
@@ -222,7 +221,7 @@ fn machine_on(disk: &FakeDisk) -> (Adapted, Log) {
     (Adapted { machine, catalog }, log)
 }
 
-/// Entries that create databases, from 1 on.
+/// Entries that create databases, from index 1 on.
 fn entries(names: &[&str]) -> Vec<RaftEntry> {
     let entry = |(index, name): (u64, &&str)| RaftEntry {
         log_id: raft_log_id(LogId { term: 1, index }),
@@ -236,8 +235,8 @@ async fn apply(machine: &mut Adapted, entries: Vec<RaftEntry>) {
     machine.apply(futures::stream::iter(items)).await.unwrap();
 }
 
-/// Power is cut at every call of an install, the log's included: log and checkpoint record fit
-/// together at the next start, whatever is left.
+/// Power is cut at every disk call of an install, including those of the log. At the next start log
+/// and checkpoint record always fit together.
 #[tokio::test]
 async fn a_cut_install_leaves_log_and_checkpoint_that_fit() {
     let names = ["one", "two", "three", "four", "five"];

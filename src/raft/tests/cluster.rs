@@ -1,5 +1,5 @@
-//! Three nodes in this process, talking over real connections: log, network and consensus are the
-//! real ones, the disk and the state machine are toys.
+//! Three nodes in this process with real connections. Log, network and consensus are the real ones.
+//! The disk and the state machine are test doubles.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -28,14 +28,13 @@ use super::super::peers::{PeerHandler, PeerHooks, serve};
 use super::super::snapshot::SnapshotSink;
 use super::super::types::*;
 use super::toy::{Toy, ToySink};
-use crate::base::{Env, Executor};
-use crate::disk::FakeDisk;
-use crate::log::{Log, LogOptions};
+use quire_base::{Env, Executor};
+use quire_fake_disk::FakeDisk;
+use quire_store::log::{Log, LogOptions};
 
 const CLUSTER: u64 = 0xC0FFEE;
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Counts how often a node dials.
 #[derive(Default)]
 struct CountingDialer(AtomicU64);
 
@@ -83,7 +82,7 @@ struct Node {
 }
 
 impl Node {
-    /// Starts the node from what its disk holds. The toy state machine is rebuilt from the log.
+    /// Starts the node from the content of its disk. Rebuilds the state machine from the log.
     async fn start(&mut self) {
         let listener = TcpListener::bind(self.address).await.unwrap();
         self.address = listener.local_addr().unwrap();
@@ -139,7 +138,6 @@ impl Node {
         self.running.as_ref().unwrap().toy.0.lock().content.clone()
     }
 
-    /// Ends the node without a word to the others.
     async fn kill(&mut self) {
         let mut running = self.running.take().unwrap();
         running.serving.shutdown().await;
@@ -168,7 +166,7 @@ impl Cluster {
         Cluster { nodes }
     }
 
-    /// The index of the node that leads, as soon as one does and takes writes.
+    /// Waits for a node that leads and accepts writes. Returns its index.
     async fn leader(&self) -> usize {
         let started = Instant::now();
         while started.elapsed() < PATIENCE {
@@ -185,7 +183,7 @@ impl Cluster {
         panic!("no leader");
     }
 
-    /// Writes numbered commands, without waiting for one before the next; all must succeed.
+    /// Writes numbered commands without waiting in between. All must succeed.
     async fn write(&self, leader: usize, numbers: std::ops::Range<u64>) {
         let raft = self.nodes[leader].raft();
         let term = leading_term(&raft.metrics().borrow_watched()).unwrap();
@@ -202,7 +200,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until all running nodes have applied the same as `index`.
+    /// Waits until all running nodes have applied the same as node `index`.
     async fn settle(&self, index: usize) {
         let expected = self.nodes[index].content();
         let started = Instant::now();
@@ -247,7 +245,7 @@ async fn writes_go_on_without_a_follower_which_catches_up() {
     assert_eq!(network.room_bytes(id), Some(1 << 30));
     let address = cluster.nodes[follower].address.to_string();
     let body = Bytes::from_static(b"hello");
-    let answer = network.call(id, &address, Question::There, body.clone(), PATIENCE).await.unwrap();
+    let answer = network.call(id, &address, Question::Ping, body.clone(), PATIENCE).await.unwrap();
     assert_eq!(answer, body);
     cluster.stop().await;
 }
@@ -263,7 +261,7 @@ async fn writes_come_back_after_the_leader_is_killed() {
     println!("writes came back after {:?}", killed.elapsed());
     assert_ne!(next, leader);
     cluster.write(next, 500..1000).await;
-    // The old leader comes back at once, as an upstart would; it does not lead its old term.
+    // The old leader restarts at once. It must not lead its old term.
     cluster.nodes[leader].start().await;
     assert_eq!(leading_term(&cluster.nodes[leader].raft().metrics().borrow_watched()), None);
     cluster.write(next, 1000..1100).await;
@@ -272,7 +270,7 @@ async fn writes_come_back_after_the_leader_is_killed() {
     cluster.stop().await;
 }
 
-/// What [`leading_term`] is for: a leader that restarts before anybody else leads.
+/// A restarted leader does not lead, even if no other node leads; see [`leading_term`].
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restarted_leader_does_not_go_on_in_its_term() {
     let mut cluster = Cluster::start().await;
@@ -303,7 +301,7 @@ async fn leadership_is_handed_over() {
     let wait = cluster.nodes[target].raft().wait(Some(PATIENCE));
     wait.state(ServerState::Leader, "handed over").await.unwrap();
     println!("handed over in {:?}", started.elapsed());
-    // It takes writes when a quorum has heard of it.
+    // The new leader accepts writes after a quorum has answered.
     assert_eq!(cluster.leader().await, target);
     println!("writes in {:?}", started.elapsed());
     cluster.write(target, 200..400).await;
@@ -337,13 +335,13 @@ async fn a_follower_behind_the_log_gets_a_snapshot() {
     cluster.stop().await;
 }
 
-/// A leader whose followers were both gone used a whole processor and more: where a connection is
-/// refused at once, openraft begins a replication stream anew at once, for its own pause is in the
-/// stream of requests, which nobody has read.
+/// A leader without followers used more than one processor. The followers' addresses refused
+/// connections at once. openraft then opened the next replication stream. openraft's own pause is
+/// in the stream of requests, which had not been read.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_followers_dials_them_now_and_then() {
-    /// Pauses end at 400 ms, and heartbeats come every 100 ms: less than 15 a second to each of
-    /// two. Without a pause there were thousands.
+    /// Pauses grow to 400 ms, and heartbeats come every 100 ms. That makes fewer than 15 dials a
+    /// second to each of two followers. Without a pause there were thousands.
     const DIALS_MAX: u64 = 60;
     let mut cluster = Cluster::start().await;
     let leader = cluster.leader().await;
@@ -352,11 +350,11 @@ async fn a_leader_without_followers_dials_them_now_and_then() {
         cluster.nodes[other].kill().await;
     }
     let dialed = &cluster.nodes[leader].running.as_ref().unwrap().dialer.0;
-    // Both streams have failed.
+    // Waits until both streams have failed.
     let started = Instant::now();
     let before = dialed.load(Ordering::Relaxed);
     while dialed.load(Ordering::Relaxed) < before + 4 {
-        assert!(started.elapsed() < PATIENCE, "nobody was dialed");
+        assert!(started.elapsed() < PATIENCE, "no follower was dialed");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     let (before, started) = (dialed.load(Ordering::Relaxed), Instant::now());
@@ -368,7 +366,7 @@ async fn a_leader_without_followers_dials_them_now_and_then() {
     cluster.stop().await;
 }
 
-/// Prints what replication costs here, without a disk: `cargo test --release -- --ignored`.
+/// Prints the cost of replication without a disk: `cargo test --release -- --ignored`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a measurement"]
 async fn measure_replication() {

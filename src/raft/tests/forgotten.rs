@@ -1,35 +1,34 @@
-//! The rule for a member that forgot what it promised, as a bounded model: three voters, of which one
-//! is started once from an older copy of itself, and every order of their steps. Two leaders in one
-//! term, a leader without an acknowledged entry, and two different entries at one place are
-//! violations. Messages are not modelled: an answer comes at once or never.
+//! Bounded model of the rule for a member that forgot its promises. One of three voters is started
+//! once from an older copy of itself. The test goes through every order of steps. Violations are
+//! two leaders in one term, a leader without an acknowledged entry, and two different entries at
+//! one index. Messages are not modelled: an answer comes at once or never.
 
 use std::collections::{HashSet, VecDeque};
 
 const NODES: usize = 3;
 
-/// The one that is started from a copy.
 const COPIED: usize = 2;
 
 const TERMS_MAX: u8 = 2;
 const ENTRIES_MAX: usize = 4;
 
-/// What the copy does until it is known to have all.
+/// Behaviour of the copy until it is known to have all entries.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Rule {
-    /// As if nothing had happened.
+    /// The copy votes and acknowledges as before.
     GoesOn,
-    /// It acknowledges, and neither votes nor asks for votes until it has the leader's log.
+    /// The copy acknowledges. It neither votes nor asks for votes until it has the leader's log.
     Acknowledges,
-    /// It says nothing until its vote is taken away, and votes again when it has caught up.
+    /// The copy does nothing until its vote is removed. It votes again when it has caught up.
     Silent,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 enum What {
-    /// A leader's first entry.
+    /// First entry of a leader.
     Blank,
     Write,
-    /// The voters from here on, as bits.
+    /// New set of voters, as bits.
     Voters(u8),
 }
 
@@ -43,9 +42,9 @@ struct Entry {
 enum Role {
     #[default]
     Follows,
-    /// With the votes it has, as bits.
+    /// Received votes, as bits.
     Campaigns(u8),
-    /// With the entries that each node has acknowledged.
+    /// Number of entries that each node has acknowledged.
     Leads([u8; NODES]),
 }
 
@@ -66,7 +65,7 @@ struct World {
     copy: Option<Node>,
     copied: bool,
     written: bool,
-    /// What was committed, and in which term.
+    /// Committed entries, each with the term of its commit.
     done: Vec<(Entry, u8)>,
     leaders: [Option<usize>; TERMS_MAX as usize + 1],
 }
@@ -96,7 +95,7 @@ impl Node {
 }
 
 impl World {
-    /// Node `i` leads if it has the votes. Its error is a violation.
+    /// Makes node `i` the leader if it has enough votes. An error is a violation.
     fn count_votes(&mut self, i: usize) -> Result<(), String> {
         let Role::Campaigns(votes) = self.nodes[i].role else { return Ok(()) };
         if !self.nodes[i].is_majority(votes) {
@@ -117,7 +116,7 @@ impl World {
         Ok(())
     }
 
-    /// The leader `i` commits what a majority has acknowledged.
+    /// Lets the leader `i` commit the entries that a majority has acknowledged.
     fn commit(&mut self, i: usize) -> Result<bool, String> {
         let node = &self.nodes[i];
         let Role::Leads(acknowledged) = node.role else { return Ok(false) };
@@ -146,7 +145,6 @@ impl World {
         Ok(true)
     }
 
-    /// All that may happen next.
     fn steps(&self, rule: Rule) -> Vec<Result<World, String>> {
         let mut next = Vec::new();
         let mut step = |change: &dyn Fn(&mut World) -> Result<bool, String>| {
@@ -232,7 +230,7 @@ impl World {
         true
     }
 
-    /// The leader takes the vote of the copy while it is silent, and gives it back when it has all.
+    /// Lets the leader remove the vote of the silent copy, or return it after catching up.
     fn change_voters(&mut self, i: usize) -> bool {
         let silent = self.nodes[COPIED].silent;
         let node = &mut self.nodes[i];
@@ -262,7 +260,7 @@ impl World {
     }
 }
 
-/// Goes through all worlds; the first violation, or how many there are.
+/// Goes through all states. Returns their number, or the first violation.
 fn explore(rule: Rule) -> Result<usize, String> {
     let mut seen = HashSet::from([World::default()]);
     let mut queue = VecDeque::from([World::default()]);
@@ -277,8 +275,8 @@ fn explore(rule: Rule) -> Result<usize, String> {
     Ok(seen.len())
 }
 
-/// A directory restored from a backup voted and acknowledged as if it had never been away: two leaders
-/// in one term, and acknowledged rows lost.
+/// A directory restored from a backup voted and acknowledged as before. One term had two leaders,
+/// and acknowledged rows were lost.
 #[test]
 fn a_member_that_forgot_is_silent_until_its_vote_is_taken_away() {
     assert!(explore(Rule::GoesOn).is_err());

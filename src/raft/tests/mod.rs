@@ -1,5 +1,5 @@
-//! Tests of the parts together: pipelines and transfers over pipes, the storage test-suite, and
-//! clusters in this process over real connections.
+//! Tests of several parts together: transfers over pipes, the storage test suite, and clusters in
+//! this process.
 
 mod adapted;
 mod cluster;

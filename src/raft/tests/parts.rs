@@ -1,5 +1,5 @@
-//! Deltas in parts, through the state machine: equal to whole ones, interleaved, cut off by a
-//! rewind or a new term, replayed after a power cut.
+//! Deltas in parts, through the state machine. The result must equal that of whole deltas. Parts
+//! are interleaved, cut off by a rewind or a new term, and replayed after a power cut.
 
 use std::sync::Arc;
 
@@ -11,20 +11,18 @@ use super::super::command;
 use super::super::holds::PurgeHolds;
 use super::super::machine::Machine;
 use super::super::types::*;
-use crate::base::{DatabaseId, DatabaseName, Env, Executor, Randomness, SplitMix, limits};
-use crate::disk::FakeDisk;
-use crate::log::{Log, LogId, LogOptions};
-use crate::pages::delta::DeltaHeader;
-use crate::pages::encoded::Parts;
-use crate::pages::store::{Place, Point, Resolution, Waiting};
-use crate::pages::{Catalog, Freeze, Part, Store};
+use quire_base::{DatabaseId, DatabaseName, Env, Executor, Randomness, SplitMix, limits};
+use quire_fake_disk::FakeDisk;
+use quire_store::log::{Log, LogId, LogOptions};
+use quire_store::pages::{
+    Catalog, DeltaHeader, Freeze, Part, Parts, Place, Point, Resolution, Store, Waiting,
+};
 
 const PAGE: usize = 4096;
 
-/// Pages of a transaction that goes in several parts.
+/// Pages of a transaction that needs several parts.
 const MANY: u32 = 1600;
 
-/// One replica: its disk, its databases, its state machine.
 struct Replica {
     disk: FakeDisk,
     catalog: Arc<Catalog>,
@@ -34,7 +32,7 @@ struct Replica {
 impl Replica {
     fn on(disk: FakeDisk) -> Replica {
         let catalog = Arc::new(Catalog::open(Arc::new(disk.clone())).unwrap());
-        // What is applied is handed over by the test; the log has a disk of its own.
+        // The test itself applies the entries. The log has a separate disk.
         let log_disk = Arc::new(FakeDisk::unrecorded());
         let log = Log::open(log_disk, Executor::Inline, LogOptions::default()).unwrap();
         let holds = PurgeHolds::new(Env::real().clock);
@@ -51,7 +49,7 @@ impl Replica {
         self.machine.apply_entry(entry).unwrap().outcomes
     }
 
-    /// Applies what comes after the checkpoint record, as a start does.
+    /// Applies the entries after the checkpoint record, as a start does.
     fn replay(&self, log: &[RaftEntry]) {
         let from = self.catalog.recorded().last.map_or(0, |last| last.index + 1);
         for entry in log.iter().filter(|entry| entry.log_id.index >= from) {
@@ -60,7 +58,6 @@ impl Replica {
     }
 }
 
-/// The log so far, and the term in which it goes on.
 struct History {
     log: Vec<RaftEntry>,
     term: u64,
@@ -83,9 +80,9 @@ impl History {
     }
 }
 
-type NodeIdOf = crate::base::NodeId;
+type NodeIdOf = quire_base::NodeId;
 
-/// Two replicas with the databases 1 and 2, the first of which leads in term 1.
+/// Two replicas with the databases 1 and 2. The first replica leads in term 1.
 fn pair(history: &mut History) -> [Replica; 2] {
     let replicas = [FakeDisk::unrecorded(), FakeDisk::new()].map(Replica::on);
     let entries = [
@@ -104,8 +101,7 @@ fn pair(history: &mut History) -> [Replica; 2] {
     replicas
 }
 
-/// Executes a transaction that fills `pages` pages, from `first` on, and makes the database
-/// `page_count` pages long.
+/// Executes a transaction that fills `pages` pages, from `first` on. It leaves `page_count` pages.
 fn execute(store: &Arc<Store>, first: u32, pages: u32, page_count: u32, seed: u64) -> Waiting {
     let random = SplitMix::new(seed);
     let snapshot = store.snapshot_head().unwrap();
@@ -120,12 +116,12 @@ fn execute(store: &Arc<Store>, first: u32, pages: u32, page_count: u32, seed: u6
     content[16..21].copy_from_slice(&[0x10, 0, 1, 1, 0]);
     content[28..32].copy_from_slice(&page_count.to_be_bytes());
     write.write(1, &content).unwrap();
-    write.announce().unwrap();
+    write.take_page_count_from_header().unwrap();
     let frozen = store.freeze(&snapshot, &write).unwrap().unwrap();
     store.publish(frozen).1
 }
 
-/// The next entry of a database; `None` when there is nothing to append.
+/// Next entry of a database; `None` when there is nothing to append.
 fn next_entry(history: &mut History, store: &Store) -> Option<RaftEntry> {
     let outgoing = store.take_outgoing()?;
     let command = match outgoing.part {
@@ -140,7 +136,7 @@ fn next_entry(history: &mut History, store: &Store) -> Option<RaftEntry> {
     Some(history.command(command))
 }
 
-/// Appends and applies everything that `leader` has to propose, databases in turn.
+/// Appends and applies all deltas that `leader` has to propose, from each database in turn.
 fn commit_all(history: &mut History, replicas: &[Replica], leader: usize) -> Vec<Outcome> {
     let mut outcomes = Vec::new();
     loop {
@@ -156,7 +152,7 @@ fn commit_all(history: &mut History, replicas: &[Replica], leader: usize) -> Vec
     }
 }
 
-/// Applies an entry everywhere; all must come to the same.
+/// Applies an entry on all replicas. All outcomes must be equal.
 fn apply_all(replicas: &[Replica], entry: &RaftEntry) -> Vec<Outcome> {
     let mut all = replicas.iter().map(|replica| replica.apply(entry));
     let first = all.next().unwrap();
@@ -195,7 +191,7 @@ fn a_large_delta_goes_in_parts_that_are_the_whole() {
     };
     assert!(parts.count() > 4);
     let bytes = whole(&parts);
-    let header = DeltaHeader::decode(&mut crate::codec::Reader::new(&bytes)).unwrap();
+    let header = DeltaHeader::decode(&mut quire_base::codec::Reader::new(&bytes)).unwrap();
     let place = Place { index: 9, ordinal: 1 };
     for replica in &replicas {
         replica.store(1).apply(&header, &bytes, place).unwrap();
@@ -209,7 +205,7 @@ fn a_small_delta_of_many_pages_keeps_its_images_in_a_file() {
     let mut history = History::new();
     let replicas = pair(&mut history);
     let leader = replicas[0].store(1);
-    // 40 MB of zeros that growth brings, and the first page.
+    // The database grows by 40 MB of zeros, and the first page changes.
     let pages = 10_000;
     drop(execute(&leader, 1, 1, pages, 1));
     commit_all(&mut history, &replicas, 0);
@@ -225,7 +221,7 @@ fn a_small_delta_of_many_pages_keeps_its_images_in_a_file() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(6))]
 
-    /// Transactions of any size on two databases, their parts in turn, checkpoints anywhere.
+    /// Transactions of any size on two databases, with interleaved parts and any checkpoints.
     #[test]
     fn interleaved_parts_leave_equal_stores(
         steps in prop::collection::vec((1_u64..3, 1_u32..2000, 1_u32..2500, any::<bool>()), 1..5),
@@ -235,7 +231,7 @@ proptest! {
         let replicas = pair(&mut history);
         for (n, (id, first, pages, checkpoint)) in (0..).zip(steps) {
             let leader = replicas[0].store(id);
-            // It may also cut the database.
+            // The transaction may also shorten the database.
             drop(execute(&leader, first + 1, pages, first + pages, seed.wrapping_add(n)));
             if checkpoint {
                 commit_all(&mut history, &replicas, 0);
@@ -251,7 +247,7 @@ proptest! {
     }
 }
 
-/// While parts are gathered the record stays before the first; the other database goes on.
+/// While parts are gathered, the record stays before the first part. The other database continues.
 #[test]
 fn the_record_waits_for_the_last_part() {
     let mut history = History::new();
@@ -267,9 +263,9 @@ fn the_record_waits_for_the_last_part() {
         assert_eq!(covered.last.unwrap().index + 1, first.log_id.index);
         assert!(!replica.store(2).is_dirty(), "it is folded all the same");
     }
-    // A restart in the middle: the stage is made anew, nothing is applied twice.
+    // After a restart in the middle, the parts are gathered again. Nothing is applied twice.
     let [leader, follower] = replicas;
-    let follower = Replica::on(follower.disk.cut(crate::disk::Cut::Lose));
+    let follower = Replica::on(follower.disk.cut(quire_fake_disk::Cut::Lose));
     assert_eq!(follower.catalog.applied().last.unwrap().index + 1, first.log_id.index);
     follower.replay(&history.log);
     let replicas = [leader, follower];
@@ -281,7 +277,7 @@ fn the_record_waits_for_the_last_part() {
     assert_equal(&replicas);
 }
 
-/// The leader has dropped it, yet all parts are in the log: it is patched from its own parts.
+/// The leader has dropped the transaction, but applies all its parts from the log.
 #[test]
 fn a_rewind_in_the_middle_of_parts_that_are_committed_all_the_same() {
     let mut history = History::new();
@@ -302,9 +298,9 @@ fn a_rewind_in_the_middle_of_parts_that_are_committed_all_the_same() {
     assert_equal(&replicas);
 }
 
-/// A new leader's first entry discards what was gathered; so does a delta that comes between.
+/// The first entry of a new leader discards the gathered parts. So does another delta.
 #[test]
-fn parts_that_nobody_finishes_are_discarded_by_all() {
+fn unfinished_parts_are_discarded_by_all() {
     let mut history = History::new();
     let replicas = pair(&mut history);
     let leader = replicas[0].store(1);
@@ -320,7 +316,7 @@ fn parts_that_nobody_finishes_are_discarded_by_all() {
     assert!(replicas.iter().all(|replica| replica.store(1).stage().is_none()));
     assert_eq!(resolved(waiting), Some(Resolution::Dropped { proposed: true }));
 
-    // The other one leads: its delta begins, a stray part of the old one comes between.
+    // The other replica leads. After its first part comes a late part of the old delta.
     replicas[1].store(1).open_slot(2);
     let waiting = execute(&replicas[1].store(1), 2, MANY, MANY + 1, 9);
     let first = next_entry(&mut history, &replicas[1].store(1)).unwrap();
@@ -333,7 +329,7 @@ fn parts_that_nobody_finishes_are_discarded_by_all() {
     assert_eq!(apply_all(&replicas, &next), [Outcome::Refused]);
     assert!(matches!(resolved(waiting), Some(Resolution::Dropped { .. })));
 
-    // And again, from the start.
+    // A second attempt succeeds.
     replicas[1].store(1).open_slot(2);
     drop(execute(&replicas[1].store(1), 2, MANY, MANY + 1, 9));
     let outcomes = commit_all(&mut history, &replicas, 1);
@@ -344,7 +340,7 @@ fn parts_that_nobody_finishes_are_discarded_by_all() {
     assert_eq!(late.store(1).verify().unwrap(), replicas[0].store(1).applied());
 }
 
-/// Said by the leader when it will not send the others.
+/// The leader sends a discard when it will not send the other parts.
 #[test]
 fn a_discarded_delta_holds_back_no_record() {
     let mut history = History::new();
@@ -363,8 +359,8 @@ fn a_discarded_delta_holds_back_no_record() {
     }
 }
 
-/// Power cuts while parts are gathered, folded and replayed: every one opens and comes to the
-/// same, from what its record says.
+/// Power cuts while parts are gathered, folded and replayed. Every replica opens and reaches the
+/// same state from its checkpoint record.
 #[test]
 fn power_cuts_over_staging_and_checkpoints() {
     let mut history = History::new();
@@ -400,7 +396,7 @@ fn power_cuts_over_staging_and_checkpoints() {
         let cut = follower.disk.after_cut(random.next_u64() % (calls + 1), seed);
         let again = Replica::on(cut);
         let log = &history.log;
-        // Cut again while it replays.
+        // The power is cut again during the replay.
         let half = again.disk.calls();
         again.replay(&log[..log.len() - 2]);
         again.catalog.checkpoint().unwrap();

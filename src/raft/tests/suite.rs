@@ -1,5 +1,5 @@
-//! openraft's storage test-suite on the log store. The suite purges without any checkpoint, so
-//! the log's purge limit is lifted for it; nothing else is adapted.
+//! openraft's storage test suite on the log store. The suite purges without a checkpoint, so the
+//! log's purge limit is lifted. Nothing else is adapted.
 
 use std::sync::Arc;
 
@@ -12,10 +12,9 @@ use openraft::{EntryPayload, StorageError};
 use super::super::log_store::LogStore;
 use super::super::types::*;
 use super::toy::Toy;
-use crate::base::Executor;
-use crate::disk::FakeDisk;
-use crate::disk::fake::Fault;
-use crate::log::{Log, LogId, LogOptions, Vote};
+use quire_base::Executor;
+use quire_fake_disk::{FakeDisk, Fault};
+use quire_store::log::{Log, LogId, LogOptions, Vote};
 
 struct Builder(Executor, LogOptions);
 
@@ -27,7 +26,7 @@ impl StoreBuilder<TypeConfig, LogStore, Toy> for Builder {
     }
 }
 
-/// With threads and without, and where nothing is held in memory.
+/// The suite runs with threads, without threads, and without a cache.
 #[tokio::test]
 async fn the_storage_test_suite_passes() {
     let uncached = LogOptions { segment_bytes: 64 << 10, cache_bytes_max: 0, covered: None };
@@ -55,7 +54,7 @@ async fn append(store: &mut LogStore, entries: Vec<RaftEntry>) {
     told.await.unwrap().unwrap();
 }
 
-/// Reads are bounded by bytes, and streams go on from page to page.
+/// Reads are bounded by bytes, and streams continue from page to page.
 #[tokio::test]
 async fn big_entries_are_read_in_pages() {
     let executor = Executor::Threads;
@@ -73,9 +72,9 @@ async fn big_entries_are_read_in_pages() {
     assert_eq!(indices, (3..count).collect::<Vec<_>>());
 }
 
-/// The log of a follower could not be written any more, and the entries that came after that were
-/// refused. The cluster committed them meanwhile, and openraft had the state machine apply them: the
-/// stream was empty, and they counted as applied, which a read that waited for them went by.
+/// The log of a follower failed and refused later entries. The cluster committed them, and openraft
+/// had the state machine apply them. The stream was empty, so they counted as applied. A read that
+/// waited for them did not see them.
 #[tokio::test]
 async fn what_a_failed_log_refused_is_not_streamed_as_if_it_were_nothing() {
     let disk = FakeDisk::unrecorded();
@@ -94,8 +93,8 @@ async fn what_a_failed_log_refused_is_not_streamed_as_if_it_were_nothing() {
     assert_eq!(whole.into_iter().filter(|entry| entry.is_ok()).count(), 3);
 }
 
-/// A leader that had lost committed entries had its followers drop them, too: acknowledged rows were gone, and no
-/// log said so.
+/// A leader that had lost committed entries made its followers drop them too. Acknowledged rows
+/// were gone, and no log said so.
 #[tokio::test]
 async fn committed_entries_are_not_dropped_for_a_leader_that_lost_them() {
     let disk = Arc::new(FakeDisk::unrecorded());
@@ -111,7 +110,7 @@ async fn committed_entries_are_not_dropped_for_a_leader_that_lost_them() {
     assert_eq!(log.state().last, Some(LogId { term: 1, index: 2 }));
 }
 
-/// A stream bounded by a leader ends when there is another vote.
+/// A stream that belongs to one leader ends when there is another vote.
 #[tokio::test]
 async fn a_new_vote_ends_a_stream_of_the_old_leader() {
     let executor = Executor::Threads;

@@ -1,5 +1,5 @@
-//! A state machine for tests: it remembers the bytes of all commands, one after the other. Its
-//! snapshots go through the real transport, as one database of that content.
+//! State machine for tests: it stores the bytes of all commands, one after the other. Its snapshots
+//! use the real transfer, as one database with that content.
 
 use std::io;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 
 use super::super::snapshot::*;
 use super::super::types::*;
-use crate::base::DatabaseId;
+use quire_base::DatabaseId;
 
 const PAGE_BYTES: usize = 512;
 
@@ -145,7 +145,6 @@ impl SnapshotSource for ToySource {
     }
 }
 
-/// Takes every page.
 #[derive(Default)]
 pub struct ToySink {
     len: usize,

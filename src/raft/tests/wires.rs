@@ -1,4 +1,4 @@
-//! Both sides of the peer protocol over pipes in memory, with consensus played by the test.
+//! Both sides of the peer protocol over pipes in memory. The test plays the part of consensus.
 
 use std::collections::HashMap;
 use std::io;
@@ -24,20 +24,20 @@ use super::super::frames::{Channel, PREAMBLE};
 use super::super::lease::LeaseGuard;
 use super::super::messages::{Refusal, Request};
 use super::super::network::Network;
-use super::super::peers::{PeerHandler, PeerHooks, RaftDoor, Stopped, serve};
+use super::super::peers::{PeerHandler, PeerHooks, PeerRaft, Stopped, serve};
 use super::super::snapshot::*;
 use super::super::transfer;
 use super::super::types::*;
-use crate::base::{DatabaseId, Env, Executor, MemberInfo, Role};
-use crate::disk::FakeDisk;
-use crate::log::{Log, LogId, LogOptions, Vote};
+use quire_base::{DatabaseId, Env, Executor, MemberInfo, Role};
+use quire_fake_disk::FakeDisk;
+use quire_store::log::{Log, LogId, LogOptions, Vote};
 
 const CLUSTER: u64 = 77;
 
-/// The beginning of a command that the receiver does not know.
+/// Beginning of a command that the receiver does not know.
 const UNKNOWN: &[u8] = b"from next year";
 
-/// Answers appends when it is told to.
+/// Answers appends at once, or when the test says so.
 #[derive(Default)]
 struct Door {
     handed: Mutex<Vec<u64>>,
@@ -45,7 +45,7 @@ struct Door {
     installed: Mutex<Option<Vec<u8>>>,
 }
 
-impl RaftDoor for Door {
+impl PeerRaft for Door {
     fn append(&self, request: AppendRequest) -> BoxFuture<'static, Result<AppendAnswer, Stopped>> {
         let index = request.entries.first().map_or(0, |entry| entry.log_id.index);
         self.handed.lock().push(index);
@@ -82,7 +82,7 @@ impl RaftDoor for Door {
     }
 }
 
-/// What a receiver keeps between attempts.
+/// Pages that a receiver keeps between attempts.
 type Incoming = Arc<Mutex<HashMap<(DatabaseId, u32), Vec<u8>>>>;
 
 #[derive(Default)]
@@ -136,7 +136,7 @@ fn handler(node: u64, cluster: u64, fresh: bool) -> (Arc<PeerHandler>, Arc<Door>
     (Arc::new(handler), door, hooks)
 }
 
-/// Dials a handler in this process. Streams can be cut after a number of bytes.
+/// Connects to a handler in this process. Can cut a stream after a number of bytes.
 struct Pipes {
     handler: Arc<PeerHandler>,
     buffer_bytes: usize,
@@ -218,7 +218,7 @@ async fn appends_flow_without_waiting_and_answers_come_in_order() {
     let mut answers = Box::pin(client.session(input).await.unwrap());
     let mut next = 1;
     while next <= 200 {
-        // Nothing is answered until as many are under way as may be.
+        // No append is answered before the largest allowed number is in flight.
         let due = (next + 63).min(200) as usize;
         while door.handed.lock().len() < due {
             let _ = tokio::time::timeout(Duration::from_millis(1), answers.next()).await;
@@ -226,7 +226,7 @@ async fn appends_flow_without_waiting_and_answers_come_in_order() {
         tokio::task::yield_now().await;
         assert_eq!(door.handed.lock().len(), due);
         let held: Vec<_> = door.held.lock().as_mut().unwrap().drain(..).collect();
-        // The last one is told first: the answers are in order all the same.
+        // The last append is answered first, but the client gets the answers in order.
         let count = held.len() as u64;
         for tell in held.into_iter().rev() {
             tell.send(AppendAnswer::Success).unwrap();
@@ -242,7 +242,8 @@ async fn appends_flow_without_waiting_and_answers_come_in_order() {
     assert_eq!(room.load(Ordering::SeqCst), 4321);
 }
 
-/// A newer member sent one; it came into the log, could not be applied, and ended the node at each start.
+/// A newer member sent such a command. It entered the log, could not be applied, and ended the node
+/// at each start.
 #[tokio::test]
 async fn an_unknown_command_does_not_come_into_the_log() {
     let (handler, door, _) = handler(2, CLUSTER, true);
@@ -281,12 +282,12 @@ async fn a_dropped_session_leaves_the_connection_usable() {
 }
 
 #[tokio::test]
-async fn a_connection_that_broke_idle_is_opened_anew() {
+async fn a_connection_that_broke_idle_is_opened_again() {
     let (handler, ..) = handler(2, CLUSTER, true);
     let pipes = Pipes::to(&handler);
     let (mut client, _) = client(&pipes);
     for round in 1..=3u64 {
-        // Preamble, hello and one append pass; a little later the pipe ends.
+        // The pipe passes the preamble, the hello and one append. It ends a little later.
         *pipes.cut_after.lock() = Some(8 + 55 + 103);
         let input = stream::iter([append_of(round, 10)]);
         let answers: Vec<_> = client.session(input).await.unwrap().collect().await;
@@ -352,16 +353,15 @@ fn listed(id: u64, role: Role) -> MemberInfo {
     MemberInfo { id, address: "pipe".to_owned(), role }
 }
 
-/// Node 1, which knows another member.
 fn member_knowing(id: u64, role: Role) -> Arc<Identity> {
     let identity = Identity::new(1, CLUSTER);
     identity.learn(&[listed(id, role)]);
     identity
 }
 
-/// A voter lost its data and came back under its id: whoever dialed it made it join the cluster,
-/// and then it gave its vote a second time. Nothing but being sent the log makes a node join, and
-/// nobody that is known as a voter joins.
+/// A voter lost its data and returned with the same id. Any connection made it join the cluster,
+/// and it voted a second time. Now only appends and snapshots make a node join, and never a known
+/// voter.
 #[tokio::test]
 async fn a_node_without_a_cluster_neither_votes_nor_joins_as_a_voter() {
     let (handler, door, _) = handler(2, 0, true);
@@ -392,7 +392,7 @@ async fn a_node_without_a_cluster_neither_votes_nor_joins_as_a_voter() {
     let spare = member_knowing(2, Role::Spare);
     assert!(connect(&dialer, &spare, 2, "pipe", Channel::Append).await.is_ok());
     assert_eq!(handler.identity.cluster(), CLUSTER);
-    assert!(connect(&dialer, &voter, 2, "pipe", Channel::Requests).await.is_ok(), "promoted");
+    assert!(connect(&dialer, &voter, 2, "pipe", Channel::Requests).await.is_ok(), "it votes now");
     assert!(door.handed.lock().is_empty());
 }
 
@@ -459,8 +459,8 @@ async fn a_restarted_node_takes_no_part_in_elections() {
     }
 }
 
-/// Anybody who could reach the port could ask for votes. A vote with the highest possible term ended
-/// every node.
+/// Any computer that reached the port could ask for votes. A vote with the highest possible term
+/// ended every node.
 #[tokio::test]
 async fn strangers_ask_for_no_votes_and_no_term_comes_from_nowhere() {
     let ask = |term| {
@@ -485,7 +485,7 @@ async fn strangers_ask_for_no_votes_and_no_term_comes_from_nowhere() {
     assert!(member.ask(ask(1000), limit).await.is_ok());
     let refused = member.ask(ask(u64::MAX), limit).await;
     assert!(
-        matches!(&refused, Err(CallError::Refused(why)) if why.reason.contains("cannot be")),
+        matches!(&refused, Err(CallError::Refused(why)) if why.reason.contains("refused term")),
         "{refused:?}"
     );
     let mut append = append_of(1, 10);
@@ -512,7 +512,7 @@ async fn a_restarted_node_asks_for_no_vote() {
     }
 }
 
-/// Pages that are a function of database and number, but for some that changed.
+/// Source of pages that are a function of database and page number.
 struct Source {
     databases: Vec<DatabaseOffer>,
     reads: AtomicU64,
@@ -658,7 +658,7 @@ async fn a_snapshot_goes_over_and_goes_on_after_a_cut() {
     let vote = transfer(&pipes, &source).await.unwrap();
     assert_eq!(vote.leader_id.term, 5);
     let received = hooks.received.load(Ordering::SeqCst);
-    // What was on its way when the first transfer was cut may come twice, no more.
+    // Only pages that were in flight at the cut may come twice.
     assert!(received <= 9041 + 8 * 1024, "{received}");
     assert!(received < 9041 + first, "{received}");
     let mut expected = Vec::new();
@@ -669,7 +669,7 @@ async fn a_snapshot_goes_over_and_goes_on_after_a_cut() {
     }
     assert!(door.installed.lock().take().unwrap() == expected);
 
-    // A follower that has it all gets no page at all.
+    // A follower that has all pages gets none.
     let before = source.reads.load(Ordering::SeqCst);
     transfer(&pipes, &source).await.unwrap();
     assert_eq!(source.reads.load(Ordering::SeqCst), before);

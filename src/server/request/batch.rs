@@ -1,11 +1,11 @@
-//! Several statements in one request: one transaction, one answer with a row for each.
+//! Batches: several statements in one request and one transaction. The answer has a row for each.
 
 use bytes::BytesMut;
 
 use super::{Client, Refusal, Served, text, values};
 use crate::server::sink::RowsSink;
 use crate::sqlite::{self, Cancel};
-use crate::wire::BatchStatement;
+use quire_client::wire::BatchStatement;
 
 impl Client {
     pub(super) async fn batch(
@@ -15,7 +15,7 @@ impl Client {
         cancel: &Cancel,
         out: &mut BytesMut,
     ) -> Result<Served, Refusal> {
-        // Whatever becomes of the statements, their request id is used up.
+        // The statements use up their request id, even if they fail.
         let request = self.request.take();
         self.check_open(database)?;
         let statements = statements.iter().map(|BatchStatement { sql, changes, params }| {
@@ -23,7 +23,7 @@ impl Client {
             Ok(sqlite::BatchStatement { sql, params, changes: *changes })
         });
         let statements = statements.collect::<Result<Vec<_>, Refusal>>()?;
-        // Operators see the first of them.
+        // Operators see only the first statement.
         self.record.begin(statements.first().map_or("", |first| &first.sql));
         let sink = RowsSink::new(true, &self.account);
         let open = self.opened(request)?;

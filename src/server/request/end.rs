@@ -1,34 +1,33 @@
-//! The end of a session's transaction without the client: others wait for it, or an operator ends
-//! it.
+//! End of a transaction by the node, because other sessions wait for it or an operator ends it.
 
 use bytes::BytesMut;
 
 use super::{Client, Refusal, Said, failure, put};
 use crate::server::sessions::Ended;
-use crate::wire::code;
+use quire_client::wire::code;
 
-/// What ends a session that an operator has ended, in the client's errors.
+/// Reason in the client's errors after an operator has ended its session.
 const BY_OPERATOR: &str = "an operator ended it";
 
 impl Client {
-    /// Waits until the open transaction has been in the way of others for too long.
+    /// Waits until other sessions have waited too long for the open transaction.
     pub async fn in_the_way(&mut self) {
         match &mut self.open {
-            Some(open) => open.session.in_the_way(open.waited).await,
+            Some(open) => open.session.blocks_others_too_long(open.waited).await,
             None => std::future::pending().await,
         }
     }
 
-    /// Rolls back the open transaction, since others have waited for it for too long.
+    /// Rolls back the open transaction, because other sessions have waited too long for it.
     pub fn expire(&mut self) {
         if let Some(open) = &mut self.open {
-            open.session.expire("it kept others waiting for too long");
+            open.session.expire("other sessions waited too long for it");
             self.record.finish(false);
         }
     }
 
-    /// Ends the session for an operator, between two requests. `interrupted`: the last one was
-    /// stopped for it. Where nothing else was left to end, the connection is to be closed.
+    /// Ends the session for an operator, between two requests. `interrupted`: the last request was
+    /// stopped for this. After `Ended::Connection`, the caller must close the connection.
     pub fn end(&mut self, interrupted: bool) -> Ended {
         let session = self.open.as_mut().map(|open| &mut open.session);
         let has_rolled_back = session.is_some_and(|session| {
@@ -42,8 +41,9 @@ impl Client {
         }
     }
 
-    /// Writes why a request failed. A client that is told "not leader" looks for the leader and opens
-    /// its database there. What it has sent ahead is refused here: it may belong to a transaction.
+    /// Writes why a request failed. After "not leader", the client opens its database on the
+    /// leader. So it is closed here. Requests that were sent ahead are refused: they may belong to
+    /// a transaction.
     pub(super) fn refuse(&mut self, refusal: &Refusal, out: &mut BytesMut) -> Said {
         if refusal.code == code::NOT_LEADER {
             self.open = self.open.take().filter(|open| open.term.is_none());
@@ -56,7 +56,7 @@ impl Client {
         Said::All
     }
 
-    /// Notes the end of a request for operators, if it has ended.
+    /// Tells the record for operators that a request has ended, unless more parts follow.
     pub(super) fn note_end(&self, said: Said) -> Said {
         if !matches!(said, Said::Part) {
             let open = self.open.as_ref();

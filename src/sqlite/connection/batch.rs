@@ -1,6 +1,6 @@
-//! Several statements as one transaction, or as a part of the open one: all are kept, or none.
+//! Batches: several statements as one transaction, or as a part of the open one.
 //!
-//! *Invariant*: after an error nothing of a batch is kept, and the error names its statement.
+//! *Invariant*: after an error nothing of the batch is kept, and the error names its statement.
 
 use rusqlite::ffi;
 
@@ -10,24 +10,22 @@ use super::{
     ValueRef, Verb, note_blocking,
 };
 
-/// Columns of a batch's answer, which has a row for each statement.
+/// Columns of the answer, which has a row for each statement.
 const COLUMNS: [Column<'static>; 2] = [
     Column { name: "last_insert_rowid", declared: None },
     Column { name: "changes", declared: None },
 ];
 
-/// A statement of a batch.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BatchStatement {
-    /// Its text.
     pub sql: String,
-    /// Its parameters. Missing ones are NULL.
+    /// Parameters. Missing ones are NULL.
     pub params: Vec<Value>,
-    /// How many rows it has to change. `None`: any number.
+    /// Number of rows that the statement must change. `None`: any number.
     pub changes: Option<u64>,
 }
 
-/// Refuses rows: a batch is run for its effect.
+/// Sink that refuses rows, since a batch returns none.
 struct NoRows;
 
 impl RowSink for NoRows {
@@ -36,13 +34,14 @@ impl RowSink for NoRows {
     }
 
     fn row(&mut self, _: &[ValueRef<'_>]) -> Result<(), SqlError> {
-        Err(SqlError::new(ffi::SQLITE_ERROR, "it answers rows, which a batch does not take"))
+        let text = "it returns rows, which a batch cannot return: run it alone";
+        Err(SqlError::new(ffi::SQLITE_ERROR, text))
     }
 }
 
 impl Connection {
-    /// Runs the statements of a batch. `sink` gets a row for each of them: `last_insert_rowid()`
-    /// afterwards, and how many rows it changed. With a `request` the batch is executed once, as in
+    /// Runs the statements of a batch. For each, `sink` gets a row with `last_insert_rowid()` and
+    /// the number of changed rows. With a `request` the batch is executed once, as in
     /// [`Connection::run_once`].
     pub fn run_batch(
         &self,
@@ -55,9 +54,9 @@ impl Connection {
         self.within_time(ran)
     }
 
-    /// As [`Connection::run_batch`] outside of a transaction, given up after a bounded number of
-    /// steps: `None`, and nothing has happened.
-    pub fn run_batch_quickly(
+    /// Runs a short batch outside of a transaction. Returns `None`, and has changed nothing, when
+    /// the batch takes too many steps.
+    pub fn try_short_batch(
         &self,
         request: Option<&Request>,
         batch: &[BatchStatement],
@@ -67,7 +66,7 @@ impl Connection {
         if !sink.begin(Delivery::Quick) {
             return None;
         }
-        self.quickly(cancel, || self.batch(request, batch, sink))
+        self.within_budget(cancel, || self.batch(request, batch, sink))
     }
 
     fn batch(
@@ -83,7 +82,7 @@ impl Connection {
                 let all = batch.iter().map(|statement| (&*statement.sql, &*statement.params));
                 self.find_or_run(request, fingerprint(all), sink, |sink| {
                     let ran = self.run_each(batch, &mut running, sink);
-                    // No transaction of the client's is open: an id does not go with a part of one.
+                    // The client has no open transaction here: an id cannot cover a part of one.
                     ran.inspect_err(|_| self.roll_back())
                 })
             }
@@ -104,7 +103,7 @@ impl Connection {
         })
     }
 
-    /// Runs one statement after the other. `running` is the number of the one that runs.
+    /// Runs one statement after the other. `running` is the number of the current one.
     fn run_each(
         &self,
         batch: &[BatchStatement],
@@ -114,7 +113,7 @@ impl Connection {
         sink.columns(Columns::listed(&COLUMNS))?;
         let mut all = Ran { wrote: true, ..Ran::default() };
         let mut number = 0;
-        // A text that is repeated is prepared once.
+        // A repeated text is prepared once.
         for same in batch.chunk_by(|one, next| one.sql == next.sql) {
             let Some(BatchStatement { sql, .. }) = same.first() else { continue };
             *running = Some(number + 1);
@@ -147,7 +146,7 @@ impl Connection {
     }
 }
 
-/// Whether a statement that has run may be kept.
+/// Fails when a statement that has run must not be kept.
 fn check(changed: u64, expected: Option<u64>, keeps_connection: bool) -> Result<(), SqlError> {
     if let Some(expected) = expected
         && expected != changed
@@ -163,6 +162,6 @@ fn check(changed: u64, expected: Option<u64>, keeps_connection: bool) -> Result<
 }
 
 impl BatchStatement {
-    /// Code of the error of a statement that changed another number of rows than it had to.
+    /// Error code for a statement that changed the wrong number of rows.
     pub const OTHER_CHANGES: i32 = 1102;
 }

@@ -1,20 +1,20 @@
-//! Requests that are executed once: a statement, or a transaction, together with a row in a table
-//! of the node's own that says so. The table is pages like any other, so whoever has the effect
-//! has the row too, on any later leader.
+//! Requests that are executed once. The transaction of such a request also writes a row to a table
+//! of the node itself. Raft replicates this table like any other, so every later leader with the
+//! effect also has the row.
 //!
 //! ```sql
 //! CREATE TABLE _quire_requests(
-//!     position INTEGER PRIMARY KEY,  -- where it begins in the stream of all that were remembered
-//!     id BLOB NOT NULL UNIQUE,       -- the request
-//!     at INTEGER NOT NULL,           -- when, in ms, as the requests count time: see `RequestClock`
+//!     position INTEGER PRIMARY KEY,  -- bytes of all results stored before, with their overhead
+//!     id BLOB NOT NULL UNIQUE,       -- id of the request
+//!     at INTEGER NOT NULL,           -- time in ms, by `RequestClock`
 //!     result BLOB NOT NULL)          -- a `Stored`
 //! ```
 //!
-//! It is made by the first request that has an id. Each that is remembered forgets the oldest
-//! beyond the [`Retention`], in its own transaction. A request that may be one of the forgotten is
-//! refused: it is not run a second time.
+//! The first request with an id creates the table. Each stored request also deletes the oldest rows
+//! beyond the [`Retention`]. A request that may be among the deleted ones is refused, so it never
+//! runs twice.
 //!
-//! *Invariant*: the row and what it tells of are committed by one transaction, or neither is.
+//! *Invariant*: one transaction commits both the effect of a request and its row.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,15 +23,15 @@ use parking_lot::Mutex;
 use rusqlite::{Statement, ffi, params};
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::base::planted::{Bug, planted};
-use crate::base::{DatabaseId, RequestId, limits};
-use crate::pages::Store;
+use quire_base::planted::{Bug, planted};
+use quire_base::{DatabaseId, RequestId, limits};
+use quire_store::pages::Store;
 
 use super::super::heap;
 use super::super::stored::{Recorder, Stored, from_malformed, replay};
 use super::{Cancel, Connection, Delivery, Ran, RowSink, SqlError, Surplus, Value, ValueRef};
 
-/// What the node's own statements begin with: no client's text is prepared with it.
+/// Prefix of the node's own statements.
 pub(super) const MARK: &str = "/* quire */";
 
 const BEGIN: &str = "/* quire */ BEGIN IMMEDIATE";
@@ -47,17 +47,16 @@ const LAST: &str = "/* quire */ SELECT position, at, length(result) FROM main._q
 const INSERT: &str = "/* quire */ INSERT INTO main._quire_requests VALUES(?1, ?2, ?3, ?4)";
 const FORGET: &str = "/* quire */ DELETE FROM main._quire_requests WHERE position <= ?1";
 
-/// So many of the oldest are looked at for their age each time: more than are added.
+/// Number of the oldest rows that each request checks for their age. It must exceed 1.
 const AGED_AT_ONCE: usize = 4;
 
-/// How much is remembered of requests that had an id.
 #[derive(Clone, Copy, Debug)]
 pub struct Retention {
-    /// Bytes together, [`limits::REQUEST_OVERHEAD_BYTES`] for each included.
+    /// Bytes of all results, with [`limits::REQUEST_OVERHEAD_BYTES`] for each.
     pub bytes_max: u64,
-    /// For how long.
+    /// Age at which a row is deleted.
     pub kept_for: Duration,
-    /// So many bytes of the newest ones are kept longer.
+    /// Bytes of the newest rows that are kept longer than `kept_for`.
     pub bytes_min: u64,
 }
 
@@ -71,50 +70,48 @@ impl Default for Retention {
     }
 }
 
-/// A request that is to be executed once.
 #[derive(Clone, Copy, Debug)]
 pub struct Request {
-    /// Its id.
     pub id: RequestId,
-    /// It was sent for the first time so long ago at most, the way here included.
+    /// Upper bound of the time since the client first sent the request.
     pub age: Duration,
-    /// When it arrived, by this node's monotonic clock.
+    /// Time of arrival, on this node's monotonic clock.
     pub now: Duration,
-    /// Since when this node leads, by the same clock.
+    /// Time at which this node became leader, on the same clock.
     pub leads_since: Duration,
-    /// When it arrived, since the Unix epoch. The time of the first request that is remembered.
+    /// Time of arrival since the Unix epoch. Only the first row of a table uses it.
     pub unix: Duration,
-    /// How much is remembered.
     pub retention: Retention,
 }
 
-/// Time as the requests of one database count it. It passes while a leader watches it, and stands
-/// still between two leaders. So what has passed is never more than what a client has measured, and no
-/// machine's clock matters: a request that may have been forgotten is always known to be so old.
+/// Clock for the stored requests of each database. It runs while a leader measures it, and pauses
+/// between two leaders. So it never runs ahead of a client's clock. A request that may have been
+/// deleted is therefore always recognized by its age. The time of day on the machines does not
+/// matter.
 ///
-/// All connections of a node share it.
+/// All connections of a node share the clock.
 #[derive(Debug, Default)]
 pub struct RequestClock(Mutex<BTreeMap<DatabaseId, Watch>>);
 
-/// Since when this node watches the time.
+/// Measurement of the time since this node began to lead.
 #[derive(Debug, Default)]
 struct Watch {
-    /// The epoch of the database's head in which it began; a later one may have other rows.
+    /// Epoch of the database in which the measurement began. A later epoch may have other rows.
     epoch: Option<u64>,
     since: Duration,
-    /// The time of the last request that was remembered then.
+    /// Time of the newest row when the measurement began.
     at: i64,
-    /// The last request that was seen, by the monotonic clock.
+    /// Arrival of the last request, on the monotonic clock.
     seen: Duration,
 }
 
 impl RequestClock {
-    /// The time at which `request` arrived. `last`: that of the last one that is remembered.
+    /// Returns the time at which `request` arrived. `last` is the time of the newest row.
     fn time_of(&self, request: &Request, store: &Store, last: i64) -> i64 {
         let (epoch, mut watches) = (store.epoch(), self.0.lock());
         let watch = watches.entry(store.id()).or_default();
         if watch.epoch != Some(epoch) {
-            // All that is remembered was remembered before.
+            // Every row is older than this moment.
             watch.since = request.leads_since.max(watch.seen);
             (watch.epoch, watch.at) = (Some(epoch), last);
         }
@@ -128,7 +125,7 @@ fn millis(time: Duration) -> i64 {
     i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// Number of statements with their parameters, to refuse an id that was used for something else.
+/// Hashes statements and their parameters, to refuse an id that was used for another request.
 pub(super) fn fingerprint<'a>(statements: impl IntoIterator<Item = (&'a str, &'a [Value])>) -> u64 {
     let mut hash = Xxh3::new();
     for (sql, params) in statements {
@@ -150,12 +147,11 @@ pub(super) fn fingerprint<'a>(statements: impl IntoIterator<Item = (&'a str, &'a
 }
 
 fn reused() -> SqlError {
-    let text = "this request id was used for another request; nothing was done: give each request \
-                an id of its own";
+    let text = "this request id was used for another request, so nothing was done: give each \
+                request its own id";
     SqlError::new(ffi::SQLITE_MISUSE, text)
 }
 
-/// What a statement under an id comes to.
 enum Done {
     Fresh(Result<Ran, SqlError>),
     Before(Stored),
@@ -163,10 +159,10 @@ enum Done {
 
 impl Connection {
     /// Runs `sql`, one statement outside of any transaction, unless the request was executed
-    /// before: then `sink` and the caller get what it answered. An error that kept rows
-    /// (`INSERT OR FAIL`) counts as executed; any other error kept nothing.
+    /// before. Then `sink` and the caller get the stored answer. An error that kept rows (`INSERT
+    /// OR FAIL`) counts as executed. Any other error kept nothing.
     ///
-    /// The counters of the connection itself are the node's afterwards: see [`Connection::seed`].
+    /// The connection's counters then include the node's own statements: see [`Connection::seed`].
     pub fn run_once(
         &self,
         request: &Request,
@@ -180,9 +176,9 @@ impl Connection {
         self.within_time(ran)
     }
 
-    /// As [`Connection::run_once`], given up after a bounded number of steps, or when the rows
-    /// exceed one batch: `None`, and nothing has happened.
-    pub fn run_once_quickly(
+    /// Runs a short request as [`Connection::run_once`] does. Returns `None`, and has changed
+    /// nothing, when the request takes too many steps or its rows exceed one batch.
+    pub fn try_short_once(
         &self,
         request: &Request,
         sql: &str,
@@ -194,7 +190,7 @@ impl Connection {
         if !sink.begin(Delivery::Quick) {
             return None;
         }
-        self.quickly(cancel, || self.once(request, sql, params, surplus, sink))
+        self.within_budget(cancel, || self.once(request, sql, params, surplus, sink))
     }
 
     fn once(
@@ -212,7 +208,7 @@ impl Connection {
         ran.map_err(|error| self.explain(error))
     }
 
-    /// Runs `work` in a transaction that remembers it, unless the request was executed before.
+    /// Runs `work` and stores its result in one transaction, unless it was executed before.
     pub(super) fn find_or_run(
         &self,
         request: &Request,
@@ -223,12 +219,12 @@ impl Connection {
         self.enter();
         self.link.begin_statement();
         self.guard.begin();
-        self.check_stands()?;
-        self.ours(BEGIN, execute)?;
+        self.check_valid()?;
+        self.run_own_statement(BEGIN, execute)?;
         let done = match self.find(request) {
             Ok(Some(stored)) => Ok(Done::Before(stored)),
             Ok(None) => self.once_within(request, fingerprint, sink, work).and_then(|ran| {
-                let committed = heap::unlimited(|| self.ours(COMMIT, execute));
+                let committed = heap::unlimited(|| self.run_own_statement(COMMIT, execute));
                 self.unless_committed(committed).map(|()| Done::Fresh(ran))
             }),
             Err(error) => Err(error),
@@ -240,7 +236,7 @@ impl Connection {
         }
     }
 
-    /// The work, and the row that tells of it. The outer error kept nothing.
+    /// Runs `work` and stores its result. After an outer error nothing is kept.
     fn once_within(
         &self,
         request: &Request,
@@ -253,7 +249,7 @@ impl Connection {
         let result = work(&mut recorder);
         let stored = match &result {
             Ok(ran) => Stored::statement(fingerprint, ran, recorder.finish()),
-            // A constraint with OR FAIL keeps the rows before the one that failed.
+            // OR FAIL keeps the rows before the failed row.
             Err(error)
                 if error.primary() == ffi::SQLITE_CONSTRAINT
                     && !self.raw.is_autocommit()
@@ -268,8 +264,8 @@ impl Connection {
         Ok(result)
     }
 
-    /// Before a transaction begins: what the request came to when it was executed
-    /// before. An error where nobody can know that any more.
+    /// Returns the stored result of a request, before its transaction begins. Fails if the result
+    /// may have been deleted.
     pub fn find_request(&self, request: &Request) -> Result<Option<Stored>, SqlError> {
         self.enter();
         self.link.begin_statement();
@@ -278,7 +274,7 @@ impl Connection {
     }
 
     fn find(&self, request: &Request) -> Result<Option<Stored>, SqlError> {
-        let found = self.ours(FIND, |statement| {
+        let found = self.run_own_statement(FIND, |statement| {
             let mut rows = statement.query([request.id.0.as_slice()])?;
             rows.next()?.map(|row| row.get::<_, Vec<u8>>(0)).transpose()
         });
@@ -290,22 +286,21 @@ impl Connection {
         }
     }
 
-    /// Whether a request that is not there was never executed: what was forgotten is older. Also of
-    /// one that is sent for the first time: it may have been on its way for so long that a repeat
-    /// overtook it.
+    /// Fails if a request that was not found may have been deleted. Deleted requests are older than
+    /// the oldest row. A first attempt is checked, too: a repeat may have overtaken it.
     fn check_not_forgotten(&self, request: &Request) -> Result<(), SqlError> {
-        let Some((position, oldest)) = self.ours(FIRST, first)? else { return Ok(()) };
+        let Some((position, oldest)) = self.run_own_statement(FIRST, first)? else { return Ok(()) };
         if position == 0 {
             return Ok(());
         }
-        // No two clocks run at quite the same speed.
+        // Two clocks never run at exactly the same speed.
         let age = request.age + request.age / limits::CLOCK_DRIFT_PARTS;
-        let last = self.ours(LAST, last)?.map_or(oldest, |last| last.at);
+        let last = self.run_own_statement(LAST, last)?.map_or(oldest, |last| last.at);
         if self.time_of(request, last).saturating_sub(millis(age)) > oldest {
             return Ok(());
         }
-        let text = "this request is older than what is remembered: whether it was executed is not \
-                    known, and it was not executed now";
+        let text = "this request is too old to know whether it was executed, and nothing was \
+                    executed now: check the data before you send it with a new id";
         Err(SqlError::new(Request::FORGOTTEN, text))
     }
 
@@ -313,15 +308,15 @@ impl Connection {
         self.requests.time_of(request, self.link.store(), last)
     }
 
-    /// Remembers, within the open transaction, what `request` came to, and forgets the oldest.
+    /// Stores the result of `request` in the open transaction, and deletes the oldest rows.
     pub fn remember(&self, request: &Request, stored: &Stored) -> Result<(), SqlError> {
         if planted(Bug::RequestForgotten) {
             return Ok(());
         }
         let result = stored.encode()?;
-        let before = match self.ours(LAST, last) {
+        let before = match self.run_own_statement(LAST, last) {
             Err(error) if is_no_table(&error) => {
-                self.ours(CREATE, execute)?;
+                self.run_own_statement(CREATE, execute)?;
                 None
             }
             before => before?,
@@ -331,13 +326,14 @@ impl Connection {
             before.position.saturating_add(overhead).saturating_add(before.bytes)
         });
         let at = self.time_of(request, before.map_or(millis(request.unix), |before| before.at));
-        let inserted = self.ours(INSERT, |statement| {
+        let inserted = self.run_own_statement(INSERT, |statement| {
             statement.execute(params![position, request.id.0.as_slice(), at, result])
         });
         if let Err(error) = inserted {
-            // The same request was committed since it was looked for: a repeat will find it.
+            // The same request was committed after the search for it. A repeat will find it.
             let twice = error.code == ffi::SQLITE_CONSTRAINT_UNIQUE;
-            let text = "this request was executed meanwhile: send it again";
+            let text =
+                "this request was executed on another connection: send it again to get the result";
             return Err(if twice { SqlError::new(ffi::SQLITE_BUSY_SNAPSHOT, text) } else { error });
         }
         let bytes = i64::try_from(result.len()).unwrap_or(i64::MAX);
@@ -348,7 +344,7 @@ impl Connection {
         let bytes_min = i64::try_from(request.retention.bytes_min).unwrap_or(i64::MAX);
         let kept = position.min(end.saturating_sub(bytes_min));
         for _ in 0..AGED_AT_ONCE {
-            match self.ours(FIRST, first)? {
+            match self.run_own_statement(FIRST, first)? {
                 Some((oldest, at)) if at < aged && oldest < kept => self.forget(oldest)?,
                 _ => break,
             }
@@ -356,21 +352,20 @@ impl Connection {
         Ok(())
     }
 
-    /// Forgets all up to a position.
     fn forget(&self, position: i64) -> Result<(), SqlError> {
         if position >= 0 {
-            self.ours(FORGET, |statement| statement.execute([position]))?;
+            self.run_own_statement(FORGET, |statement| statement.execute([position]))?;
         }
         Ok(())
     }
 
-    /// Remembers a transaction that is about to be committed by its client's statement. An error
-    /// leaves the transaction as it was.
+    /// Stores the result of a transaction before its client commits it. An error leaves the
+    /// transaction unchanged.
     pub fn remember_transaction(&self, request: &Request, stored: &Stored) -> Result<(), SqlError> {
         self.enter();
         self.link.begin_statement();
         self.guard.begin();
-        self.check_stands()?;
+        self.check_valid()?;
         let saved = self.internally("SAVEPOINT quire_request");
         let remembered = saved.and_then(|()| {
             let remembered = self.remember(request, stored);
@@ -382,26 +377,26 @@ impl Connection {
         remembered.map_err(|error| self.explain(error))
     }
 
-    /// Takes [`Connection::remember_transaction`] back: the transaction was not committed.
+    /// Undoes [`Connection::remember_transaction`] if the transaction was not committed.
     pub fn forget_transaction(&self) {
         self.enter();
         let undo = "ROLLBACK TO quire_request; RELEASE quire_request";
         if !self.is_autocommit()
             && let Err(error) = self.internally(undo)
         {
-            tracing::debug!(%error, "rollback");
+            tracing::debug!(%error, "a rollback failed");
             self.roll_back();
         }
     }
 
-    /// Runs a statement of the node's own, from the cache of statements.
-    fn ours<T>(
+    /// Runs a cached statement of the node itself.
+    fn run_own_statement<T>(
         &self,
         sql: &str,
         with: impl FnOnce(&mut Statement<'_>) -> rusqlite::Result<T>,
     ) -> Result<T, SqlError> {
         debug_assert!(sql.starts_with(MARK));
-        // Also while it is stepped: SQLite prepares it again where the schema has changed.
+        // This includes the execution: SQLite prepares the statement again if the schema changed.
         self.guard.set_internal(true);
         let done = self.raw.prepare_cached(sql).and_then(|mut statement| with(&mut statement));
         self.guard.set_internal(false);
@@ -410,7 +405,7 @@ impl Connection {
 }
 
 impl Request {
-    /// The code of the error that tells that a repeat came too late.
+    /// Error code for a repeat that came too late.
     pub const FORGOTTEN: i32 = 1101;
 }
 
@@ -423,11 +418,10 @@ fn first(statement: &mut Statement<'_>) -> rusqlite::Result<Option<(i64, i64)>> 
     rows.next()?.map(|row| Ok((row.get(0)?, row.get(1)?))).transpose()
 }
 
-/// The last request that is remembered.
 struct Last {
     position: i64,
     at: i64,
-    /// Of its result.
+    /// Bytes of its result.
     bytes: i64,
 }
 
@@ -443,7 +437,6 @@ fn is_no_table(error: &SqlError) -> bool {
     error.code == ffi::SQLITE_ERROR && error.message.starts_with("no such table:")
 }
 
-/// Gives a repeat what the request answered.
 fn answer_again(stored: Stored, fingerprint: u64, sink: &mut dyn RowSink) -> Result<Ran, SqlError> {
     match stored {
         Stored::Statement {

@@ -1,7 +1,7 @@
 //! `median(Y)`, `percentile(Y, P)`, `percentile_cont(Y, P)` and `percentile_disc(Y, P)`, as
 //! aggregates and as window functions.
 //!
-//! The numbers of a group stand in SQLite's memory, so that they count as the statement's.
+//! The numbers of a group are in SQLite's memory, so the statement pays for them.
 #![allow(unsafe_code)]
 
 use std::ops::{Deref, DerefMut};
@@ -13,7 +13,7 @@ use rusqlite::{Connection, Error, Result, ffi};
 
 use super::{FLAGS, number};
 
-/// Fractions that differ by less are the same.
+/// Fractions that differ by less count as equal.
 const SAME: f64 = 0.001;
 
 pub(super) fn register(connection: &Connection) -> Result<()> {
@@ -29,18 +29,16 @@ pub(super) fn register(connection: &Connection) -> Result<()> {
     Ok(())
 }
 
-/// One of the functions.
 struct Percentile {
     name: &'static str,
-    /// The argument that stands for all; without it, the function takes the middle.
+    /// Value of P that means 100 percent. `None`: the function has no P and returns the median.
     whole: Option<f64>,
-    /// The result is one of the numbers, not a point between two.
+    /// True when the result is always one of the numbers, never a value between two.
     discrete: bool,
 }
 
-/// A group.
 struct Group {
-    /// From 0 to 1.
+    /// Fraction from 0 to 1.
     fraction: f64,
     numbers: Numbers,
 }
@@ -61,7 +59,7 @@ impl Percentile {
         }
     }
 
-    /// The first argument; `None` for NULL.
+    /// Reads the first argument. `None` for NULL.
     fn input(&self, context: &Context<'_>) -> Result<Option<f64>> {
         match (context.get_raw(0), number(context.get_raw(0))) {
             (ValueRef::Null, _) => Ok(None),
@@ -122,17 +120,17 @@ impl WindowAggregate<Group, Option<f64>> for Percentile {
     }
 }
 
-/// A growing list in memory that SQLite allocates.
+/// A growing list in SQLite's memory.
 #[derive(Default)]
 struct Numbers {
     start: Option<NonNull<f64>>,
     len: usize,
     room: usize,
-    /// So many at the start are in order.
+    /// Count of the numbers at the start that are sorted.
     sorted: usize,
 }
 
-// SAFETY: the memory belongs to the list alone, and SQLite's allocator works on any thread.
+// SAFETY: the memory belongs to this list alone, and SQLite's allocator works on any thread.
 unsafe impl Send for Numbers {}
 
 impl Numbers {
@@ -141,7 +139,7 @@ impl Numbers {
             self.grow()?;
         }
         let Some(start) = self.start else { return Err(out_of_memory()) };
-        // SAFETY: there is room for one more behind `len` numbers.
+        // SAFETY: there is room for one more number after the first `len`.
         unsafe { start.add(self.len).write(number) };
         self.len += 1;
         Ok(())
@@ -151,7 +149,7 @@ impl Numbers {
         let room = self.room * 2 + 256;
         let start = self.start.map_or(std::ptr::null_mut(), NonNull::as_ptr);
         let bytes = (room * size_of::<f64>()) as u64;
-        // SAFETY: `start` is null or came from here. Where there is no memory, it stays as it is.
+        // SAFETY: `start` is null or came from this call. If the call fails, it stays valid.
         let grown = unsafe { ffi::sqlite3_realloc64(start.cast(), bytes) };
         self.start = Some(NonNull::new(grown.cast()).ok_or_else(out_of_memory)?);
         self.room = room;
@@ -159,7 +157,7 @@ impl Numbers {
     }
 
     fn sort(&mut self) {
-        // A window adds a row or two at a time.
+        // A window adds only one or two rows at a time.
         if self.len - self.sorted <= 2 {
             for last in self.sorted..self.len {
                 let number = self[last];
@@ -172,7 +170,7 @@ impl Numbers {
         self.sorted = self.len;
     }
 
-    /// Removes one of the sorted.
+    /// Removes one of the sorted numbers.
     fn remove(&mut self, at: usize) {
         self[at..].rotate_left(1);
         self.len -= 1;
@@ -189,7 +187,7 @@ impl Deref for Numbers {
 
     fn deref(&self) -> &[f64] {
         let Some(start) = self.start else { return &[] };
-        // SAFETY: `len` numbers were written from `start` on.
+        // SAFETY: `len` numbers were written at `start`.
         unsafe { std::slice::from_raw_parts(start.as_ptr(), self.len) }
     }
 }
@@ -205,7 +203,7 @@ impl DerefMut for Numbers {
 impl Drop for Numbers {
     fn drop(&mut self) {
         let start = self.start.map_or(std::ptr::null_mut(), NonNull::as_ptr);
-        // SAFETY: null, or what SQLite allocated; nobody has it afterwards.
+        // SAFETY: the pointer is null or SQLite allocated it. It is not used afterwards.
         unsafe { ffi::sqlite3_free(start.cast()) };
     }
 }

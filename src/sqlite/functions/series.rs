@@ -1,7 +1,7 @@
-//! `generate_series(START, STOP, STEP)`: a table of the integers from START to STOP. STOP is
-//! 4294967295 unless said otherwise, and STEP is 1; a negative STEP counts down.
+//! `generate_series(START, STOP, STEP)`: a table of the integers from START to STOP. The default of
+//! STOP is 4294967295, and of STEP 1. A negative STEP counts down.
 //!
-//! SQLite asks for the next row through C, where a panic would end the node: so the arithmetic has
+//! SQLite asks for the next row through C, where a panic would end the node. So the arithmetic uses
 //! 128 bits and cannot overflow.
 #![allow(unsafe_code)]
 
@@ -20,7 +20,7 @@ use super::{Number, number};
 
 const DECLARATION: &CStr = c"CREATE TABLE x(value, start HIDDEN, stop HIDDEN, step HIDDEN)";
 
-/// The hidden columns are the arguments.
+/// Hidden columns, which are the arguments.
 const ARGUMENTS: [c_int; 3] = [1, 2, 3];
 
 const STOP: i64 = 0xffff_ffff;
@@ -52,7 +52,7 @@ unsafe impl<'vtab> VTab<'vtab> for Series {
         Ok((Cow::Borrowed(DECLARATION), Series { base: sqlite3_vtab::default() }))
     }
 
-    /// Takes the arguments that are known in this plan; a bit for each goes to the cursor.
+    /// Takes the arguments that this query plan knows. The cursor gets a bit for each.
     fn best_index(&self, info: &mut IndexInfo) -> Result<bool> {
         let (mut given, mut count) = (0, 0);
         for (bit, column) in ARGUMENTS.into_iter().enumerate() {
@@ -75,7 +75,7 @@ unsafe impl<'vtab> VTab<'vtab> for Series {
                 return Err(Error::ModuleError(missing.to_owned()));
             }
             if wanted && given & 1 << bit == 0 {
-                // Another order of tables knows it.
+                // A plan with another order of the tables knows this argument.
                 return Ok(false);
             }
         }
@@ -98,7 +98,7 @@ unsafe impl<'vtab> VTab<'vtab> for Series {
 struct Cursor<'vtab> {
     base: sqlite3_vtab_cursor,
     value: i128,
-    /// Start, stop and step as they were given.
+    /// Start, stop and step.
     arguments: [i64; 3],
     table: PhantomData<&'vtab Series>,
 }
@@ -122,7 +122,7 @@ unsafe impl VTabCursor for Cursor<'_> {
             let value: rusqlite::types::Value = values.get(next)?;
             next += 1;
             if value == rusqlite::types::Value::Null {
-                // No row at all.
+                // These arguments give no row.
                 (self.arguments, self.value) = ([1, 0, 1], 1);
                 return Ok(());
             }
@@ -159,7 +159,7 @@ unsafe impl VTabCursor for Cursor<'_> {
     }
 }
 
-/// An argument as SQLite makes an integer of it.
+/// Converts an argument to an integer as SQLite does.
 fn integer(value: ValueRef<'_>) -> i64 {
     match number(value) {
         Some(Number::Integer(integer)) => integer,

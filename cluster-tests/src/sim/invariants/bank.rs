@@ -1,4 +1,4 @@
-//! No money is made or lost.
+//! Transfers neither create nor lose money.
 
 use std::rc::Rc;
 
@@ -8,7 +8,6 @@ use crate::check::bank::{self, Rules};
 use crate::sim::load::{ACCOUNTS, BALANCE, Histories};
 use crate::sim::place::Place;
 
-/// See the module.
 pub struct Bank;
 
 impl Invariant for Bank {

@@ -1,21 +1,21 @@
-//! What was committed is never lost, and never another entry: an entry that one node has applied is
-//! applied by all, in its term; and whoever takes writes has applied all of them.
+//! A committed entry is never lost or replaced. All nodes apply the same entry at an index, with
+//! the same term. A node that takes writes has applied all committed entries.
 
 use std::collections::BTreeMap;
 
-use quire::base::NodeId;
+use quire_base::NodeId;
 
 use super::{Invariant, Look};
 use crate::check::Violation;
 
-/// The last entries that nodes were seen to have applied.
+/// Applied entries, as seen on the nodes.
 #[derive(Default)]
 pub struct Committed {
-    /// Index and term, and who.
+    /// Term of each index, and the first node that applied it.
     entries: BTreeMap<u64, (u64, NodeId)>,
-    /// In which term a node was seen to take writes.
+    /// Last term in which each node took writes.
     open: BTreeMap<NodeId, u64>,
-    /// The highest index applied anywhere up to the look before this one.
+    /// Highest index that any node had applied before this look.
     before: u64,
 }
 
@@ -51,7 +51,7 @@ impl Committed {
         }
     }
 
-    /// A node that takes writes in `term` has applied up to `index`.
+    /// Checks a node that takes writes in `term` and has applied the entries up to `index`.
     fn takes_writes(&mut self, node: NodeId, term: u64, index: u64) -> Result<(), Violation> {
         if self.open.insert(node, term) != Some(term) && index < self.before {
             return Err(Violation(format!(
@@ -77,7 +77,7 @@ mod tests {
         committed.applied(2, 1, 6).unwrap_err();
         committed.before = 6;
         committed.takes_writes(1, 2, 6).unwrap();
-        // It was seen in this term already; others have applied more since.
+        // Node 1 already took writes in this term. Other nodes have applied more since.
         committed.before = 7;
         committed.takes_writes(1, 2, 6).unwrap();
         committed.takes_writes(2, 3, 6).unwrap_err();

@@ -1,21 +1,19 @@
-//! A node ends by itself, does not start, or finds its copy damaged, only where its disk has failed or
-//! was full: a power cut is no reason. Or where its program is refused: a node that has not been let in
-//! yet, and is of another schema than the members, ends and says so.
+//! A node ends by itself, fails to start or finds damage only after a disk error or a full disk. A
+//! power cut is no reason. A node that was never let in may also end because its schema differs.
 
-use quire::base::NodeId;
+use quire_base::NodeId;
 
 use super::{Invariant, Look};
 use crate::check::Violation;
 
-/// How the refusal of a program begins.
+/// Beginning of the message that refuses a program.
 const REFUSED: &str = "schema version mismatch";
 
-/// See the module.
 pub struct Ends;
 
 impl Invariant for Ends {
     fn name(&self) -> &'static str {
-        "a node ends, and a copy is damaged, for a reason only"
+        "a node ends or a copy is damaged only after a disk fault"
     }
 
     fn look(&mut self, look: &Look<'_>) -> Result<(), Violation> {
@@ -36,7 +34,7 @@ impl Invariant for Ends {
     }
 }
 
-/// Why a node has ended whose disk is whole.
+/// Checks why a node with a whole disk has ended.
 fn check(node: NodeId, gated: bool, why: &str) -> Result<(), Violation> {
     match gated && why.starts_with(REFUSED) {
         true => Ok(()),

@@ -1,24 +1,23 @@
-//! The schema gate never lets a node serve outside of its level: where a node lets clients in, the
-//! database on it has the schema that its program was built for.
+//! A node lets clients in only while its database has the schema of its program.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use quire::base::{DatabaseName, NodeId};
-use quire::disk::FakeDisk;
 use quire::member::Member;
 use quire::sqlite::{
     Cancel, Columns, Connection, ConnectionOptions, RowSink, SqlError, Surplus, TempSpace,
     ValueRef, View,
 };
+use quire_base::{DatabaseName, NodeId};
+use quire_fake_disk::FakeDisk;
 
 use super::{Invariant, Look};
 use crate::check::Violation;
 
-/// How often it looks: it runs SQL.
+/// Interval of the checks, which run SQL.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// When it looks next.
+/// Time of the next check.
 #[derive(Default)]
 pub struct Gate(Duration);
 
@@ -36,7 +35,7 @@ impl Invariant for Gate {
             let (Some(member), Some(built_for)) = (place.member(), place.schema()) else {
                 continue;
             };
-            if !member.lets_in() {
+            if !member.admits_clients() {
                 continue;
             }
             check(member.id(), built_for, version(&member).map_err(Violation)?)?;
@@ -45,7 +44,7 @@ impl Invariant for Gate {
     }
 }
 
-/// Of a node that lets clients in.
+/// Checks a node that lets clients in.
 fn check(node: NodeId, built_for: u64, version: Option<u64>) -> Result<(), Violation> {
     match version == Some(built_for) {
         true => Ok(()),
@@ -56,7 +55,7 @@ fn check(node: NodeId, built_for: u64, version: Option<u64>) -> Result<(), Viola
     }
 }
 
-/// The version of the schema as this member has applied it; 0 where there is none yet.
+/// Returns the schema version that this member has applied, or 0 without a schema.
 fn version(member: &Member) -> Result<Option<u64>, String> {
     let name = DatabaseName::new("main").map_err(|error| error.to_string())?;
     let Some(store) = member.catalog().by_name(&name) else { return Ok(None) };
@@ -71,7 +70,7 @@ fn version(member: &Member) -> Result<Option<u64>, String> {
     };
     let mut found = Found(None);
     let connection = Connection::open(store, &options).map_err(|error| error.to_string())?;
-    // One column of the first update, two after the second.
+    // The table has one column after the first update, and two after the second.
     let sql = "SELECT count(*) FROM pragma_table_info('words')";
     match connection.run(sql, &[], Surplus::Refused, &Cancel::default(), &mut found) {
         Ok(_) => Ok(found.0),
@@ -79,7 +78,7 @@ fn version(member: &Member) -> Result<Option<u64>, String> {
     }
 }
 
-/// The integer of the one row.
+/// Integer in the only row.
 struct Found(Option<u64>);
 
 impl RowSink for Found {

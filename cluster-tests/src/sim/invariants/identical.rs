@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use quire::base::NodeId;
+use quire_base::NodeId;
 
 use super::{Invariant, Look};
 use crate::check::Violation;
 use crate::sim::load::Histories;
 use crate::sim::place::Place;
 
-/// The digests that were seen of each version of each database.
+/// First digest of each version of each database, with the node that had it.
 #[derive(Default)]
 pub struct Identical(BTreeMap<(u64, u64), (u128, NodeId)>);
 
@@ -29,7 +29,7 @@ impl Invariant for Identical {
         Ok(())
     }
 
-    /// Every page is read, and its hash taken anew.
+    /// Reads every page and computes its hash again.
     fn end(&mut self, places: &[Rc<Place>], _: &Histories) -> Result<(), Violation> {
         for member in places.iter().filter_map(|place| place.member()) {
             for store in member.catalog().all() {

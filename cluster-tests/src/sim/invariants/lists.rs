@@ -7,7 +7,6 @@ use crate::check::{Violation, adya};
 use crate::sim::load::Histories;
 use crate::sim::place::Place;
 
-/// See the module.
 pub struct Lists;
 
 impl Invariant for Lists {

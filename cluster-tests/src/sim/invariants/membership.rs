@@ -1,21 +1,20 @@
-//! A cluster does not lose its quorum by what it does itself: where the voters change, most of the
-//! new ones are there, if most of the old ones are.
+//! The cluster never loses its quorum by its own changes. If most old voters are available when the
+//! voters change, most new voters are available, too.
 //!
-//! Who is there is judged with patience: a node that went down a moment ago still counts as there,
-//! as nobody could know.
+//! A node that went down a moment ago counts as available, because no member can know it yet.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quire::base::NodeId;
+use quire_base::NodeId;
 
 use super::{Invariant, Look};
 use crate::check::Violation;
 
-/// Who is down for less is not known to be down.
+/// Time after which a stopped node counts as down.
 const KNOWN_AFTER: Duration = Duration::from_secs(5);
 
-/// The voters that the leader of the newest term last had.
+/// Last voters of the leader with the newest term.
 #[derive(Default)]
 pub struct Membership {
     term: u64,
@@ -65,7 +64,7 @@ impl Membership {
         Ok(())
     }
 
-    /// The ids that no running node has, or whose node is down for long.
+    /// Returns the ids without a node, and the ids of nodes that are down for long.
     fn missing(&self, look: &Look<'_>) -> impl Iterator<Item = NodeId> {
         let there: BTreeSet<NodeId> = look
             .places
@@ -87,7 +86,7 @@ mod tests {
         let mut members = Membership::default();
         members.became(1, ids(&[1, 2, 3]), &ids(&[3])).unwrap();
         members.became(1, ids(&[1, 2, 4]), &ids(&[3])).unwrap();
-        // What was lost before is nobody's doing.
+        // The quorum was lost before, so this change is not the cause.
         members.became(2, ids(&[2, 4, 5]), &ids(&[1, 2])).unwrap();
         members.became(2, ids(&[2, 4, 3, 6, 7]), &ids(&[3, 6, 7])).unwrap_err();
     }

@@ -1,4 +1,4 @@
-//! What must hold in every simulation, one file each: looked at while it runs, and at its end.
+//! The properties that every simulation must keep during the run and at its end, one file each.
 
 mod bank;
 mod committed;
@@ -23,35 +23,29 @@ use super::load::Histories;
 use super::place::Place;
 use crate::check::Violation;
 
-/// What there is to see between two steps.
+/// State of the simulation between two steps.
 pub struct Look<'a> {
-    /// The simulated time.
     pub now: Duration,
-    /// All places.
     pub places: &'a [Rc<Place>],
-    /// The nodes that run.
     pub running: Vec<Arc<Member>>,
 }
 
-/// Something that must hold.
 pub trait Invariant {
-    /// What it is called where it is broken.
     fn name(&self) -> &'static str;
 
-    /// Looks at the nodes that run, between two steps.
+    /// Checks the running nodes between two steps.
     fn look(&mut self, look: &Look<'_>) -> Result<(), Violation> {
         let _ = look;
         Ok(())
     }
 
-    /// Looks at all when it is over: nodes that run and agree, clients that have ended.
+    /// Checks the final state: all nodes run and agree, and all clients have ended.
     fn end(&mut self, places: &[Rc<Place>], histories: &Histories) -> Result<(), Violation> {
         let _ = (places, histories);
         Ok(())
     }
 }
 
-/// All of them.
 pub fn all() -> Vec<Box<dyn Invariant>> {
     vec![
         Box::new(one_leader::OneLeader::default()),

@@ -1,4 +1,4 @@
-//! A request with an id is executed once, however often it was sent.
+//! A request with an id is executed only once, even if it is sent several times.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -8,7 +8,6 @@ use crate::check::{Outcome, Violation};
 use crate::sim::load::Histories;
 use crate::sim::place::Place;
 
-/// See the module.
 pub struct Once;
 
 impl Invariant for Once {

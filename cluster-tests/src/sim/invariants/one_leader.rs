@@ -1,13 +1,13 @@
-//! Of one term there is one leader.
+//! Each term has at most one leader.
 
 use std::collections::BTreeMap;
 
-use quire::base::NodeId;
+use quire_base::NodeId;
 
 use super::{Invariant, Look};
 use crate::check::Violation;
 
-/// Who was seen to lead each term.
+/// First leader that was seen in each term.
 #[derive(Default)]
 pub struct OneLeader(BTreeMap<u64, NodeId>);
 

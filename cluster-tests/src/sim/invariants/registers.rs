@@ -7,7 +7,6 @@ use crate::check::{Violation, register};
 use crate::sim::load::Histories;
 use crate::sim::place::Place;
 
-/// See the module.
 pub struct Registers;
 
 impl Invariant for Registers {

@@ -1,4 +1,4 @@
-//! What was added to the set is in it, and nothing else.
+//! The set holds the added elements and nothing else.
 
 use std::rc::Rc;
 
@@ -7,7 +7,6 @@ use crate::check::{Violation, set};
 use crate::sim::load::Histories;
 use crate::sim::place::Place;
 
-/// See the module.
 pub struct Set;
 
 impl Invariant for Set {

@@ -1,5 +1,4 @@
-//! No reader sees an uncommitted page: whatever anybody read of the set, at whatever level and on
-//! whatever member, is there at the end.
+//! No reader on any member sees an uncommitted page: each element that was read exists at the end.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -9,7 +8,6 @@ use crate::check::{SetOp, Violation};
 use crate::sim::load::Histories;
 use crate::sim::place::Place;
 
-/// See the module.
 pub struct Uncommitted;
 
 impl Invariant for Uncommitted {

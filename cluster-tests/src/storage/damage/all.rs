@@ -1,24 +1,23 @@
-//! R4 where nobody is whole: a file of all three nodes of a stopped cluster is damaged, at the same
-//! place or at others.
+//! R4 without a whole node: each of three stopped nodes has a damaged file.
 //!
-//! Each node refuses to start and says why, or waits for a peer to mend its log with, or starts.
-//! Then a database whose copies are damaged is refused with the error that says so, or is right,
-//! where one had what another lacked; the other databases are served and written, also when the
-//! leader goes.
+//! Each node starts, refuses to start and says why, or waits for a peer to repair its log. A
+//! database with damaged copies is refused with an error that says so, or the copies complete each
+//! other. The other databases are read and written, also after a change of leader.
 //!
-//! The end of a log is left alone: nothing can tell what is lost there from a write that was torn,
-//! which [`super::alone`] looks at.
+//! The end of a log stays undamaged: [`super::alone`] tests such damage, which looks like a torn
+//! write.
 //!
-//! *Invariant*: what is right is what the ledger has: all that was acknowledged.
+//! *Invariant*: the right content is all that the ledger has as acknowledged.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use futures::future::join_all;
-use quire::base::NodeId;
-use quire::disk::{Disk, FakeDisk};
 use quire::node::NodeError;
+use quire_base::NodeId;
+use quire_disk::Disk;
+use quire_fake_disk::FakeDisk;
 use tokio::time::{sleep, timeout};
 
 use super::{Damage, LAST_GROUP_BYTES_MAX, START_MAX};
@@ -28,15 +27,15 @@ use crate::storage::cuts::{self, Run};
 use crate::storage::run::{self, Bounds, CHAINS, Found, Ledger, Reader, SET};
 use crate::storage::{Counts, Dice, Repeat, count, on_a_stopped_clock};
 
-/// Damages of one recorded run; then another is recorded.
+/// Number of damages of one recorded run.
 const OF_A_RUN: u64 = 30;
 
-/// By then a repair that can be done is done, by the clock that stands still.
+/// Time after which every possible repair is done, on the simulated clock.
 const REPAIRED_WITHIN: Duration = Duration::from_secs(20);
 
 type Damages = BTreeMap<NodeId, Damage>;
 
-/// All three nodes, damaged `damages` times.
+/// Checks `damages` damages of all three nodes.
 pub fn all_three(seed: u64, damages: u64) -> Result<Counts> {
     let mut counts = Counts::new();
     let mut done = 0;
@@ -68,8 +67,7 @@ pub fn all_three(seed: u64, damages: u64) -> Result<Counts> {
     Ok(counts)
 }
 
-/// Damages one file of each. `None` where a disk has nothing else than before, or lost the end of
-/// its log.
+/// Damages a file of each node. Returns `None` if one stays the same, or if a log lost its end.
 fn inflict_on_all(
     run: &Run,
     disks: &BTreeMap<NodeId, FakeDisk>,
@@ -83,7 +81,7 @@ fn inflict_on_all(
     for (id, disk) in disks {
         end_the_log(disk)?;
         let dice = Dice::nth(seed ^ if same { 0xa11 } else { 0xa11 + id }, nth);
-        // Segments are not everywhere the same.
+        // Segments differ between nodes.
         let path = if path.starts_with("log/") || !disk.exists(&path)? {
             let mut paths = disk.paths();
             paths.retain(|path| path.starts_with("log/") && path.ends_with(".seg"));
@@ -106,8 +104,8 @@ fn inflict_on_all(
     Ok(Some((damages, if same { "the same place" } else { "other places" })))
 }
 
-/// The databases that may be refused: those of the damaged files. A record of an earlier time says
-/// of all of them that they were at what they are not at any more.
+/// Returns the databases that may be refused: those with damaged files. An older checkpoint record
+/// states wrong versions for all databases.
 fn hurt_by(damages: &Damages) -> Vec<&'static str> {
     let hurts = |damage: &Damage, name: &str| {
         let of = damage.path.strip_prefix("databases/").and_then(|file| file.split('.').next());
@@ -117,7 +115,7 @@ fn hurt_by(damages: &Damages) -> Vec<&'static str> {
     all.filter(|name| damages.values().any(|damage| hurts(damage, name))).collect()
 }
 
-/// How it ended; an error where something wrong was served, or something whole was not.
+/// Returns how the test ended. Wrong answers and refusals of whole databases are errors.
 async fn judge(
     mut nodes: Trio,
     ledger: &Ledger,
@@ -143,26 +141,26 @@ async fn judge(
     for node in nodes.nodes.values() {
         told(&Reader::local(node.member()), ledger).await?;
     }
-    // Those that forgot what they promised wait until the others have taken their votes away.
+    // Silent nodes wait until the others have removed their votes.
     let forgot = |wrong: String| wrong.contains("forgotten");
     let speaks = |node: &&quire::node::Node| !node.member().status().wrong.is_some_and(forgot);
     if nodes.nodes.len() >= 2 && nodes.nodes.values().filter(speaks).count() < 2 {
         nodes.stop_all().await;
-        return Ok("they are silent");
+        return Ok("nodes are silent");
     }
     if nodes.nodes.len() < 2 {
         nodes.stop_all().await;
         return Ok(match (refused.len(), wait) {
             (3, _) => "all refuse",
             (_, 0) => "too few start",
-            _ => "they wait for one another",
+            _ => "nodes wait for each other",
         });
     }
     let all_started = nodes.nodes.len() == damages.len();
     served(nodes, ledger, bounds, &hurt_by(damages), all_started).await
 }
 
-/// A refusal says what is wrong, and it is what was damaged.
+/// Checks that a refusal names the damaged file.
 fn names_what(error: &NodeError, damage: &Damage) -> Result<&'static str> {
     let what = refusal(error)?;
     let of = [
@@ -176,7 +174,7 @@ fn names_what(error: &NodeError, damage: &Damage) -> Result<&'static str> {
     Ok(what)
 }
 
-/// Whatever a member tells was true at some time; it may tell nothing.
+/// Checks that a member answers from some earlier state, or not at all.
 async fn told(reader: &Reader<'_>, ledger: &Ledger) -> Result<bool> {
     match reader.compare(ledger, &ledger.at_least_nothing()).await {
         Ok(found) => Ok(found.contains(&Found::Damaged)),
@@ -185,7 +183,7 @@ async fn told(reader: &Reader<'_>, ledger: &Ledger) -> Result<bool> {
     }
 }
 
-/// Enough nodes run: all databases but `hurt` are served, and that one rightly or not at all.
+/// Checks that databases are served correctly. Only those in `hurt` may be refused.
 async fn served(
     mut nodes: Trio,
     ledger: &Ledger,
@@ -219,7 +217,7 @@ async fn served(
     Ok(match (lost, noticed) {
         (true, _) => "what is damaged is not served",
         (false, true) => "whole from what the others had",
-        (false, false) if all => "harmless",
+        (false, false) if all => "no effect",
         (false, false) => "enough start",
     })
 }
@@ -231,9 +229,9 @@ async fn compare(
     bounds: &Bounds,
     hurt: &[&str],
 ) -> Result<Vec<Found>> {
-    let mut why = anyhow!("it was not asked");
+    let mut why = anyhow!("no attempt was made");
     for _ in 0..100 {
-        // Leadership may be on its way to somebody whose copy is better.
+        // Leadership may be moving to a member with a better copy.
         let member = run::leader(nodes).await;
         match Reader::linearizable(&member).compare(ledger, bounds).await {
             Ok(found) => {
@@ -248,10 +246,10 @@ async fn compare(
         }
         sleep(Duration::from_millis(100)).await;
     }
-    Err(why.context("nobody answers"))
+    Err(why.context("no member answered in time"))
 }
 
-/// Writes to a database that is whole, nothing that the ledger looks at.
+/// Writes to a whole database, but not to the tables that the ledger compares.
 async fn write(nodes: &Trio, hurt: &[&str]) -> Result<()> {
     let whole = if hurt.contains(&SET) { "later" } else { SET };
     let client = run::client(nodes)?;

@@ -1,0 +1,7 @@
+//! Simulated nodes, nodes on fake disks, and the checkers of histories. No test here waits: each
+//! needs a processor all the time.
+
+mod check;
+mod planted;
+mod sim;
+mod storage;

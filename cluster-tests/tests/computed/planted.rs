@@ -1,0 +1,100 @@
+//! Rung R9: plants known bugs one at a time. The listed rung and seeds must find each. For bugs
+//! that no test here finds, see docs/reliability.md. Each bug has its own process.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use anyhow::{Context, Result, anyhow, ensure};
+use cluster_tests::soak::{Portion, Rung};
+use quire_base::planted::Bug;
+
+/// For each bug: rung, first seed, and count. Other changes of the code may shift the seed, so the
+/// test also tries the following ones.
+const FOUND: &[(&str, Rung, u64, u64)] = &[
+    ("ack-before-sync", Rung::Cuts, 1, 1_000),
+    ("vote-not-synced", Rung::Cuts, 1, 1_000),
+    ("rename-not-synced", Rung::Cuts, 1, 1_000),
+    ("checkpoint-file-unsynced", Rung::Cuts, 1, 1_000),
+    ("applied-twice", Rung::Cuts, 1, 1_000),
+    ("snapshot-mixed", Rung::Receptions, 1, 60),
+    ("damage-as-torn-tail", Rung::Damage, 1, 400),
+    ("page-hash-ignored", Rung::Damage, 4, 400),
+    ("sync-error-ignored", Rung::Calls, 4, 60),
+    ("fold-of-head", Rung::Simulation, 2, 45),
+    ("answer-before-debt", Rung::Simulation, 1, 30),
+    ("head-served", Rung::Simulation, 1, 30),
+    ("speculation-kept", Rung::Simulation, 1, 30),
+    ("request-forgotten", Rung::Simulation, 1, 30),
+    ("stale-read", Rung::Simulation, 1, 30),
+    ("gate-alone", Rung::Simulation, 1, 30),
+];
+
+/// Number of seeds for one bug.
+const SEEDS: u64 = 6;
+
+fn portion(bug: &str, rung: Rung, seed: u64, count: u64) -> Result<(bool, String)> {
+    let mut command = Command::new(Path::new(env!("CARGO_BIN_EXE_cluster-tests")));
+    command.args(Portion { rung, seed, count }.words());
+    if !bug.is_empty() {
+        command.args(["--bug", bug]);
+    }
+    let output = command.stdin(Stdio::null()).env("RUST_BACKTRACE", "0").output()?;
+    let streams = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    Ok((output.status.success(), streams.concat()))
+}
+
+/// Fails when the rung does not find `bug`, or finds something else.
+fn find(bug: &str, rung: Rung, seed: u64, count: u64) -> Result<()> {
+    let mut found = None;
+    for seed in seed..seed + SEEDS {
+        let (good, said) = portion(bug, rung, seed, count)?;
+        if !good {
+            found = Some((seed, said));
+            break;
+        }
+    }
+    let (seed, said) = found.with_context(|| {
+        format!("{bug} was not found by {rung:?}, {SEEDS} seeds from {seed}, count {count}")
+    })?;
+    let repeats = ["R3 ", "R4 ", "R5 ", "seed "].iter().any(|rung| said.contains(rung));
+    ensure!(repeats, "{bug}: {said}");
+    let mut lines = said.lines().filter(|line| !line.trim().is_empty());
+    let line = lines.nth(usize::from(rung == Rung::Simulation)).unwrap_or_default();
+    println!("{bug}: found by {rung:?}, seed {seed}: {line}");
+    Ok(())
+}
+
+#[test]
+fn each_planted_bug_is_found() -> Result<()> {
+    let next = AtomicUsize::new(0);
+    let work = || {
+        let mut mine = std::iter::from_fn(|| FOUND.get(next.fetch_add(1, Ordering::Relaxed)));
+        mine.try_for_each(|(bug, rung, seed, count)| find(bug, *rung, *seed, *count))
+    };
+    let found: [Result<()>; 2] = std::thread::scope(|scope| {
+        let both = [scope.spawn(work), scope.spawn(work)];
+        both.map(|one| one.join().unwrap_or_else(|_| Err(anyhow!("a search panicked"))))
+    });
+    for found in found {
+        found?;
+    }
+    let names: BTreeSet<&str> = FOUND.iter().map(|(bug, ..)| *bug).collect();
+    ensure!(names.len() == FOUND.len() && names.len() >= 12);
+    ensure!(names.iter().all(|name| Bug::named(name).is_some()));
+    Ok(())
+}
+
+/// The same runs without a bug must find nothing.
+#[test]
+fn nothing_is_found_where_nothing_is_planted() -> Result<()> {
+    // The simulation's own test runs its seeds.
+    let others = FOUND.iter().filter(|(_, rung, ..)| *rung != Rung::Simulation);
+    let portions: BTreeSet<_> = others.map(|(_, rung, seed, count)| (rung, seed, count)).collect();
+    for (rung, seed, count) in portions {
+        let (good, said) = portion("", *rung, *seed, *count)?;
+        ensure!(good, "{rung:?}, seed {seed}, count {count}: {said}");
+    }
+    Ok(())
+}

@@ -1,0 +1,53 @@
+//! The part of the simulation that CI has time for: see `cluster_tests::sim`.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use cluster_tests::sim::many::Many;
+
+/// Number of seeds in CI. `QUIRE_LONG=1` selects the longer run.
+const SEEDS: u64 = 200;
+const SEEDS_LONG: u64 = 5_000;
+
+/// In CI no further seed begins after this time, so a slow machine runs fewer.
+const TIME_MAX: Duration = Duration::from_secs(8 * 60);
+
+fn many(bug: Option<&'static str>) -> Many<'static> {
+    let program = Path::new(env!("CARGO_BIN_EXE_cluster-tests"));
+    Many { program, seconds: 60, at_once: 2, bug }
+}
+
+#[test]
+fn what_must_hold_holds_in_every_simulation() {
+    let long = std::env::var("QUIRE_LONG").is_ok();
+    let (seeds, began) = (if long { SEEDS_LONG } else { SEEDS }, Instant::now());
+    let (mut done, mut acknowledged, mut simulated) = (0, 0, 0.0);
+    let mut violations = Vec::new();
+    many(None).run(1..=seeds, |ended| {
+        match ended.report {
+            Ok(report) => {
+                done += 1;
+                acknowledged += report.operations.0;
+                simulated += report.simulated.as_secs_f64();
+            }
+            Err(what) => violations.push(what),
+        }
+        violations.len() < 3 && (long || began.elapsed() < TIME_MAX)
+    });
+    println!(
+        "{done} of {seeds} seeds, {simulated:.0} simulated seconds, {acknowledged} acknowledged"
+    );
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
+    // An idle cluster would violate nothing.
+    assert!(acknowledged > done * 100);
+}
+
+/// Without this, a found bug could not be repeated.
+#[test]
+fn a_seed_is_repeated_to_the_byte() {
+    let trace = |seed| many(None).one(seed).report.map(|report| report.trace);
+    // The last three begin with nodes of an older schema, which wait for each other.
+    for seed in [1, 2, 3, 13, 16, 17] {
+        assert_eq!(trace(seed), trace(seed));
+    }
+}

@@ -1,0 +1,504 @@
+//! Transactions that the node ends, for each reason and through each client. The clients continue
+//! after errors, as programs do. Then the database must match the answers that each client got.
+//!
+//! To add a reason, add a [`Way`] to a phase, with the event that happens while all clients pause.
+
+use std::path::Path;
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use cluster_tests::chaos::clients::{go_clients, python};
+use cluster_tests::{Cluster, Options, PATIENCE, program, wait_for};
+use futures::stream::{self, TryStreamExt};
+use quire_client::wire::Request;
+use quire_client::{self, Client, DriverError, Session, Transaction};
+use serde::Serialize;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
+use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+const INSERTS: [&str; 4] = [
+    "INSERT INTO t VALUES(1)",
+    "INSERT INTO t VALUES(2)",
+    "INSERT INTO t VALUES(3)",
+    "INSERT INTO t VALUES(4)",
+];
+
+/// Statement of another client, which waits for the transaction.
+const CONTENDER: &str = "INSERT INTO t VALUES(100)";
+
+const TABLES: &str = "CREATE TABLE t(n INTEGER); CREATE TABLE p(id INTEGER PRIMARY KEY); \
+    CREATE TABLE c(p REFERENCES p DEFERRABLE INITIALLY DEFERRED); \
+    CREATE TABLE large(x); \
+    INSERT INTO large SELECT randomblob(3000) FROM generate_series(1, 200)";
+
+/// Adds more rows than the rollback journal holds in memory.
+const MORE: &str = "INSERT INTO large SELECT randomblob(3000) FROM generate_series(1, 1000)";
+
+const TABLES_AT_ONCE: usize = 4;
+
+/// Clients that run in this process or by `quire sql`.
+const OURS: &[&str] = &["transaction", "session", "script", "piped"];
+const GO: &[&str] = &["pool", "connection"];
+const PYTHON: &[&str] = &["dbapi", "sqlalchemy"];
+
+#[derive(Clone, Copy)]
+struct Way {
+    name: &'static str,
+    first: &'static str,
+    second: &'static str,
+    repeats: bool,
+}
+
+impl Way {
+    const fn new(name: &'static str) -> Way {
+        Way { name, first: INSERTS[0], second: INSERTS[1], repeats: false }
+    }
+}
+
+const IDLE: Way = Way::new("idle");
+const TOTAL: Way =
+    Way { second: "UPDATE t SET n = n WHERE n < 0", repeats: true, ..Way::new("total") };
+const INTERRUPT: Way = Way {
+    second: "INSERT INTO t SELECT 2 FROM generate_series(1, 1000000000000)",
+    ..Way::new("interrupt")
+};
+const SNAPSHOT: Way = Way { first: "SELECT n FROM t WHERE n < 0", ..Way::new("snapshot") };
+const FAILED_COMMIT: Way = Way { second: "INSERT INTO c VALUES(7)", ..Way::new("failed-commit") };
+const REWIND: Way = Way::new("rewind");
+const MOVED: Way = Way::new("moved");
+/// Needs a file for its rollback journal: see [`MORE`].
+const FULL: Way = Way { second: "UPDATE large SET x = randomblob(3000)", ..Way::new("full") };
+const REPAIRED: Way = Way::new("repaired");
+
+#[derive(Clone, Serialize)]
+struct Row {
+    #[serde(skip)]
+    way: &'static str,
+    client: &'static str,
+    database: String,
+    /// The first one runs before the pause, the last one after the end of the transaction.
+    statements: [&'static str; 4],
+    repeats: bool,
+    commits: bool,
+}
+
+/// Errors or empty texts: of the first three statements, the transaction's end, and the last one.
+type Told = [String; 5];
+
+/// A client in this process after its first statement.
+enum Paused {
+    Session(Session, String),
+    Transaction(Transaction, String),
+    Script(Child, std::fs::File),
+}
+
+fn said<T>(result: Result<T, DriverError>) -> String {
+    result.err().map_or(String::new(), |error| error.to_string())
+}
+
+impl Paused {
+    async fn begin(row: &Row, client: &Client, servers: &str, dir: &Path) -> Result<Paused> {
+        let database = client.database(&row.database);
+        let first = row.statements[0];
+        Ok(match row.client {
+            "transaction" => {
+                let mut transaction = database.begin().await?;
+                let told = said(transaction.execute(first, vec![]).await);
+                Paused::Transaction(transaction, told)
+            }
+            "session" => {
+                let mut session = database.session();
+                session.execute("BEGIN", vec![]).await?;
+                let told = said(session.execute(first, vec![]).await);
+                Paused::Session(session, told)
+            }
+            _ => Paused::script(row, servers, dir).await?,
+        })
+    }
+
+    /// Starts `quire sql`, which pauses until a named pipe is closed.
+    async fn script(row: &Row, servers: &str, dir: &Path) -> Result<Paused> {
+        let (pipe, file) = (dir.join(format!("{}.pipe", row.database)), dir.join(&row.database));
+        ensure!(std::process::Command::new("mkfifo").arg(&pipe).status()?.success());
+        let [first, second, third, last] = row.statements;
+        let end = if row.commits { "COMMIT" } else { "ROLLBACK" };
+        let text = format!(
+            "BEGIN;\n{first};\n.read {}\n{second};\n{third};\n{end};\n{last};\n",
+            pipe.display()
+        );
+        std::fs::write(&file, text)?;
+        let mut command = Command::new(program()?);
+        command.args(["sql", "--server", servers, &row.database]);
+        if row.client == "script" {
+            command.arg("--file").arg(&file).stdin(Stdio::null());
+        } else {
+            command.stdin(std::fs::File::open(&file)?);
+        }
+        command.stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
+        let child = command.spawn()?;
+        // Blocks until `quire sql` opens the pipe.
+        let open = move || std::fs::File::options().write(true).open(pipe);
+        let pipe = timeout(PATIENCE, tokio::task::spawn_blocking(open)).await;
+        Ok(Paused::Script(child, pipe.context("the script does not come so far")???))
+    }
+
+    async fn run(&mut self, sql: &str) -> String {
+        match self {
+            Paused::Session(session, _) => said(session.execute(sql, vec![]).await),
+            Paused::Transaction(transaction, _) => said(transaction.execute(sql, vec![]).await),
+            Paused::Script(..) => "a script runs by itself".to_owned(),
+        }
+    }
+
+    async fn go_on(mut self, row: &Row, client: &Client) -> Result<Told> {
+        if let Paused::Script(child, pipe) = self {
+            drop(pipe);
+            let output = timeout(PATIENCE, child.wait_with_output()).await;
+            return script_told(&output.context("the script does not end")??);
+        }
+        let [_, second, third, last] = row.statements;
+        let mut told = self.run(second).await;
+        while row.repeats && told.is_empty() {
+            told = self.run(second).await;
+        }
+        let (second, third) = (told, self.run(third).await);
+        let end = if row.commits { "COMMIT" } else { "ROLLBACK" };
+        let (first, end) = match self {
+            Paused::Transaction(transaction, first) if row.commits => {
+                (first, said(transaction.commit().await))
+            }
+            Paused::Transaction(transaction, first) => (first, said(transaction.rollback().await)),
+            Paused::Session(mut session, first) => {
+                let end = said(session.execute(end, vec![]).await);
+                let last = said(session.execute(last, vec![]).await);
+                return Ok([first, second, third, end, last]);
+            }
+            Paused::Script(..) => anyhow::bail!("a script runs by itself"),
+        };
+        let last = said(client.database(&row.database).execute(last, vec![]).await);
+        Ok([first, second, third, end, last])
+    }
+}
+
+/// Returns the errors of a script, which stops at its first error and names the line.
+fn script_told(output: &std::process::Output) -> Result<Told> {
+    let error = String::from_utf8_lossy(&output.stderr);
+    if output.status.success() {
+        return Ok(Told::default());
+    }
+    let line = error.split("near line ").nth(1).and_then(|rest| rest.split(':').next());
+    let line: usize = line.with_context(|| format!("it says {error}"))?.parse()?;
+    Ok([2, 4, 5, 6, 7].map(|of| match line.cmp(&of) {
+        std::cmp::Ordering::Greater => String::new(),
+        std::cmp::Ordering::Equal => error.trim().to_owned(),
+        std::cmp::Ordering::Less => "not run".to_owned(),
+    }))
+}
+
+/// A program in another language. It answers a line of rows with "waiting" when all its clients
+/// pause, and the next line with their errors.
+struct Program {
+    clients: &'static [&'static str],
+    child: Child,
+    stdin: ChildStdin,
+    lines: Lines<BufReader<ChildStdout>>,
+}
+
+impl Program {
+    fn start(mut command: Command, clients: &'static [&'static str]) -> Result<Program> {
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
+        command.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
+        let mut child = command.spawn()?;
+        let stdin = child.stdin.take().context("its input")?;
+        let lines = BufReader::new(child.stdout.take().context("its output")?).lines();
+        Ok(Program { clients, child, stdin, lines })
+    }
+
+    fn all(addresses: &str, dir: &Path) -> Result<Vec<Program>> {
+        let mut programs = Vec::new();
+        if let Some(program) = go_clients()? {
+            let mut command = Command::new(program);
+            command.arg(addresses).arg(dir).arg("ended");
+            programs.push(Program::start(command, GO)?);
+        }
+        if let Some(python) = python() {
+            let mut command = Command::new(python);
+            command.args(["cluster-tests/clients/python/clients.py", addresses, "ended"]);
+            command.env("PYTHONDONTWRITEBYTECODE", "1");
+            programs.push(Program::start(command, PYTHON)?);
+        }
+        Ok(programs)
+    }
+
+    async fn ask(&mut self, line: &str) -> Result<String> {
+        self.stdin.write_all(format!("{line}\n").as_bytes()).await?;
+        let answer = timeout(2 * PATIENCE, self.lines.next_line()).await.context("silence")??;
+        answer.with_context(|| format!("{:?} ended", self.clients))
+    }
+
+    async fn begin(&mut self, rows: &[Row]) -> Result<()> {
+        let answer = self.ask(&serde_json::to_string(rows)?).await?;
+        ensure!(answer == "waiting", "{answer}");
+        Ok(())
+    }
+
+    async fn go_on(&mut self) -> Result<Vec<Told>> {
+        let answer = self.ask("go").await?;
+        serde_json::from_str(&answer).context(answer)
+    }
+
+    async fn finish(mut self) -> Result<()> {
+        drop(self.stdin);
+        let status = timeout(PATIENCE, self.child.wait()).await.context("it does not end")??;
+        ensure!(status.success(), "{:?}: {status}", self.clients);
+        Ok(())
+    }
+}
+
+struct Stage {
+    client: Client,
+    servers: String,
+    dir: tempfile::TempDir,
+    programs: Vec<Program>,
+}
+
+impl Stage {
+    /// Returns each client's part in each way, with both ends.
+    fn rows(&self, ways: &[Way]) -> Vec<Row> {
+        let theirs = self.programs.iter().flat_map(|program| program.clients);
+        let clients: Vec<&'static str> = OURS.iter().chain(theirs).copied().collect();
+        let mut rows = Vec::new();
+        for way in ways {
+            for client in &clients {
+                // A script cannot repeat a statement until it fails.
+                let is_script = ["script", "piped"].contains(client);
+                for commits in [true, false].into_iter().filter(|_| !(way.repeats && is_script)) {
+                    let end = if commits { "commit" } else { "rollback" };
+                    let database = format!("{}-{client}-{end}", way.name);
+                    let statements = [way.first, way.second, INSERTS[2], INSERTS[3]];
+                    let (way, repeats) = (way.name, way.repeats);
+                    rows.push(Row { way, client, database, statements, repeats, commits });
+                }
+            }
+        }
+        rows
+    }
+
+    /// Runs all clients to their pause, then `event`, then the rest, and compares the results.
+    async fn play(
+        &mut self,
+        ways: &[Way],
+        event: impl AsyncFnOnce(&[Row]) -> Result<()>,
+    ) -> Result<()> {
+        let (rows, began) = (self.rows(ways), Instant::now());
+        let make = async |row: &Row| {
+            let more = if row.way == FULL.name { MORE } else { "" };
+            let database = self.client.database(&row.database);
+            database.execute_batch(&format!("{TABLES}; {more}")).await.map(drop)
+        };
+        // All at once would take longer than a statement may.
+        stream::iter(rows.iter().map(Ok)).try_for_each_concurrent(TABLES_AT_ONCE, make).await?;
+        let mut paused = Vec::new();
+        for row in rows.iter().filter(|row| OURS.contains(&row.client)) {
+            let begun = Paused::begin(row, &self.client, &self.servers, self.dir.path()).await;
+            paused.push((row.clone(), begun.with_context(|| row.database.clone())?));
+        }
+        let of = |program: &Program| -> Vec<Row> {
+            rows.iter().filter(|row| program.clients.contains(&row.client)).cloned().collect()
+        };
+        for program in &mut self.programs {
+            program.begin(&of(program)).await?;
+        }
+        event(&rows).await?;
+        let mut going = JoinSet::new();
+        for (row, paused) in paused {
+            let client = self.client.clone();
+            going.spawn(async move {
+                let told = paused.go_on(&row, &client).await;
+                (row, told)
+            });
+        }
+        let theirs = futures::future::join_all(self.programs.iter_mut().map(async |program| {
+            let rows = of(program);
+            anyhow::Ok(rows.into_iter().zip(program.go_on().await?).collect::<Vec<_>>())
+        }));
+        let mut told = theirs.await.into_iter().collect::<Result<Vec<_>>>()?.concat();
+        while let Some(done) = going.join_next().await {
+            let (row, answers) = done?;
+            told.push((row.clone(), answers.with_context(|| row.database)?));
+        }
+        let mut wrong = Vec::new();
+        for (row, told) in told {
+            wrong.extend(compare(&self.client, &row, &told).await?);
+        }
+        println!("{} transactions in {:?}", rows.len(), began.elapsed());
+        ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
+        Ok(())
+    }
+}
+
+async fn compare(client: &Client, row: &Row, told: &Told) -> Result<Option<String>> {
+    let [first, second, third, end, last] = told.each_ref().map(|error| error.is_empty());
+    let counts = |of: usize, ok: bool| ok && row.statements[of].starts_with("INSERT INTO t VALUES");
+    let kept = row.commits && end;
+    let inserted = [kept && counts(0, first), kept && counts(1, second), kept && third, last];
+    let expected: Vec<(i64,)> = (1..).zip(inserted).filter(|it| it.1).map(|it| (it.0,)).collect();
+    let sql = "SELECT n FROM t WHERE n < 100 ORDER BY n";
+    let database = client.database(&row.database).timeout(PATIENCE);
+    let there = database.query_as::<(i64,)>(sql, vec![]).await?;
+    let has_ended = match row.way {
+        "failed-commit" => !(row.commits && end),
+        "snapshot" => !second && !third,
+        _ => !second && !third && !kept,
+    };
+    // A client can continue if its node still serves it. A script stops at an error.
+    let goes_on = last
+        || ["script", "piped"].contains(&row.client)
+        || ["rewind", "moved", "full", "repaired"].contains(&row.way);
+    let is_right = there == expected && first && has_ended && goes_on;
+    Ok((!is_right).then(|| format!("{}: told {told:?}, there is {there:?}", row.database)))
+}
+
+/// Starts a writer for each database, which must wait for the open transaction.
+fn contend(client: &Client, rows: &[Row], way: &Way) -> JoinSet<Result<(), DriverError>> {
+    let mut waiting = JoinSet::new();
+    for row in rows.iter().filter(|row| row.way == way.name) {
+        let database = client.database(&row.database).timeout(PATIENCE);
+        waiting.spawn(async move { database.execute(CONTENDER, vec![]).await.map(drop) });
+    }
+    waiting
+}
+
+async fn all(mut waiting: JoinSet<Result<(), DriverError>>) -> Result<()> {
+    while let Some(done) = waiting.join_next().await {
+        done??;
+    }
+    Ok(())
+}
+
+/// Pauses both followers until the leader's lease has run out. Then the leader refuses the next
+/// write, and drops its pending versions.
+async fn rewind(cluster: &mut Cluster) -> Result<()> {
+    let leader = cluster.wait_for_leader().await?;
+    let mut probe = cluster.raw("probe").await?;
+    let followers: Vec<usize> = cluster.running().into_iter().filter(|id| *id != leader).collect();
+    for id in &followers {
+        cluster.pause(*id)?;
+    }
+    // Twice the lease.
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    let refused = probe.exec(CONTENDER).await?.failure();
+    ensure!(refused.is_some(), "a write was acknowledged without a quorum");
+    for id in &followers {
+        cluster.resume(*id)?;
+    }
+    cluster.wait_for_leader().await?;
+    Ok(())
+}
+
+async fn move_and_return(cluster: &Cluster, client: &Client) -> Result<()> {
+    let leader = cluster.wait_for_leader().await?;
+    let other = cluster.running().into_iter().find(|id| *id != leader).context("a follower")?;
+    for to in [other, leader] {
+        wait_for("the leadership to move", async || {
+            let moved = client.transfer(Some(u64::try_from(to)?)).await;
+            Ok((moved.is_ok() && cluster.wait_for_leader().await? == to).then_some(()))
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+/// Changes a byte in the leader's file of each database, and makes the leader find it.
+async fn damage(cluster: &Cluster, rows: &[Row]) -> Result<()> {
+    use std::os::unix::fs::FileExt;
+    let leader = cluster.wait_for_leader().await?;
+    let mut raw = cluster_tests::raw::Raw::connect(cluster.address(leader)).await?;
+    for row in rows {
+        let path = cluster.dir(leader).join(format!("databases/{}.db", row.database));
+        let file = std::fs::File::options().read(true).write(true).open(path)?;
+        let (mut byte, offset) = ([0], file.metadata()?.len() / 2);
+        file.read_exact_at(&mut byte, offset)?;
+        file.write_all_at(&[byte[0] ^ 0x40], offset)?;
+    }
+    for row in rows {
+        let database = row.database.as_str().into();
+        raw.ask(&Request::Digest { database, flags: quire_client::wire::request::DIGEST_DEEP })
+            .await?;
+    }
+    wait_for("another member to lead", async || {
+        Ok(cluster.leader().await.filter(|now| *now != leader))
+    })
+    .await?;
+    wait_for("the repair", async || {
+        Ok(cluster.log(leader).contains("repaired and serves again").then_some(()))
+    })
+    .await
+}
+
+/// Past bugs after the node had ended a transaction: later statements were committed one by one.
+/// With Go, a failed COMMIT left the transaction open, so later acknowledged writes were lost. With
+/// Python, `commit()` succeeded without a request to the node.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_is_there_is_what_the_client_was_told() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let file = dir.path().join("quire.toml");
+    let budget =
+        |size: &str| std::fs::write(&file, format!("[limits]\ndisk_budget = \"{size}\"\n"));
+    budget("none")?;
+    let options = Options::new(3).config(&file).set("timeouts.busy", "20s");
+    let options = options.set("timeouts.statement", "1s").set("timeouts.idle_writer", "300ms");
+    // Prevents unplanned changes of leader, even on a busy machine.
+    let options = options.set("timeouts.election_min", "1s").set("timeouts.election_max", "1500ms");
+    let options = options.set("timeouts.transaction", "1500ms");
+    let mut cluster = Cluster::start_with(options).await?;
+    let mut addresses = cluster.addresses();
+    addresses.swap(0, cluster.wait_for_leader().await? - 1);
+    let limits = quire_client::Options { connections_max: 256, ..quire_client::Options::default() };
+    let client = Client::new(addresses.clone(), limits)?;
+    client.database("probe").execute("CREATE TABLE t(n)", vec![]).await?;
+    let servers = addresses.join(",");
+    let programs = Program::all(&servers, dir.path())?;
+    let mut stage = Stage { client: client.clone(), servers, dir, programs };
+
+    stage
+        .play(&[IDLE, TOTAL, INTERRUPT, SNAPSHOT, FAILED_COMMIT], async |rows| {
+            all(contend(&client, rows, &IDLE)).await?;
+            all(contend(&client, rows, &SNAPSHOT)).await?;
+            contend(&client, rows, &TOTAL).detach_all();
+            Ok(())
+        })
+        .await?;
+    stage.play(&[REWIND], async |_| rewind(&mut cluster).await).await?;
+    stage.play(&[MOVED], async |_| move_and_return(&cluster, &client).await).await?;
+    stage
+        .play(&[FULL], async |_| {
+            budget("1 MiB")?;
+            (1..=3).try_for_each(|id| cluster.reload(id))?;
+            wait_for("the disks to be full", async || {
+                let told = client.database("probe").execute(CONTENDER, vec![]).await;
+                Ok(matches!(told, Err(DriverError::Sqlite { code: 13, .. })).then_some(()))
+            })
+            .await
+        })
+        .await?;
+    budget("none")?;
+    (1..=3).try_for_each(|id| cluster.reload(id))?;
+    wait_for("room on the disks", async || {
+        Ok(client.database("probe").execute(CONTENDER, vec![]).await.ok())
+    })
+    .await?;
+    stage
+        .play(&[REPAIRED], async |rows| {
+            cluster.checkpoint(&rows[0].database).await?;
+            damage(&cluster, rows).await
+        })
+        .await?;
+    for program in stage.programs {
+        program.finish().await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,439 @@
+//! The cost of idle, short, leaked, silent and refused connections, and the operator's view.
+
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use cluster_tests::chaos::hostile;
+use cluster_tests::raw::{Raw, Said, exec_sql, open, query_sql};
+use cluster_tests::{Cluster, Options, wait_for};
+use quire::raft::connection::Connection;
+use quire::raft::frames::{Channel, Hello, PREAMBLE, Standing, VERSION};
+use quire::raft::promises::Promise;
+use quire_client::DriverError;
+use quire_client::wire::{Params, Request, Response};
+use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit, setrlimit};
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+
+const IDLE: usize = 1000;
+const IDLE_BYTES_MAX: u64 = 100 << 20;
+
+const COMING_AND_GOING: usize = 10_000;
+const AT_A_TIME: usize = 100;
+
+/// The allocator may keep this much, including changes by a checkpoint.
+const LEFT_BYTES_MAX: u64 = 16 << 20;
+
+/// This program needs a socket for each connection, too.
+fn raise_file_limit() -> Result<()> {
+    let limit = getrlimit(Resource::Nofile);
+    Ok(setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })?)
+}
+
+fn sql(query: bool, text: &str) -> Request {
+    let (database, sql, params) = (0, text.into(), Params::new([]));
+    if query {
+        Request::QuerySql { database, sql, params }
+    } else {
+        Request::ExecSql { database, sql, params }
+    }
+}
+
+/// Opens a client that has prepared a statement, as real clients do before they idle.
+async fn client(address: String) -> Result<Raw> {
+    let mut raw = Raw::open(&address, "idle").await?;
+    raw.ask(&Request::Client { id: 0 }).await?;
+    ensure!(raw.ask(&sql(true, "SELECT count(*) FROM t")).await?.integer() == Some(1));
+    let prepare = Request::Prepare { database: 0, sql: "SELECT n FROM t".into(), tail: false };
+    let prepared = raw.ask(&prepare).await?;
+    ensure!(matches!(prepared, Said::Message(Response::Stmt { .. })), "{prepared:?}");
+    Ok(raw)
+}
+
+async fn clients(address: &str, count: usize) -> Result<Vec<Raw>> {
+    let mut all = Vec::new();
+    while all.len() < count {
+        let now = AT_A_TIME.min(count - all.len());
+        let begun: Vec<_> = (0..now).map(|_| tokio::spawn(client(address.to_owned()))).collect();
+        for task in begun {
+            all.push(task.await??);
+        }
+    }
+    Ok(all)
+}
+
+fn open_files(cluster: &Cluster) -> Result<usize> {
+    let pid = cluster.pid(1).context("a node that runs")?;
+    Ok(std::fs::read_dir(format!("/proc/{pid}/fd"))?.count())
+}
+
+/// Past bug: one slow reader, long statement or unfinished frame stopped the leader. All of them at
+/// once must not affect other clients.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn hostile_clients_do_not_harm_others() -> Result<()> {
+    raise_file_limit()?;
+    let plan = hostile::Plan {
+        // For a thousand of them run `cluster-tests soak --rung hostile`.
+        slow_readers: 250,
+        long_steps: 12,
+        unfinished_frames: 5,
+        lasting: Duration::from_secs(15),
+        compare: false,
+    };
+    println!("{:?}", hostile::run(plan).await?);
+    Ok(())
+}
+
+/// Past bug: the thread that waits for all sockets ran a long statement, which blocked all clients.
+#[tokio::test]
+async fn a_long_step_keeps_no_other_client_waiting() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let address = cluster.address(1);
+    let mut other = Raw::open(address, "shop").await?;
+    let mut step = hostile::long_step(address).await?;
+    for _ in 0..3 {
+        // One new statement for each thread. The node runs a known slow statement elsewhere.
+        let mut steps = Vec::new();
+        for _ in 0..std::thread::available_parallelism()?.get() {
+            step = format!("SELECT abs(({step}))");
+            steps.push((Raw::open(address, "shop").await?, step.clone()));
+        }
+        let stepping = steps.iter_mut().map(async |(raw, step)| raw.integer(step).await);
+        let stepping = futures::future::try_join_all(stepping);
+        tokio::pin!(stepping);
+        let mut answers = 0;
+        loop {
+            tokio::select! {
+                biased;
+                done = &mut stepping => break assert!(done?.iter().all(|found| *found == 0)),
+                answer = other.integer("SELECT 7") => answers += i64::from(answer? == 7),
+            }
+        }
+        ensure!(answers >= 5, "{answers} answers while one step took its time");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn idle_connections_are_cheap_and_closed_ones_leave_nothing() -> Result<()> {
+    raise_file_limit()?;
+    let options = Options::new(1).set("limits.connections_per_address", "1024");
+    let cluster = Cluster::start_with(options).await?;
+    let address = cluster.address(1).to_owned();
+    let mut first = Raw::open(&address, "idle").await?;
+    first.ask(&sql(false, "CREATE TABLE t(n); INSERT INTO t VALUES (1)")).await?;
+    // The number of files of the log and the databases changes.
+    let files = open_files(&cluster)? + 16;
+    // After the first clients, the node keeps some memory for good.
+    drop(clients(&address, AT_A_TIME).await?);
+    let closed = async |files: usize| {
+        wait_for("the node to close what its clients closed", async || {
+            Ok((open_files(&cluster)? <= files).then_some(()))
+        })
+        .await
+    };
+    closed(files).await?;
+
+    let before = cluster.memory_bytes(1, "RssAnon")?;
+    let idle = clients(&address, IDLE).await?;
+    ensure!(open_files(&cluster)? >= IDLE);
+    let cost = cluster.memory_bytes(1, "RssAnon")?.saturating_sub(before);
+    println!("{IDLE} idle clients: {} KiB", cost >> 10);
+    ensure!(cost < IDLE_BYTES_MAX, "{IDLE} idle clients cost {cost} bytes");
+    drop(idle);
+    closed(files).await?;
+
+    let before = cluster.memory_bytes(1, "RssAnon")?;
+    for _ in 0..COMING_AND_GOING / AT_A_TIME {
+        drop(clients(&address, AT_A_TIME).await?);
+    }
+    closed(files).await?;
+    let left = cluster.memory_bytes(1, "RssAnon")?.saturating_sub(before);
+    println!("{COMING_AND_GOING} that came and went: {} KiB", left >> 10);
+    ensure!(left < LEFT_BYTES_MAX, "{COMING_AND_GOING} connections left {left} bytes");
+    // All places are free again.
+    drop(clients(&address, IDLE).await?);
+    first.ask(&Request::Leader).await?;
+    Ok(())
+}
+
+/// Opens a database on a new connection. Returns the answer and the open connection.
+async fn leak(address: &str) -> Result<(Raw, Said)> {
+    let mut raw = Raw::connect(address).await?;
+    let said = raw.ask(&open("leaked")).await?;
+    Ok((raw, said))
+}
+
+fn answers_an_operator(cluster: &Cluster, id: usize) -> Result<()> {
+    for command in [&["health"][..], &["cluster", "list"]] {
+        let output = cluster.quire_at(id, command)?;
+        ensure!(output.status.success(), "{command:?}: {output:?}");
+    }
+    Ok(())
+}
+
+/// Past bug: a program that leaked connections used all places of a node. A failed health check
+/// restarted the healthy leader, members could not connect, and the program got no error.
+#[tokio::test]
+async fn leaked_connections_shut_out_their_own_program_alone() -> Result<()> {
+    const LEAKED: usize = 1100;
+    const PLACES: usize = 768;
+    raise_file_limit()?;
+    let mut cluster = Cluster::start(1).await?;
+    let address = cluster.address(1).to_owned();
+    let files = open_files(&cluster)? + 16;
+    let mut leaked = Vec::new();
+    for count in 0..LEAKED {
+        let (mut raw, said) = leak(&address).await?;
+        if count < PLACES {
+            ensure!(matches!(said, Said::Message(Response::Db { .. })), "{count}: {said:?}");
+        } else {
+            let (code, text) = said.failure().with_context(|| format!("{count} was let in"))?;
+            ensure!(code == 14 && text.contains("limits.connections_per_address"), "{text}");
+            ensure!(raw.is_closed().await?);
+        }
+        leaked.push(raw);
+    }
+    let lines = cluster.log(1).lines().filter(|line| line.contains("per_address")).count();
+    ensure!(lines <= 2, "{lines} lines in the log");
+
+    answers_an_operator(&cluster, 1)?;
+    // The client returns the error at once, without a retry.
+    let refused = cluster.client()?.database("leaked").execute("SELECT 1", vec![]).await;
+    ensure!(matches!(refused, Err(DriverError::Sqlite { code: 14, .. })), "{refused:?}");
+    let mut other = Raw::connect_from(Ipv4Addr::new(127, 0, 0, 2), &address).await?;
+    let opened = other.ask(&open("other")).await?;
+    ensure!(matches!(opened, Said::Message(Response::Db { .. })), "{opened:?}");
+    other.run("CREATE TABLE t(n); INSERT INTO t VALUES (1)").await?;
+    let new = cluster.grow()?;
+    cluster.wait_for_roles("VS").await?;
+    answers_an_operator(&cluster, new)?;
+
+    drop(leaked);
+    wait_for("places for new clients", async || {
+        let (_, said) = leak(&address).await?;
+        Ok((open_files(&cluster)? <= files + 16 && said.failure().is_none()).then_some(()))
+    })
+    .await
+}
+
+/// Opens a connection as a joining node, which never sends a request.
+async fn silent_peer(address: &str) -> Result<Connection> {
+    let mut stream = TcpStream::connect(address).await?;
+    stream.write_all(&PREAMBLE).await?;
+    let mut connection = Connection::new(Box::new(stream));
+    let (channel, standing) = (Channel::Requests as u8, Standing::Unknown);
+    let promise = Promise::default();
+    let hello = Hello { version: VERSION, cluster: 0, from: 99, to: 0, channel, standing, promise };
+    connection.send(hello.encode()).await?;
+    connection.expect().await?;
+    Ok(connection)
+}
+
+/// Past bug: silent connections stayed open, until the node had no file descriptor for its log.
+#[tokio::test]
+async fn silent_connections_are_closed() -> Result<()> {
+    const CLIENTS: usize = 8;
+    const SPARE: usize = quire_base::limits::SOCKETS_SPARE;
+    raise_file_limit()?;
+    let options = Options::new(1).set("limits.connections", &CLIENTS.to_string());
+    let cluster = Cluster::start_with(options.set("timeouts.frame", "1s")).await?;
+    let address = cluster.address(1);
+    let files = open_files(&cluster)?;
+
+    let mut stopped = Vec::new();
+    for _ in 0..100 {
+        let mut raw = Raw::connect(address).await?;
+        raw.send_bytes(&[1, 0, 0]).await?;
+        stopped.push(raw);
+    }
+    for mut raw in stopped {
+        ensure!(raw.is_closed().await?);
+    }
+    let lines = cluster.log(1).lines().filter(|line| line.contains("timeouts.frame")).count();
+    ensure!((1..=3).contains(&lines), "{lines} lines in the log");
+
+    let mut silent = Vec::new();
+    for _ in 0..2 * SPARE {
+        silent.push(silent_peer(address).await?);
+    }
+    answers_an_operator(&cluster, 1)?;
+    wait_for("the bound on all sockets", async || {
+        Ok((open_files(&cluster)? <= files + 16 + CLIENTS + SPARE).then_some(()))
+    })
+    .await?;
+    cluster.raw("main").await?.run("CREATE TABLE t(n)").await?;
+    drop(silent);
+    wait_for("all to be closed", async || Ok((open_files(&cluster)? <= files + 16).then_some(())))
+        .await
+}
+
+/// Past bug: clients used the last file descriptor. The log needed one, and the node ended.
+#[tokio::test]
+async fn clients_leave_file_descriptors_to_the_node() -> Result<()> {
+    const DESCRIPTORS: u64 = 160;
+    let cluster = Cluster::start(1).await?;
+    let address = cluster.address(1).to_owned();
+    let pid = Pid::from_raw(i32::try_from(cluster.pid(1).context("a node that runs")?)?);
+    let limit = Rlimit { current: Some(DESCRIPTORS), maximum: Some(DESCRIPTORS) };
+    prlimit(pid, Resource::Nofile, limit)?;
+
+    let mut open = Vec::new();
+    let refused = loop {
+        let (raw, said) = leak(&address).await?;
+        open.push(raw);
+        if let Some(failure) = said.failure() {
+            break failure;
+        }
+        if open.len() > usize::try_from(DESCRIPTORS)? {
+            bail!("{} clients were let in", open.len());
+        }
+    };
+    ensure!(refused.0 == 14 && refused.1.contains("ulimit -n"), "{refused:?}");
+    // The node closes a silent connection when it needs the place for a new one.
+    for _ in 0..2 * DESCRIPTORS {
+        open.push(Raw::dial(&address).await?);
+    }
+    answers_an_operator(&cluster, 1)?;
+    // The log and a checkpoint create new files.
+    open[0].run("CREATE TABLE t(b)").await?;
+    for _ in 0..5 {
+        open[0].run("INSERT INTO t VALUES(randomblob(8000000))").await?;
+    }
+    answers_an_operator(&cluster, 1)
+}
+
+fn quire(cluster: &Cluster, arguments: &[&str]) -> Result<String, String> {
+    let output = cluster.quire(arguments).map_err(|error| error.to_string())?;
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end().to_owned();
+    if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+}
+
+/// Returns the sessions of a database, as `quire sessions` lists them.
+fn sessions(cluster: &Cluster, database: &str) -> Result<Vec<serde_json::Value>> {
+    let lines = quire(cluster, &["sessions", "--json"]).map_err(anyhow::Error::msg)?;
+    let lines: Result<Vec<serde_json::Value>, _> =
+        lines.lines().map(serde_json::from_str).collect();
+    Ok(lines?.into_iter().filter(|line| line["database"] == database).collect())
+}
+
+/// Waits until the first listed session matches, and returns its name.
+async fn find(
+    cluster: &Cluster,
+    database: &str,
+    is_it: impl Fn(&serde_json::Value) -> bool,
+) -> Result<String> {
+    let found = wait_for("the session to be listed", async || {
+        let first = sessions(cluster, database)?.into_iter().next();
+        Ok(first.filter(&is_it))
+    });
+    Ok(found.await?["session"].as_str().context("a name")?.to_owned())
+}
+
+/// Past bug: a client left a transaction open, so all other writes failed. Operators could not find
+/// the client, and only a restart of the node helped.
+#[tokio::test]
+async fn an_operator_sees_who_is_in_the_way_and_ends_it() -> Result<()> {
+    let options = Options::new(3).set("timeouts.busy", "60s");
+    let options = options.set("timeouts.idle_writer", "50s").set("timeouts.transaction", "200s");
+    let cluster = Cluster::start_with(options).await?;
+    let (mut holder, mut waiting) = (cluster.raw("shop").await?, cluster.raw("shop").await?);
+    holder.run("CREATE TABLE t(a)").await?;
+    holder.run("BEGIN IMMEDIATE").await?;
+    holder.run("INSERT INTO t\nVALUES('lost')").await?;
+    waiting.send(&[exec_sql("INSERT INTO t VALUES('kept')")]).await?;
+
+    let is_in_the_way = |line: &serde_json::Value| line["others_waited_ms"] != 0;
+    let session = find(&cluster, "shop", is_in_the_way).await?;
+    let lines = sessions(&cluster, "shop")?;
+    assert_eq!(lines.len(), 2);
+    assert_eq!(lines[0]["statement"], "INSERT INTO t VALUES('lost')");
+    ensure!(lines[0]["transaction_ms"].is_u64() && lines[0]["running"] == false);
+    ensure!(lines[1]["waits_for_write_slot_ms"].is_u64() && lines[1]["running"] == true);
+    let table = quire(&cluster, &["sessions"]).map_err(anyhow::Error::msg)?;
+    println!("{table}");
+    ensure!(table.contains("others waited"), "{table}");
+
+    let end = || quire(&cluster, &["sessions", "end", &session]);
+    let said = end().map_err(anyhow::Error::msg)?;
+    println!("{said}");
+    ensure!(said.contains("its transaction was rolled back"), "{said}");
+    let written = waiting.answer().await?;
+    ensure!(matches!(written, Said::Message(Response::Result { .. })), "{written:?}");
+    let ended = "the transaction was rolled back because an operator ended it";
+    let refused = Some((10753, format!("{ended}: send ROLLBACK first")));
+    assert_eq!(holder.exec("INSERT INTO t VALUES('late')").await?.failure(), refused);
+    assert_eq!(holder.query("SELECT 1").await?.failure(), refused);
+    holder.run("ROLLBACK").await?;
+    assert_eq!(holder.integer("SELECT count(*) FROM t").await?, 1);
+
+    // Only the connection is left, so the node closes it. The client then looks for another node.
+    let said = end().map_err(anyhow::Error::msg)?;
+    ensure!(said.contains("its connection was closed"), "{said}");
+    let not_leader = Response::failure(quire_client::wire::code::NOT_LEADER, "not leader");
+    assert_eq!(holder.response().await?, not_leader);
+    ensure!(holder.is_closed().await?);
+    let gone = format!("quire: there is no session {session}: its client has disconnected");
+    assert_eq!(end().unwrap_err(), gone);
+    Ok(())
+}
+
+/// The same for endless statements.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_ends_a_statement() -> Result<()> {
+    let cluster = Cluster::start_with(Options::new(1)).await?;
+    let endless = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)";
+    let mut raw = cluster.raw("shop").await?;
+    let runs = |line: &serde_json::Value| line["running"] == true;
+    let interrupted = Some((9, "interrupted: an operator ended it".to_owned()));
+    for begin in [false, true] {
+        // The first query never returns a row, the second never stops.
+        for select in ["count(*)", "x"] {
+            if begin {
+                raw.run("BEGIN").await?;
+            }
+            raw.send(&[query_sql(&format!("{endless} SELECT {select} FROM c"))]).await?;
+            // The client reads its rows meanwhile.
+            let reading = tokio::spawn(async move {
+                loop {
+                    match raw.response().await? {
+                        Response::Rows(_) => {}
+                        other => return anyhow::Ok((raw, Said::Message(other))),
+                    }
+                }
+            });
+            let session = find(&cluster, "shop", runs).await?;
+            let end = quire(&cluster, &["sessions", "end", &session]);
+            let what = if begin { "its transaction was rolled" } else { "its statement was inter" };
+            let said = end.map_err(anyhow::Error::msg)?;
+            ensure!(said.contains(what), "{said}");
+            let answer;
+            (raw, answer) = reading.await??;
+            assert_eq!(answer.failure(), interrupted);
+            if begin {
+                let refused = raw.exec("COMMIT").await?.failure().context("a refusal")?;
+                ensure!(refused.1.ends_with("because an operator ended it"), "{refused:?}");
+            }
+            assert_eq!(raw.integer("SELECT 42").await?, 42);
+        }
+    }
+    Ok(())
+}
+
+/// Past bug: the system queued only 128 new connections for the node, and reset some of the rest.
+#[tokio::test]
+async fn a_thousand_clients_may_connect_at_one_moment() -> Result<()> {
+    raise_file_limit()?;
+    let kept: usize = std::fs::read_to_string("/proc/sys/net/core/somaxconn")?.trim().parse()?;
+    let mut cluster = Cluster::start(1).await?;
+    cluster.pause(1)?;
+    let address = cluster.address(1).to_owned();
+    let connecting = (0..kept.min(1000)).map(|_| Raw::connect(&address));
+    let clients = futures::future::try_join_all(connecting).await;
+    cluster.resume(1)?;
+    for mut client in clients.context("while the node accepts no connections")? {
+        ensure!(client.ask(&Request::Leader).await?.failure().is_none());
+    }
+    Ok(())
+}

@@ -1,0 +1,182 @@
+//! Time without writes after the leader is killed or hands over, and stability of a healthy leader.
+//! `QUIRE_LONG=1` runs a hundred changes and an hour of observation. `CHAOS_TIMES=30` runs 30
+//! changes and 30 s. `--nocapture` shows the figures. The asserted limits are generous.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use cluster_tests::Cluster;
+use cluster_tests::chaos::{Chance, failover};
+use quire_client::wire::Request;
+use tokio::task::{JoinSet, block_in_place};
+
+fn times(short: usize, long: usize) -> Result<usize> {
+    if let Ok(times) = std::env::var("CHAOS_TIMES") {
+        return Ok(times.parse()?);
+    }
+    Ok(if std::env::var_os("QUIRE_LONG").is_some() { long } else { short })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn writes_are_back_soon_after_the_leader_is_killed() -> Result<()> {
+    let gaps = failover::leader_kills(times(4, 100)?).await?;
+    println!("leader killed, to the next acknowledged write, {}", gaps.summary());
+    ensure!(gaps.percentile(100) < Duration::from_secs(10), "{gaps:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_write_fails_when_leadership_is_handed_over() -> Result<()> {
+    let (gaps, failures) = failover::transfers(times(6, 100)?).await?;
+    println!("leadership handed over, longest time without an acknowledgement, {}", gaps.summary());
+    ensure!(failures.is_empty(), "{} failed: {failures:?}", failures.len());
+    ensure!(gaps.percentile(100) < Duration::from_secs(5), "{gaps:?}");
+    Ok(())
+}
+
+/// A leader that stops first hands over its leadership and answers its pending requests.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_write_fails_when_the_leader_is_stopped() -> Result<()> {
+    let (gaps, failures) = failover::stops(times(6, 100)?).await?;
+    println!("leader stopped, longest time without an acknowledgement, {}", gaps.summary());
+    ensure!(failures.is_empty(), "{} failed: {failures:?}", failures.len());
+    ensure!(gaps.percentile(100) < Duration::from_secs(10), "{gaps:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leaders_stay_under_full_load() -> Result<()> {
+    let lasting = Duration::from_secs(times(8, 3600)?.try_into()?);
+    let quiet = failover::quiet(lasting).await?;
+    println!("{} writes in {} s, terms {:?}", quiet.writes, lasting.as_secs(), quiet.terms);
+    ensure!(quiet.failures.is_empty(), "{} failed: {:?}", quiet.failures.len(), quiet.failures);
+    ensure!(quiet.terms.len() == 1, "elections without a reason: terms {:?}", quiet.terms);
+    Ok(())
+}
+
+/// Disks and virtual machines can stop for a moment. Past bug: when both followers did, the leader
+/// refused new writes ("not leader") while it still led, and dropped pending versions.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn followers_that_stand_still_for_a_moment_cost_a_delay_and_no_error() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let leader = cluster.wait_for_leader().await?;
+    cluster.raw("shop").await?.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x)").await?;
+    let (stop, mut clients) = (Arc::new(AtomicBool::new(false)), JoinSet::new());
+    for _ in 0..4 {
+        let (mut raw, stop) = (cluster.raw("shop").await?, stop.clone());
+        clients.spawn(async move {
+            let mut written = 0;
+            while !stop.load(Ordering::Acquire) {
+                raw.run("INSERT INTO t(x) VALUES(1)").await?;
+                raw.integer("SELECT count(*) FROM t").await?;
+                written += 1;
+            }
+            anyhow::Ok(written)
+        });
+    }
+    let client = cluster.client()?.at(cluster.address(leader))?;
+    let term = client.status().await?.term;
+    let followers: Vec<usize> = cluster.running().into_iter().filter(|id| *id != leader).collect();
+    for _ in 0..5 {
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        block_in_place(|| followers.iter().try_for_each(|id| cluster.pause(*id)))?;
+        // Longer than the lease, but shorter than the followers' election timeout.
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        followers.iter().try_for_each(|id| cluster.resume(*id))?;
+    }
+    stop.store(true, Ordering::Release);
+    let told: Vec<Result<i64>> = clients.join_all().await;
+    if client.status().await?.term != term {
+        println!("not seen: this machine was so slow that they elected another leader");
+        return Ok(());
+    }
+    let written: i64 = told.into_iter().sum::<Result<i64>>()?;
+    ensure!(cluster.raw("shop").await?.integer("SELECT count(*) FROM t").await? == written);
+    Ok(())
+}
+
+/// Past bug: a voter without much of the log became the successor. The cluster had no leader for a
+/// second, another node took over, and the answer was "done".
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leadership_goes_only_to_members_with_the_whole_log() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let leader = cluster.wait_for_leader().await?;
+    let late = cluster.all().find(|id| *id != leader).context("a follower")?;
+    let mut raw = cluster.raw("shop").await?;
+    raw.run("CREATE TABLE t(x)").await?;
+    cluster.kill(late)?;
+    let mut writers = JoinSet::new();
+    for _ in 0..32 {
+        let mut raw = cluster.raw("shop").await?;
+        writers.spawn(async move {
+            for _ in 0..100 {
+                raw.run("INSERT INTO t VALUES(zeroblob(3000))").await?;
+            }
+            anyhow::Ok(())
+        });
+    }
+    while let Some(written) = writers.join_next().await {
+        written??;
+    }
+    let transfer = Request::Transfer { id: late as u64 };
+    let (_, why) = raw.ask(&transfer).await?.failure().context("the handover did not fail")?;
+    ensure!(why.contains("answers: leadership stays here"), "{why}");
+    cluster.restart(late)?;
+    // The voter catches up meanwhile.
+    loop {
+        let refused = raw.ask(&transfer).await?.failure();
+        let leads = cluster.wait_for_leader().await?;
+        let Some((_, why)) = refused else {
+            ensure!(leads == late, "done, and node {leads} leads");
+            return Ok(());
+        };
+        ensure!(leads == leader, "node {leads} leads: {why}");
+        raw.run("INSERT INTO t VALUES(1)").await.context(why)?;
+    }
+}
+
+/// A member that may have forgotten its votes is silent at first. A killed one has not forgotten.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn killed_members_are_never_called_forgetful() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    cluster.raw("shop").await?.run("CREATE TABLE t(x)").await?;
+    let client = cluster.client()?;
+    let stop = Arc::new(AtomicBool::new(false));
+    let mut writers = JoinSet::new();
+    for _ in 0..4 {
+        let (shop, stop) = (client.database("shop"), stop.clone());
+        writers.spawn(async move {
+            while !stop.load(Ordering::Acquire) {
+                let _ = shop.execute("INSERT INTO t VALUES(zeroblob(500))", vec![]).await;
+            }
+        });
+    }
+    let (times, chance) = (times(10, 1000)?, Chance::new(7));
+    let mut killed = 0;
+    while killed < times {
+        let ids: Vec<usize> = match chance.below(4) {
+            0 => vec![1, 2, 3],
+            1 => vec![1 + chance.below(3) as usize, 1 + chance.below(3) as usize],
+            _ => vec![1 + chance.below(3) as usize],
+        };
+        tokio::time::sleep(Duration::from_millis(chance.below(300))).await;
+        ids.iter().try_for_each(|id| cluster.kill(*id))?;
+        ids.iter().try_for_each(|id| cluster.restart(*id))?;
+        cluster.wait_for_leader().await?;
+        killed += ids.len();
+    }
+    stop.store(true, Ordering::Release);
+    writers.join_all().await;
+    for id in 1..=3 {
+        let log = cluster.log(id);
+        for forgetful in
+            ["holds less than", "forgotten", "end of the Raft log is lost", "vote was removed"]
+        {
+            ensure!(!log.contains(forgetful), "node {id}: {forgetful}");
+        }
+    }
+    println!("{killed} kills");
+    Ok(())
+}

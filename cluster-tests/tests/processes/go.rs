@@ -1,0 +1,166 @@
+//! Go's `database/sql` and go-dqlite's administration client, unmodified, against a cluster. The
+//! program is in `clients/go`, built without C. Without Go or Debian's package, the tests skip.
+
+use std::path::Path;
+use std::process::Stdio;
+
+use anyhow::{Context, Result, ensure};
+use cluster_tests::chaos::clients::go_clients;
+use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::process::Command;
+use tokio::time::timeout;
+
+/// Runs scenarios, and does what the program asks for.
+async fn run(cluster: &mut Cluster, dir: &Path, scenarios: &[&str]) -> Result<()> {
+    let Some(program) = go_clients()? else { return Ok(()) };
+    let mut child = Command::new(program)
+        .arg(cluster.servers())
+        .arg(dir)
+        .args(scenarios)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()?;
+    let mut stdin = child.stdin.take().context("its input")?;
+    let mut lines = BufReader::new(child.stdout.take().context("its output")?).lines();
+    let mut passed = Vec::new();
+    while let Some(line) = timeout(2 * PATIENCE, lines.next_line()).await.context("silence")?? {
+        println!("{line}");
+        if let Some(name) = line.strip_prefix("ok ") {
+            passed.push(name.to_owned());
+        } else if does(cluster, &line).await? {
+            stdin.write_all(b"done\n").await?;
+        }
+    }
+    let status = timeout(PATIENCE, child.wait()).await.context("it does not end")??;
+    ensure!(status.success() && passed == scenarios, "passed: {passed:?}");
+    Ok(())
+}
+
+/// Does what a line of the program asks for. Returns false for any other line.
+async fn does(cluster: &mut Cluster, line: &str) -> Result<bool> {
+    if let Some(address) = line.strip_prefix("kill ") {
+        let id = (1..).zip(cluster.addresses()).find(|(_, known)| known == address);
+        cluster.kill(id.context("no such node")?.0)?;
+    } else if line == "move the leadership" {
+        move_leadership(cluster).await?;
+    } else if line == "pause the leader" {
+        pause_the_leader(cluster).await?;
+    } else {
+        return Ok(false);
+    }
+    Ok(true)
+}
+
+/// Number of handovers and stops of the leader in CI. `QUIRE_LONG=1` selects the longer run.
+const MOVES: (usize, usize) = (10, 3);
+const MOVES_LONG: (usize, usize) = (100, 30);
+
+async fn wait_for_rows(cluster: &Cluster, table: &str, more: i64) -> Result<()> {
+    let database = cluster.client()?.database("go.db").timeout(PATIENCE);
+    let count = async || -> Result<i64> {
+        let sql = format!("SELECT count(*) FROM {table}");
+        let rows = database.query_as::<(i64,)>(&sql, vec![]).await?;
+        Ok(rows.first().context("a count")?.0)
+    };
+    let before = count().await?;
+    let what = format!("{more} more rows in {table}");
+    wait_for(&what, async || Ok((count().await? >= before + more).then_some(()))).await
+}
+
+async fn move_leadership(cluster: &mut Cluster) -> Result<()> {
+    let long = std::env::var_os("QUIRE_LONG").is_some();
+    let (handovers, stops) = if long { MOVES_LONG } else { MOVES };
+    for _ in 0..handovers {
+        wait_for_rows(cluster, "moves", 50).await?;
+        let leader = cluster.wait_for_leader().await?;
+        cluster.client()?.transfer(None).await?;
+        ensure!(cluster.wait_for_leader().await? != leader, "node {leader} leads still");
+    }
+    for _ in 0..stops {
+        wait_for_rows(cluster, "moves", 50).await?;
+        let leader = cluster.wait_for_leader().await?;
+        ensure!(cluster.stop(leader)? == Some(0), "node {leader} did not stop by itself");
+        wait_for_rows(cluster, "moves", 50).await?;
+        cluster.restart(leader)?;
+        cluster.wait_for_leader().await?;
+    }
+    Ok(())
+}
+
+async fn pause_the_leader(cluster: &mut Cluster) -> Result<()> {
+    wait_for_rows(cluster, "unknown", 50).await?;
+    let leader = cluster.wait_for_leader().await?;
+    cluster.pause(leader)?;
+    cluster.wait_for_leader().await?;
+    cluster.resume(leader)?;
+    cluster.wait_for_leader().await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn statements_values_transactions_and_errors() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let dir = tempfile::tempdir()?;
+    let scenarios = [
+        "types",
+        "prepared",
+        "transactions",
+        "parameters",
+        "parts",
+        "interrupt",
+        "constraints",
+        "busy",
+    ];
+    run(&mut cluster, dir.path(), &scenarios).await
+}
+
+#[tokio::test]
+async fn a_dump_opens_in_sqlite() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let dir = tempfile::tempdir()?;
+    run(&mut cluster, dir.path(), &["dump"]).await?;
+    if go_clients()?.is_some() {
+        let copy = rusqlite::Connection::open(dir.path().join("go.db"))?;
+        let check: String = copy.query_row("PRAGMA integrity_check", [], |row| row.get(0))?;
+        assert_eq!(check, "ok");
+        let sum: i64 = copy.query_row("SELECT sum(n) FROM dumped", [], |row| row.get(0))?;
+        assert_eq!(sum, 5000 * 5001 / 2);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_killed_leader_is_replaced_and_nothing_acknowledged_is_lost() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let dir = tempfile::tempdir()?;
+    run(&mut cluster, dir.path(), &["failover"]).await
+}
+
+#[tokio::test]
+async fn members_tell_what_they_are_and_change_and_leadership_moves() -> Result<()> {
+    let mut cluster = Cluster::start_by_hand(3).await?;
+    let dir = tempfile::tempdir()?;
+    run(&mut cluster, dir.path(), &["metadata", "transfer", "members"]).await
+}
+
+/// Past bug: a leader that handed over or stopped still claimed to lead, but refused requests. Of
+/// eight goroutines' INSERTs, 113 failed in 16 handovers, and 56 in 8 stops.
+#[tokio::test]
+async fn planned_handovers_and_stops_are_no_errors_of_the_application() -> Result<()> {
+    // Prevents other changes of leader, even on a busy machine.
+    let options = Options::new(3).set("timeouts.election_min", "1s");
+    let mut cluster = Cluster::start_with(options.set("timeouts.election_max", "1500ms")).await?;
+    let dir = tempfile::tempdir()?;
+    run(&mut cluster, dir.path(), &["moves"]).await
+}
+
+/// Past bug: after a pause of the leader, INSERTs with an unknown outcome got an error code after
+/// which `database/sql` repeats them. So 69 of 55,609 rows existed twice.
+#[tokio::test]
+async fn what_may_have_been_executed_is_an_error_and_never_repeated() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let dir = tempfile::tempdir()?;
+    run(&mut cluster, dir.path(), &["unknown"]).await
+}

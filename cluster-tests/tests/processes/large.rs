@@ -1,0 +1,323 @@
+//! Large transactions and databases on three nodes. Other databases stay usable, memory stays below
+//! the stated bound, and a full disk refuses only writes. `QUIRE_LONG=1` runs the full size instead
+//! of a tenth. `--nocapture` shows the figures.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use cluster_tests::raw::{Raw, Said};
+use cluster_tests::{Cluster, Options, wait_for};
+use quire_base::limits;
+use quire_client::Value;
+
+const FULL: u64 = 13;
+
+fn scale() -> u64 {
+    if std::env::var_os("QUIRE_LONG").is_some() { 10 } else { 1 }
+}
+
+/// Work of a second client meanwhile, with its slowest calls.
+#[derive(Default)]
+struct Others {
+    stop: AtomicBool,
+    writes: AtomicU64,
+    reads: AtomicU64,
+    write_max_us: AtomicU64,
+    read_max_us: AtomicU64,
+}
+
+impl Others {
+    async fn work(self: Arc<Self>, raw: Raw) -> Result<()> {
+        let worked = self.write_and_read(raw).await;
+        if let Err(error) = &worked {
+            println!("the other client has ended: {error:#}");
+        }
+        worked
+    }
+
+    async fn write_and_read(&self, mut raw: Raw) -> Result<()> {
+        while !self.stop.load(Ordering::Relaxed) {
+            let start = Instant::now();
+            raw.run("INSERT INTO s(x) VALUES(hex(randomblob(20)))").await?;
+            let micros = u64::try_from(start.elapsed().as_micros())?;
+            self.write_max_us.fetch_max(micros, Ordering::Relaxed);
+            self.writes.fetch_add(1, Ordering::Relaxed);
+            let start = Instant::now();
+            raw.integer("SELECT max(id) FROM s").await?;
+            let micros = u64::try_from(start.elapsed().as_micros())?;
+            self.read_max_us.fetch_max(micros, Ordering::Relaxed);
+            self.reads.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    /// Runs one large statement. The second client must make progress meanwhile.
+    async fn beside(&self, raw: &mut Raw, what: &str, sql: &str) -> Result<()> {
+        self.write_max_us.store(0, Ordering::Relaxed);
+        self.read_max_us.store(0, Ordering::Relaxed);
+        let (writes, reads) =
+            (self.writes.load(Ordering::Relaxed), self.reads.load(Ordering::Relaxed));
+        let start = Instant::now();
+        raw.run(sql).await.with_context(|| what.to_owned())?;
+        let took = start.elapsed();
+        let writes = self.writes.load(Ordering::Relaxed) - writes;
+        let reads = self.reads.load(Ordering::Relaxed) - reads;
+        println!(
+            "{what}: {:.1} s; beside it {writes} writes, slowest {} ms, and {reads} reads, slowest \
+             {} ms",
+            took.as_secs_f64(),
+            self.write_max_us.load(Ordering::Relaxed) / 1000,
+            self.read_max_us.load(Ordering::Relaxed) / 1000,
+        );
+        let is_quick = took < Duration::from_millis(250);
+        ensure!(is_quick || writes >= 5 && reads >= 5, "{what} kept the other database waiting");
+        Ok(())
+    }
+}
+
+async fn watch_memory(pids: Vec<u32>, peak: Arc<AtomicU64>, stop: Arc<Others>) {
+    while !stop.stop.load(Ordering::Relaxed) {
+        for pid in &pids {
+            let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+            let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
+            let kib = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
+            peak.fetch_max(kib.unwrap_or(0) << 10, Ordering::Relaxed);
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+fn agree(cluster: &Cluster, database: &str) -> Result<()> {
+    let output = cluster.quire(&["digest", database, "--deep"])?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
+    Ok(())
+}
+
+fn mib(bytes: u64) -> u64 {
+    bytes >> 20
+}
+
+/// Returns the SQL to insert `count` rows of `bytes` random bytes, numbered from `from`.
+fn rows(from: u64, count: u64, bytes: u64) -> String {
+    format!(
+        "WITH RECURSIVE n(i) AS (SELECT {from} UNION ALL SELECT i + 1 FROM n \
+         WHERE i + 1 < {from} + {count}) INSERT INTO t SELECT i, randomblob({bytes}) FROM n"
+    )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_large_transaction_and_a_vacuum_beside_another_database() -> Result<()> {
+    let cluster = Cluster::start(3).await?;
+    let (mut big, mut small) = (cluster.raw("big").await?, cluster.raw("small").await?);
+    small.run("CREATE TABLE s(id INTEGER PRIMARY KEY, x)").await?;
+    big.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x BLOB)").await?;
+    let (others, peak) = (Arc::new(Others::default()), Arc::new(AtomicU64::new(0)));
+    let pids = cluster.running().into_iter().filter_map(|id| cluster.pid(id)).collect();
+    let watching = tokio::spawn(watch_memory(pids, peak.clone(), others.clone()));
+    let working = tokio::spawn(others.clone().work(small));
+
+    let count = 100_000 * scale();
+    others.beside(&mut big, &format!("{count} rows at once"), &rows(1, count, 200)).await?;
+    ensure!(big.integer("SELECT count(*) FROM t").await? == i64::try_from(count)?);
+    // More than 50 MB (long run: 500) remain, scattered, so VACUUM moves all of it.
+    let more = 40 * scale();
+    for n in 0..more {
+        big.run(&rows(count + 1 + n * 1000, 1000, 1000)).await?;
+    }
+    big.run("DELETE FROM t WHERE id % 10 = 3").await?;
+    others.beside(&mut big, "VACUUM", "VACUUM").await?;
+    let kept = u64::try_from(big.integer("PRAGMA page_count").await?)? * 4096;
+    ensure!(kept >= 50_000_000 * scale(), "a VACUUM of {kept} bytes only");
+    others.stop.store(true, Ordering::Relaxed);
+    working.await??;
+    watching.await?;
+
+    agree(&cluster, "big")?;
+    agree(&cluster, "small")?;
+    let pages = u64::try_from(big.integer("PRAGMA page_count").await?)?;
+    let bound = limits::memory_bytes_max(2 * pages);
+    let mut high = 0;
+    for id in cluster.running() {
+        high = high.max(cluster.memory_bytes(id, "VmHWM")?);
+    }
+    let seen = peak.load(Ordering::Relaxed);
+    println!(
+        "{pages} pages, {} MiB; peak RssAnon {} MiB, VmHWM {} MiB, bound {} MiB",
+        mib(pages * 4096),
+        mib(seen),
+        mib(high),
+        mib(bound)
+    );
+    ensure!(seen < bound && high < bound, "more memory than stated");
+    ensure!(big.integer("SELECT count(*) FROM pragma_integrity_check").await? == 1);
+    Ok(())
+}
+
+/// Past bug: these statements ran on the thread of consensus, so the leader lost its leadership.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_statements_beside_another_database() -> Result<()> {
+    let cluster = Cluster::start(3).await?;
+    let leader = cluster.wait_for_leader().await?;
+    let (mut big, mut small) = (cluster.raw("big").await?, cluster.raw("small").await?);
+    small.run("CREATE TABLE s(id INTEGER PRIMARY KEY, x)").await?;
+    big.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x BLOB); CREATE TABLE n(i)").await?;
+    let others = Arc::new(Others::default());
+    let working = tokio::spawn(others.clone().work(small));
+    // 100 MB (long run: 1 GB).
+    for part in 0..10 * scale() {
+        big.run(&rows(1 + part * 10_000, 10_000, 1000)).await?;
+    }
+    let million = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000000) \
+                   INSERT INTO n SELECT random() FROM n";
+    for _ in 0..scale() {
+        big.run(million).await?;
+    }
+    // With the row's header, this is the longest possible row.
+    let largest = limits::VALUE_BYTES_MAX - 100;
+    let insert = format!("INSERT INTO t VALUES(0, randomblob({largest}))");
+    others.beside(&mut big, "the largest value", &insert).await?;
+    let client = cluster.client()?.database("big");
+    let read = client.query("SELECT x FROM t WHERE id = 0", vec![]).await?;
+    ensure!(matches!(&read.rows[0][0], Value::Blob(x) if x.len() == largest as usize));
+    others.beside(&mut big, "count(*)", "DELETE FROM t WHERE (SELECT count(x) FROM t) = 0").await?;
+    others.beside(&mut big, "CREATE INDEX", "CREATE INDEX n_i ON n(i)").await?;
+    others.beside(&mut big, "DROP TABLE", "DROP TABLE t").await?;
+    others.stop.store(true, Ordering::Relaxed);
+    working.await??;
+    assert_eq!(cluster.wait_for_leader().await?, leader);
+    agree(&cluster, "big")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_large_database_costs_little_memory_when_idle() -> Result<()> {
+    let cluster = Cluster::start(3).await?;
+    let mut raw = cluster.raw("big").await?;
+    raw.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x BLOB)").await?;
+    let batches = 20 * scale();
+    for n in 0..batches {
+        raw.run(&rows(1 + n * 10_000, 10_000, 1000)).await?;
+    }
+    agree(&cluster, "big")?;
+    cluster.checkpoint("big").await?;
+    let most = wait_for("the nodes to be small", async || {
+        let mut most = 0;
+        for id in cluster.running() {
+            most = most.max(cluster.memory_bytes(id, "RssAnon")?);
+        }
+        Ok((most < 300 << 20).then_some(most))
+    })
+    .await?;
+    let pages = u64::try_from(raw.integer("PRAGMA page_count").await?)?;
+    println!("a database of {} MiB; idle RssAnon {} MiB", mib(pages * 4096), mib(most));
+    ensure!(raw.integer("SELECT length(x) FROM t WHERE id = 77777").await? == 1000);
+    Ok(())
+}
+
+/// Inserts until the disk stays full, also after checkpoints have purged the log.
+async fn fill(raw: &mut Raw) -> Result<u64> {
+    let (mut acknowledged, mut refused) = (0, 0);
+    while refused < 20 {
+        let said = raw.exec("INSERT INTO t(x) VALUES(randomblob(100000))").await?;
+        match said.failure() {
+            None => (acknowledged, refused) = (acknowledged + 1, 0),
+            Some((FULL, text)) => {
+                ensure!(text == "database or disk is full", "{text}");
+                refused += 1;
+                // Gives checkpoints time to run.
+                tokio::time::sleep(Duration::from_millis(200)).await;
+            }
+            Some((code, text)) => bail!("{code}: {text}"),
+        }
+        ensure!(acknowledged < 10_000, "the budget does nothing");
+    }
+    Ok(acknowledged)
+}
+
+/// Past bug: one follower's full disk stopped all writes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_full_disk_stops_no_client() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let file = dir.path().join("quire.toml");
+    let budget =
+        |size: &str| std::fs::write(&file, format!("[limits]\ndisk_budget = \"{size}\"\n"));
+    let options = Options::new(3).set("limits.log_keep_bytes", "32 MiB");
+    let mut cluster = Cluster::start_with(options).await?;
+    budget("160 MiB")?;
+    cluster.stop(3)?;
+    cluster.flag(3, &["--config", file.to_str().context("a path")?]);
+    cluster.restart(3)?;
+    let mut raw = cluster.raw("shop").await?;
+    raw.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x BLOB)").await?;
+    let insert = "INSERT INTO t(x) VALUES(randomblob(1000000))";
+    for _ in 0..300 {
+        raw.run(insert).await?;
+    }
+    let leader = cluster.wait_for_leader().await?;
+    ensure!(leader != 3, "the full node leads");
+    ensure!(
+        cluster.log(leader).contains("these nodes get no new entries"),
+        "{}",
+        cluster.log(leader)
+    );
+    ensure!(cluster.has_ended(3)?.is_none(), "the full node has ended: {}", cluster.log(3));
+    budget("4 GiB")?;
+    cluster.reload(3)?;
+    wait_for("the full node to catch up", async || Ok(agree(&cluster, "shop").ok())).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_full_disk_refuses_writes_and_nothing_else() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let file = dir.path().join("quire.toml");
+    let budget =
+        |size: &str| std::fs::write(&file, format!("[limits]\ndisk_budget = \"{size}\"\n"));
+    budget("160 MiB")?;
+    let options = Options::new(3)
+        .config(&file)
+        .set("limits.log_keep_bytes", "32 MiB")
+        .set("limits.overlay_bytes", "8 MiB");
+    let cluster = Cluster::start_with(options).await?;
+    let mut raw = cluster.raw("shop").await?;
+    raw.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x BLOB)").await?;
+    let acknowledged = fill(&mut raw).await?;
+    println!("{acknowledged} rows of 100 kB fit");
+    ensure!(acknowledged > 50);
+
+    // The node refuses a transaction that is too large, but reads continue, and all nodes run.
+    let said = raw.exec(&rows(1_000_000, 1_000, 1000)).await?;
+    ensure!(matches!(said.failure(), Some((FULL, _))), "{said:?}");
+    ensure!(raw.integer("SELECT count(*) FROM t").await? == i64::try_from(acknowledged)?);
+    ensure!(matches!(raw.query("SELECT sum(length(x)) FROM t").await?, Said::Rows(..)));
+    for id in [1, 2, 3] {
+        cluster.memory_bytes(id, "RssAnon").with_context(|| format!("node {id} has died"))?;
+        ensure!(!cluster.log(id).contains("the Raft log cannot be written"));
+    }
+    agree(&cluster, "shop")?;
+
+    // A wrong configuration changes nothing.
+    let pids = [1, 2, 3].map(|id| cluster.pid(id));
+    budget("much")?;
+    cluster.reload(1)?;
+    wait_for("node 1 to refuse it", async || {
+        let log = cluster.log(1);
+        Ok((log.contains("SIGHUP") && log.contains("\"much\" is not a size")).then_some(()))
+    })
+    .await?;
+    ensure!(matches!(raw.exec("INSERT INTO t(x) VALUES(1)").await?.failure(), Some((FULL, _))));
+
+    // All disks get more space. With two full disks of three, no node takes writes.
+    budget("400 MiB")?;
+    for id in [1, 2, 3] {
+        cluster.reload(id)?;
+    }
+    let insert = "INSERT INTO t(x) VALUES(randomblob(100000))";
+    wait_for("writes to be accepted", async || {
+        Ok(raw.exec(insert).await?.failure().is_none().then_some(()))
+    })
+    .await?;
+    ensure!(raw.integer("SELECT count(*) FROM t").await? == i64::try_from(acknowledged)? + 1);
+    ensure!(pids == [1, 2, 3].map(|id| cluster.pid(id)), "a node was started again");
+    agree(&cluster, "shop")
+}

@@ -1,0 +1,251 @@
+//! A stopped member loses more than a byte of its log. It fetches the lost part from another member
+//! before it takes part in anything. If no member can help, it tells the operator what to do.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use cluster_tests::{Cluster, Options, leader_known_to, wait_for};
+use quire_client::params;
+
+/// Content of a row, which shows its place in the log.
+const MARK: &str = "a row that will be lost";
+
+/// Starts nodes with five rows. The middle one contains [`MARK`].
+async fn start(options: Options) -> Result<Cluster> {
+    let cluster = Cluster::start_with(options).await?;
+    let database = cluster.client()?.database("shop");
+    database.execute("CREATE TABLE t(id INTEGER PRIMARY KEY, body)", params![]).await?;
+    for id in 1..=5 {
+        let body = if id == 3 { MARK.repeat(900) } else { "another row".repeat(2000) };
+        database.execute("INSERT INTO t VALUES(?, ?)", params![id, body]).await?;
+    }
+    ensure!(cluster.quire(&["digest", "shop"])?.status.success());
+    Ok(cluster)
+}
+
+/// Overwrites 700 bytes of the marked row in the log of a stopped node.
+fn lose_some(dir: &Path) -> Result<()> {
+    for (path, bytes) in files(dir)? {
+        let found = bytes.windows(MARK.len()).position(|window| window == MARK.as_bytes());
+        if let Some(at) = found {
+            let file = std::fs::File::options().write(true).open(dir.join("log").join(path))?;
+            return Ok(file.write_all_at(&[0xE5; 700], at as u64 + 100)?);
+        }
+    }
+    anyhow::bail!("the row is not in the log")
+}
+
+fn files(dir: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
+    let mut files = BTreeMap::new();
+    for entry in std::fs::read_dir(dir.join("log"))? {
+        let path = entry?.path();
+        if path.is_file() {
+            let name = path.file_name().and_then(|name| name.to_str()).context("a name")?;
+            files.insert(name.to_owned(), std::fs::read(&path)?);
+        }
+    }
+    Ok(files)
+}
+
+fn lose_end(dir: &Path) -> Result<()> {
+    let (newest, bytes) = files(dir)?.pop_last().context("a log")?;
+    let file = std::fs::File::options().write(true).open(dir.join("log").join(newest))?;
+    Ok(file.set_len(bytes.len() as u64 / 2)?)
+}
+
+async fn same_digests(cluster: &Cluster) -> Result<()> {
+    wait_for("deep digests to agree", async || {
+        Ok(cluster.quire(&["digest", "--deep", "shop"])?.status.success().then_some(()))
+    })
+    .await
+}
+
+async fn logged(cluster: &Cluster, id: usize, from: usize, text: &str) -> Result<String> {
+    wait_for(text, async || {
+        let log = cluster.log(id);
+        let mut lines = log.get(from..).unwrap_or_default().lines();
+        Ok(lines.find(|line| line.contains(text)).map(ToOwned::to_owned))
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_fetches_what_its_log_lost_and_catches_up() -> Result<()> {
+    let mut cluster = start(Options::new(3)).await?;
+    let leader = cluster.wait_for_leader().await?;
+    let damaged = (1..=3).find(|id| *id != leader).context("a follower")?;
+    cluster.kill(damaged)?;
+    lose_some(cluster.dir(damaged))?;
+    let shop = cluster.client()?.database("shop");
+    shop.execute("INSERT INTO t VALUES(6, 'written meanwhile')", params![]).await?;
+    let before = cluster.log(damaged).len();
+    cluster.restart(damaged)?;
+    let line = logged(&cluster, damaged, before, "the Raft log is repaired").await?;
+    ensure!(line.contains("entries: 1") && line.contains("log/damaged/"), "{line}");
+    cluster.wait_for_leader().await?;
+    same_digests(&cluster).await?;
+    // The repaired log is good for the next start.
+    cluster.kill_all()?;
+    let before = cluster.log(damaged).len();
+    for id in 1..=3 {
+        cluster.restart(id)?;
+    }
+    cluster.wait_for_leader().await?;
+    let rows = shop.query("SELECT count(*), sum(length(body)) FROM t", params![]).await?;
+    ensure!(format!("{rows:?}").contains('6'), "{rows:?}");
+    same_digests(&cluster).await?;
+    let log = cluster.log(damaged).split_off(before);
+    ensure!(!log.contains("damaged"), "{log}");
+    Ok(())
+}
+
+/// All nodes were down, and the damaged one starts first. It cannot read its votes, so it takes
+/// part in nothing until another member is there.
+#[tokio::test(flavor = "multi_thread")]
+async fn without_a_peer_it_waits_and_neither_votes_nor_takes_entries() -> Result<()> {
+    let mut cluster = start(Options::new(3)).await?;
+    cluster.kill_all()?;
+    lose_some(cluster.dir(3))?;
+    let before = (cluster.log(3).len(), files(cluster.dir(3))?);
+    cluster.restart(3)?;
+    let line = logged(&cluster, 3, before.0, "this node waits for a member").await?;
+    for part in [cluster.address(1), cluster.address(2), "entries", "neither votes nor accepts"] {
+        ensure!(line.contains(part), "{part}: {line}");
+    }
+    // The node does not answer for two seconds, enough time for more attempts.
+    ensure!(leader_known_to(cluster.address(3)).await.is_none());
+    ensure!(files(cluster.dir(3))? == before.1, "its log has changed");
+    let log = cluster.log(3).split_off(before.0);
+    ensure!(
+        log.matches("this node waits for a member").count() == 1,
+        "said again and again: {log}"
+    );
+    cluster.restart(1)?;
+    logged(&cluster, 3, before.0, "the Raft log is repaired").await?;
+    cluster.wait_for_leader().await?;
+    let shop = cluster.client()?.database("shop");
+    shop.execute("INSERT INTO t VALUES(6, 'the two of them')", params![]).await?;
+    cluster.restart(2)?;
+    cluster.wait_for_leader().await?;
+    same_digests(&cluster).await
+}
+
+/// No other member has the lost part any more. The node continues without its log, silent until its
+/// vote is removed, and then receives a full copy.
+#[tokio::test(flavor = "multi_thread")]
+async fn what_no_peer_holds_any_more_costs_the_vote_for_a_while() -> Result<()> {
+    let options = Options::new(3).set("limits.log_keep_bytes", "1MiB");
+    let mut cluster = start(options.set("limits.overlay_bytes", "1MiB")).await?;
+    let leader = cluster.wait_for_leader().await?;
+    let damaged = (1..=3).find(|id| *id != leader).context("a follower")?;
+    cluster.kill(damaged)?;
+    lose_some(cluster.dir(damaged))?;
+    let shop = cluster.client()?.database("shop");
+    let peers: Vec<usize> = (1..=3).filter(|id| *id != damaged).collect();
+    let first = |id: usize| cluster.dir(id).join("log/0000000000000001.seg");
+    wait_for("the log to be purged", async || {
+        shop.execute("INSERT INTO t(body) VALUES (randomblob(1000000))", params![]).await?;
+        Ok(peers.iter().all(|id| !first(*id).exists()).then_some(()))
+    })
+    .await?;
+    let before = cluster.log(damaged).len();
+    cluster.restart(damaged)?;
+    let line = logged(&cluster, damaged, before, "are lost").await?;
+    let others: Vec<&str> = peers.iter().map(|id| cluster.address(*id)).collect();
+    for part in [others[0], others[1], "neither votes nor acknowledges"] {
+        ensure!(line.contains(part), "{part}: {line}");
+    }
+    logged(&cluster, damaged, before, "this node's vote was removed").await?;
+    cluster.wait_for_roles("VVV").await?;
+    same_digests(&cluster).await
+}
+
+/// The newest log file was cut, as after a repair of the file system. Past bug: the member started
+/// as if its log was whole, and 40 acknowledged rows were lost without a message.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_without_its_end_costs_the_vote_for_a_while() -> Result<()> {
+    let mut cluster = start(Options::new(3)).await?;
+    let leader = cluster.wait_for_leader().await?;
+    let damaged = (1..=3).find(|id| *id != leader).context("a follower")?;
+    cluster.kill(damaged)?;
+    lose_end(cluster.dir(damaged))?;
+    let before = cluster.log(damaged).len();
+    cluster.restart(damaged)?;
+    logged(&cluster, damaged, before, "the end of the Raft log is lost").await?;
+    logged(&cluster, damaged, before, "this node's vote was removed").await?;
+    cluster.wait_for_roles("VVV").await?;
+    same_digests(&cluster).await?;
+    // The next start is an ordinary one.
+    cluster.kill(damaged)?;
+    let before = cluster.log(damaged).len();
+    cluster.restart(damaged)?;
+    cluster.wait_for_roles("VVV").await?;
+    ensure!(
+        !cluster.log(damaged).split_off(before).contains("vote was removed"),
+        "it is silent again"
+    );
+    Ok(())
+}
+
+/// Node 1 founded the cluster, and starts with an empty log because its own is beyond repair. Past
+/// bug: because of `--bootstrap` it founded a second cluster, and two nodes took writes.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_founder_without_its_log_founds_nothing() -> Result<()> {
+    let mut cluster = start(Options::new(3)).await?;
+    cluster.wait_for_roles("VVV").await?;
+    ensure!(cluster.quire(&["cluster", "transfer", "2"])?.status.success());
+    cluster.kill(1)?;
+    cluster.restart(1)?;
+    cluster.wait_for_roles("VVV").await?;
+    // Puts the members into a newer file of its log.
+    for role in ["spare", "voter"] {
+        let assigned = cluster.quire(&["cluster", "assign", "3", role])?;
+        ensure!(assigned.status.success(), "{assigned:?}");
+    }
+    cluster.kill(1)?;
+    // On a slow machine there may be a checkpoint, which also names the members.
+    if cluster.dir(1).join("checkpoint").exists() {
+        std::fs::remove_file(cluster.dir(1).join("checkpoint"))?;
+        std::fs::remove_file(cluster.dir(1).join("checkpoint.copy"))?;
+        std::fs::remove_dir_all(cluster.dir(1).join("databases"))?;
+    }
+    let first = files(cluster.dir(1))?.into_keys().next().context("a log")?;
+    std::fs::File::create(cluster.dir(1).join("log").join(first))?;
+    cluster.client()?.database("shop").execute("INSERT INTO t VALUES(6, '')", params![]).await?;
+    let before = cluster.log(1).len();
+    cluster.restart(1)?;
+    logged(&cluster, 1, before, "this node's vote was removed").await?;
+    cluster.wait_for_roles("VVV").await?;
+    ensure!(!cluster.log(1).split_off(before).contains("term=1"), "{}", cluster.log(1));
+    same_digests(&cluster).await
+}
+
+/// No other node has the lost part, so the operator decides.
+#[tokio::test]
+async fn a_lone_node_goes_on_without_its_end_when_it_is_told_to() -> Result<()> {
+    let mut cluster = start(Options::new(1)).await?;
+    cluster.kill(1)?;
+    lose_end(cluster.dir(1))?;
+    cluster.restart(1)?;
+    assert_eq!(cluster.wait_for_end(1).await?, Some(2));
+    ensure!(
+        cluster.log(1).contains("`quire serve --accept-loss` starts the node"),
+        "{}",
+        cluster.log(1)
+    );
+    cluster.flag(1, &["--accept-loss"]);
+    cluster.restart(1)?;
+    cluster.wait_for_leader().await?;
+    cluster.raw("after").await?.run("CREATE TABLE t(a)").await?;
+    Ok(())
+}
+
+/// One drill of each kind. `soak` runs all of them.
+#[tokio::test(flavor = "multi_thread")]
+async fn files_that_were_hurt_cost_no_acknowledged_row() -> Result<()> {
+    let ends = cluster_tests::chaos::files::drills(1, 8).await?;
+    ensure!(ends.contains_key("all is served"), "{ends:?}");
+    Ok(())
+}

@@ -1,0 +1,266 @@
+//! A killed node starts from its last checkpoint and the log after it. The start does not depend on
+//! the size or number of databases.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+
+use anyhow::{Context, Result, ensure};
+use cluster_tests::raw::Raw;
+use cluster_tests::{Cluster, Options, wait_for};
+use quire_client::{Database, Value};
+
+const LARGE_BYTES: usize = 200 << 20;
+
+const ROW_BYTES: usize = 2 << 20;
+
+/// Further bytes that a start with a large database may read: log segments and page hashes.
+const MORE_BYTES_MAX: u64 = 64 << 20;
+
+fn bytes_read(pid: u32) -> Result<u64> {
+    let io = std::fs::read_to_string(format!("/proc/{pid}/io"))?;
+    let line = io.lines().find(|line| line.starts_with("rchar:")).context("rchar")?;
+    Ok(line.split_whitespace().nth(1).context("a number")?.parse()?)
+}
+
+/// Kills the only node and starts it again. Returns the bytes that the start has read.
+async fn restart(cluster: &mut Cluster) -> Result<u64> {
+    cluster.kill(1)?;
+    cluster.restart(1)?;
+    cluster.wait_for_leader().await?;
+    bytes_read(cluster.pid(1).context("it runs")?)
+}
+
+/// Returns the number after `name=` in the log's last line about the repeated apply.
+fn replayed(cluster: &Cluster, name: &str) -> Result<u64> {
+    let log = cluster.log(1);
+    let line = log
+        .lines()
+        .rfind(|line| line.contains("after the last checkpoint again"))
+        .context("no line")?;
+    let field = line.split_whitespace().find_map(|word| word.strip_prefix(name)?.strip_prefix('='));
+    Ok(field.context("no such field")?.parse()?)
+}
+
+async fn count(database: &Database) -> Result<Value> {
+    Ok(database.query("SELECT count(*) FROM t", vec![]).await?.rows[0][0].clone())
+}
+
+fn bytes_in(dir: &Path) -> Result<u64> {
+    std::fs::read_dir(dir)?.map(|entry| Ok(entry?.metadata()?.len())).sum()
+}
+
+#[tokio::test]
+async fn a_start_replays_the_logs_tail_and_does_not_grow_with_the_database() -> Result<()> {
+    let options = Options::new(1).set("limits.log_keep_bytes", "1 MiB");
+    let mut cluster = Cluster::start_with(options).await?;
+    let database = cluster.client()?.database("large");
+    database.execute("CREATE TABLE t(a BLOB)", vec![]).await?;
+    database.execute("INSERT INTO t VALUES(x'00')", vec![]).await?;
+    cluster.checkpoint("large").await?;
+    let small = restart(&mut cluster).await?;
+
+    let rows = LARGE_BYTES / ROW_BYTES;
+    for _ in 0..rows {
+        let params = vec![Value::from(i64::try_from(ROW_BYTES)?)];
+        database.execute("INSERT INTO t VALUES(randomblob(?))", params).await?;
+    }
+    cluster.checkpoint("large").await?;
+    let dir = cluster.dir(1).to_owned();
+    // The node purges the log only after its own checkpoint, which needs one more write.
+    database.execute("INSERT INTO t VALUES(zeroblob(2000000))", vec![]).await?;
+    wait_for("the log to be purged", async || {
+        Ok((bytes_in(&dir.join("log"))? <= 64 << 20).then_some(()))
+    })
+    .await?;
+    ensure!(bytes_in(&dir.join("databases"))? > LARGE_BYTES as u64);
+    database.execute("INSERT INTO t VALUES(x'01')", vec![]).await?;
+    let large = restart(&mut cluster).await?;
+    let (entries, bytes) = (
+        replayed(&cluster, "last")?.saturating_sub(replayed(&cluster, "first")?) + 1,
+        replayed(&cluster, "bytes")?,
+    );
+    eprintln!(
+        "a start reads {small} bytes with a small database, {large} with one of 200 MB; \
+        {entries} entries of {bytes} bytes are applied again"
+    );
+    ensure!(
+        large < small + MORE_BYTES_MAX,
+        "a start reads {large} bytes, with a small one {small}"
+    );
+    assert_eq!(count(&database).await?, Value::Integer(i64::try_from(rows)? + 3));
+
+    // Changes after the last checkpoint are only in the log.
+    cluster.kill(1)?;
+    cluster.restart(1)?;
+    assert_eq!(count(&database).await?, Value::Integer(i64::try_from(rows)? + 3));
+    ensure!(replayed(&cluster, "bytes")? > 0, "nothing was applied again");
+    Ok(())
+}
+
+/// Inserts a number through `leader` or its successor. A repetition changes nothing.
+async fn add(cluster: &Cluster, leader: &mut usize, database: &str, number: usize) -> Result<()> {
+    let text = format!(
+        "CREATE TABLE IF NOT EXISTS t(n PRIMARY KEY); INSERT OR IGNORE INTO t VALUES ({number})"
+    );
+    wait_for("a write", async || {
+        if let Ok(mut raw) = Raw::open(cluster.address(*leader), database).await
+            && raw.exec(&text).await.is_ok_and(|said| said.failure().is_none())
+        {
+            return Ok(Some(()));
+        }
+        *leader = cluster.wait_for_leader().await?;
+        Ok(None)
+    })
+    .await
+}
+
+fn threads(cluster: &Cluster, id: usize) -> Result<usize> {
+    let pid = cluster.pid(id).context("a node that runs")?;
+    Ok(std::fs::read_dir(format!("/proc/{pid}/task"))?.count())
+}
+
+/// Past bug: with 260 file descriptors, each node ended at the 121st database. It could not apply
+/// the entry that creates the database, and ended again at each start.
+#[tokio::test]
+async fn names_without_end_do_not_end_a_node() -> Result<()> {
+    const DATABASES: usize = 150;
+    let mut options = Options::new(3).set("limits.databases", &DATABASES.to_string());
+    options.files_max = Some(260);
+    let mut cluster = Cluster::start_with(options).await?;
+    let mut leader = cluster.wait_for_leader().await?;
+    let name = |number: usize| format!("name{number}");
+    let mut before = 0;
+    for number in 0..DATABASES {
+        add(&cluster, &mut leader, &name(number), 1).await?;
+        if number == 10 {
+            before = threads(&cluster, leader)?;
+        }
+    }
+    let more = threads(&cluster, leader)?.saturating_sub(before);
+    // Threads for SQL and files start on demand, up to a bound.
+    ensure!(more <= 36, "{DATABASES} databases started {more} threads");
+
+    let why =
+        format!("there are {DATABASES} databases, as many as limits.databases allows: raise it");
+    wait_for("the answer that there are too many", async || {
+        let refused = cluster.raw("one_more").await.err();
+        Ok(refused.filter(|error| error.to_string().contains(&why)))
+    })
+    .await?;
+
+    // A checkpoint writes all of them to files, and they exist after a restart.
+    cluster.checkpoint(&name(0)).await?;
+    cluster.kill_all()?;
+    for id in 1..=3 {
+        cluster.restart(id)?;
+    }
+    for number in 0..DATABASES {
+        add(&cluster, &mut leader, &name(number), 2).await?;
+        let count = Raw::open(cluster.address(leader), &name(number))
+            .await?
+            .integer("SELECT count(*) FROM t")
+            .await?;
+        ensure!(count == 2, "{number}: {count} rows");
+    }
+    cluster.checkpoint(&name(0)).await?;
+    for id in 1..=3 {
+        ensure!(cluster.has_ended(id)?.is_none(), "node {id} has ended");
+    }
+    Ok(())
+}
+
+/// Past bug: a directory without its node.toml counted as new, although it had a log.
+#[tokio::test]
+async fn a_log_without_its_node_toml_is_not_used() -> Result<()> {
+    let mut cluster = Cluster::start(1).await?;
+    cluster.raw("main").await?.run("CREATE TABLE t(n)").await?;
+    cluster.kill(1)?;
+    let (identity, aside) = (cluster.dir(1).join("node.toml"), cluster.dir(1).join("aside"));
+    std::fs::rename(&identity, &aside)?;
+    cluster.restart(1)?;
+    assert_eq!(cluster.wait_for_end(1).await?, Some(2));
+    let says = "has a log, but no node.toml";
+    ensure!(cluster.log(1).contains(says) && !identity.exists(), "{}", cluster.log(1));
+    std::fs::rename(&aside, &identity)?;
+    cluster.restart(1)?;
+    cluster.wait_for_leader().await?;
+    cluster.raw("main").await?.run("INSERT INTO t VALUES (1)").await?;
+    Ok(())
+}
+
+/// `data/first-build.tar.gz` is the directory of a killed node of an early build (commit 30eaa2b).
+/// It has a checkpoint and two later rows.
+#[tokio::test]
+async fn a_directory_of_an_early_build_opens() -> Result<()> {
+    let mut cluster = Cluster::start(1).await?;
+    cluster.kill(1)?;
+    let dir = cluster.dir(1).to_owned();
+    std::fs::remove_dir_all(&dir)?;
+    std::fs::create_dir(&dir)?;
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("data/first-build.tar.gz");
+    let unpacked = Command::new("tar").arg("-xzf").arg(file).arg("-C").arg(&dir).status()?;
+    ensure!(unpacked.success(), "tar: {unpacked}");
+    cluster.restart(1)?;
+    cluster.wait_for_leader().await?;
+    let mut raw = cluster.raw("shop").await?;
+    assert_eq!(raw.integer("SELECT count(*) FROM t WHERE word > ''").await?, 5);
+    raw.run("INSERT INTO t(word) VALUES('and goes on')").await?;
+    // The node has not forgotten its votes.
+    ensure!(!cluster.log(1).contains("WARN"), "{}", cluster.log(1));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_earlier_quire_is_upgraded_node_by_node() -> Result<()> {
+    let Some(earlier) = std::env::var_os("QUIRE_TEST_EARLIER") else {
+        eprintln!("skipped: QUIRE_TEST_EARLIER does not name the program of an earlier quire");
+        return Ok(());
+    };
+    let mut options = Options::new(3);
+    options.program = Some(earlier.into());
+    let mut cluster = Cluster::start_with(options).await?;
+    let shop = cluster.client()?.database("shop");
+    shop.execute("CREATE TABLE t(id INTEGER PRIMARY KEY)", vec![]).await?;
+    let (acknowledged, stop) = (Arc::new(AtomicI64::new(0)), Arc::new(AtomicBool::new(false)));
+    let (count, end, database) = (acknowledged.clone(), stop.clone(), shop.clone());
+    let writer = tokio::spawn(async move {
+        let mut rows = Vec::new();
+        for id in 1.. {
+            if end.load(Ordering::Relaxed) {
+                break;
+            }
+            // For an earlier version, the outcome may be unknown when its leader stops.
+            if database.execute("INSERT INTO t VALUES(?)", vec![Value::from(id)]).await.is_ok() {
+                rows.push(id);
+                count.fetch_add(1, Ordering::Relaxed);
+            }
+        }
+        rows
+    });
+    cluster.upgrade();
+    for id in [3, 2, 1] {
+        let before = acknowledged.load(Ordering::Relaxed);
+        ensure!(cluster.stop(id)? == Some(0));
+        cluster.restart(id)?;
+        cluster.wait_for_roles("VVV").await?;
+        wait_for("rows to be written", async || {
+            Ok((acknowledged.load(Ordering::Relaxed) > before + 100).then_some(()))
+        })
+        .await?;
+        ensure!(!cluster.log(id).contains("may have forgotten"), "node {id} is called forgetful");
+    }
+    stop.store(true, Ordering::Relaxed);
+    let rows = writer.await?;
+    let there = shop.query("SELECT id FROM t", vec![]).await?.rows;
+    let there: BTreeSet<String> = there.iter().map(|row| format!("{:?}", row[0])).collect();
+    let lost: Vec<i64> =
+        rows.into_iter().filter(|id| !there.contains(&format!("{:?}", Value::from(*id)))).collect();
+    ensure!(lost.is_empty(), "acknowledged and gone: {lost:?}");
+    wait_for("deep digests to agree", async || {
+        Ok(cluster.quire(&["digest", "--deep", "shop"])?.status.success().then_some(()))
+    })
+    .await
+}

@@ -1,0 +1,57 @@
+//! End of one node, shared by all its parts.
+//!
+//! A part that finds a bug or loses a thread ends the node with [`NodeEnd::fail`]. The process
+//! continues: it may be an application that embeds the node.
+//!
+//! *Invariant*: a node that has ended stays ended. Only its first failure is reported.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::sync::watch;
+
+/// State of a node's end, with the reason. Clones share it.
+#[derive(Clone)]
+pub struct NodeEnd {
+    ended: Arc<AtomicBool>,
+    failure: watch::Sender<Option<String>>,
+}
+
+impl Default for NodeEnd {
+    fn default() -> NodeEnd {
+        NodeEnd { ended: Arc::default(), failure: watch::Sender::new(None) }
+    }
+}
+
+impl NodeEnd {
+    /// Ends the node after a failure. From then on it publishes, appends and applies nothing.
+    pub fn fail(&self, why: &str) {
+        self.stop();
+        let first = self.failure.send_if_modified(|failure| {
+            let first = failure.is_none();
+            failure.get_or_insert_with(|| why.to_owned());
+            first
+        });
+        if first {
+            tracing::error!(why, "this node has failed and serves nothing");
+        }
+    }
+
+    /// Ends the node on purpose. Running statements stop.
+    pub fn stop(&self) {
+        self.ended.store(true, Ordering::Release);
+    }
+
+    #[inline]
+    pub fn has_ended(&self) -> bool {
+        self.ended.load(Ordering::Acquire)
+    }
+
+    /// Waits until the node has failed. Returns the reason.
+    pub async fn failure(&self) -> String {
+        let mut failure = self.failure.subscribe();
+        // `self` keeps the sender, so this does not fail.
+        let failed = failure.wait_for(Option::is_some).await;
+        failed.ok().and_then(|why| why.clone()).unwrap_or_default()
+    }
+}

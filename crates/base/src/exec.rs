@@ -1,0 +1,274 @@
+//! Threads for work that may block. In production each [`Lane`] has its own thread. In a simulation
+//! the caller runs the lane, so that a whole node runs on one thread.
+//!
+//! A [`Worker`] is a lane that runs closures and returns their results.
+//!
+//! *Invariant*: two threads never run a lane's handler at once. After each [`Lane::poke`] the
+//! handler runs at least once, unless it has panicked.
+
+use std::collections::VecDeque;
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use futures::channel::oneshot;
+use parking_lot::{Condvar, Mutex};
+
+use super::threads;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Executor {
+    /// Production: a thread for each lane, a pool for blocking work.
+    Threads,
+    /// Simulation: the caller that pokes a lane runs it.
+    Inline,
+}
+
+impl Executor {
+    /// Starts a lane, which calls `handler` after each poke, one call at a time. The handler must
+    /// empty the queue that it shares with its callers. `name` shows in thread listings.
+    ///
+    /// A handler that panics is never called again. Its owner has to notice.
+    ///
+    /// # Errors
+    ///
+    /// The system cannot start a thread.
+    pub fn lane(self, name: &str, handler: impl FnMut() + Send + 'static) -> io::Result<Lane> {
+        let shared = Arc::new(Shared {
+            state: Mutex::new(State { poked: false, running: false, stop: false }),
+            wake: Condvar::new(),
+            inline: Mutex::new(None),
+        });
+        let thread = match self {
+            Executor::Inline => {
+                *shared.inline.lock() = Some(Box::new(handler) as Box<dyn FnMut() + Send>);
+                None
+            }
+            Executor::Threads => {
+                let lane = shared.clone();
+                let run = move || lane.run(handler);
+                Some(std::thread::Builder::new().name(name.to_owned()).spawn(run)?)
+            }
+        };
+        Ok(Lane { inner: Arc::new(LaneInner { shared, thread: Mutex::new(thread) }) })
+    }
+
+    /// Starts a worker. `name` shows in thread listings.
+    ///
+    /// # Errors
+    ///
+    /// The system cannot start a thread.
+    pub fn worker(self, name: &str) -> io::Result<Worker> {
+        let jobs: Arc<Mutex<VecDeque<Job>>> = Arc::default();
+        let queue = jobs.clone();
+        let lane = self.lane(name, move || {
+            loop {
+                let Some(job) = queue.lock().pop_front() else { return };
+                job();
+            }
+        })?;
+        Ok(Worker { lane, jobs })
+    }
+
+    /// Runs `work`, which may block, in the blocking pool of the caller's runtime (see
+    /// [`threads`]). `None` only when the runtime is shutting down or `work` panicked.
+    pub async fn blocking<T: Send + 'static>(
+        self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        match self {
+            Executor::Inline => Some(work()),
+            Executor::Threads => {
+                let work = move || {
+                    threads::lower_priority();
+                    work()
+                };
+                tokio::task::spawn_blocking(work).await.ok()
+            }
+        }
+    }
+}
+
+struct State {
+    poked: bool,
+    running: bool,
+    stop: bool,
+}
+
+struct Shared {
+    state: Mutex<State>,
+    wake: Condvar,
+    inline: Mutex<Option<Box<dyn FnMut() + Send>>>,
+}
+
+impl Shared {
+    fn run(&self, mut handler: impl FnMut()) {
+        loop {
+            let mut state = self.state.lock();
+            while !state.poked && !state.stop {
+                self.wake.wait(&mut state);
+            }
+            if !state.poked {
+                return;
+            }
+            state.poked = false;
+            drop(state);
+            if catch_unwind(AssertUnwindSafe(&mut handler)).is_err() {
+                self.state.lock().stop = true;
+                let thread = std::thread::current();
+                tracing::error!(thread = thread.name(), "a thread panicked: this is a bug");
+                return;
+            }
+        }
+    }
+}
+
+/// Thread that runs one handler, one call at a time. Clones share it. It stops with the last clone
+/// or by [`Lane::stop`].
+#[derive(Clone)]
+pub struct Lane {
+    inner: Arc<LaneInner>,
+}
+
+struct LaneInner {
+    shared: Arc<Shared>,
+    thread: Mutex<Option<JoinHandle<()>>>,
+}
+
+impl Lane {
+    /// Requests another run of the handler. `false` when the lane has ended: then there is no run.
+    ///
+    /// In a simulation the handler runs before this returns. If the handler itself calls this, the
+    /// next run follows the present one.
+    pub fn poke(&self) -> bool {
+        let LaneInner { shared, thread } = &*self.inner;
+        let mut state = shared.state.lock();
+        if state.stop {
+            return false;
+        }
+        state.poked = true;
+        if thread.lock().is_some() {
+            drop(state);
+            shared.wake.notify_one();
+            return true;
+        }
+        if state.running {
+            return true;
+        }
+        let Some(mut handler) = shared.inline.lock().take() else { return false };
+        state.running = true;
+        while state.poked {
+            state.poked = false;
+            drop(state);
+            handler();
+            state = shared.state.lock();
+        }
+        state.running = false;
+        *shared.inline.lock() = Some(handler);
+        true
+    }
+
+    /// Lets the handler finish its pending runs, then ends the lane. Waits for the thread, unless
+    /// that thread is the caller.
+    pub fn stop(&self) {
+        self.inner.stop();
+    }
+}
+
+impl LaneInner {
+    fn stop(&self) {
+        self.shared.state.lock().stop = true;
+        self.shared.wake.notify_one();
+        let thread = self.thread.lock().take();
+        if let Some(thread) = thread
+            && thread.thread().id() != std::thread::current().id()
+            && thread.join().is_err()
+        {
+            tracing::error!("a thread panicked: this is a bug");
+        }
+    }
+}
+
+impl Drop for LaneInner {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+type Job = Box<dyn FnOnce() + Send>;
+
+/// Lane that runs closures in order. Clones share it.
+#[derive(Clone)]
+pub struct Worker {
+    lane: Lane,
+    /// Never longer than the number of callers, because each caller waits for its job.
+    jobs: Arc<Mutex<VecDeque<Job>>>,
+}
+
+impl Worker {
+    /// Runs `work` after all earlier jobs. `None` when the worker has stopped or `work` panicked.
+    pub async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        let (sender, receiver) = oneshot::channel();
+        self.jobs.lock().push_back(Box::new(move || {
+            // A panic ends this job only. Its caller decides what to do.
+            if let Ok(done) = catch_unwind(AssertUnwindSafe(work)) {
+                // The caller may have gone away.
+                let _ = sender.send(done);
+            }
+        }));
+        if !self.lane.poke() {
+            self.jobs.lock().clear();
+        }
+        receiver.await.ok()
+    }
+
+    /// Finishes the earlier jobs, then ends the worker's thread.
+    pub fn stop(&self) {
+        self.lane.stop();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicU32, Ordering};
+
+    use super::Executor;
+
+    #[test]
+    fn each_poke_is_followed_by_a_run() {
+        for executor in [Executor::Threads, Executor::Inline] {
+            let queued = Arc::new(AtomicU32::new(0));
+            let done = Arc::new(AtomicU32::new(0));
+            let (q, d) = (queued.clone(), done.clone());
+            let lane = executor.lane("test", move || {
+                d.fetch_add(q.swap(0, Ordering::SeqCst), Ordering::SeqCst);
+            });
+            let lane = lane.unwrap();
+            for _ in 0..1000 {
+                queued.fetch_add(1, Ordering::SeqCst);
+                lane.poke();
+            }
+            lane.stop();
+            assert_eq!(done.load(Ordering::SeqCst), 1000, "{executor:?}");
+        }
+    }
+
+    /// Earlier, a panic in a lane ended the process, even of an application that embeds a node.
+    #[test]
+    fn a_panic_ends_one_job_only() {
+        for executor in [Executor::Threads, Executor::Inline] {
+            let worker = executor.worker("test").unwrap();
+            let run = |job: fn() -> u32| futures::executor::block_on(worker.run(job));
+            assert_eq!(run(|| 1), Some(1), "{executor:?}");
+            assert_eq!(run(|| panic!("a bug")), None, "{executor:?}");
+            assert_eq!(run(|| 2), Some(2), "{executor:?}");
+            worker.stop();
+            assert_eq!(run(|| 3), None, "{executor:?}");
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Basics that all other crates use: ids, limits, clock, randomness, threads, and the response to
+//! an error ([`Fate`]).
+//!
+//! Does no I/O and knows neither SQLite nor Raft.
+//!
+//! *Invariant*: only this crate reads the machine's clock, draws randomness or starts a thread.
+//! Tests and simulations pass in their own `Env`.
+//!
+//! The feature `node` adds what only a node needs: `Env`, threads, memory of clients.
+
+pub mod address;
+pub mod codec;
+#[cfg(feature = "node")]
+pub mod end;
+#[cfg(feature = "node")]
+mod env;
+#[cfg(feature = "node")]
+pub mod exec;
+pub mod ids;
+pub mod level;
+pub mod limits;
+#[cfg(feature = "node")]
+pub mod memory;
+pub mod planted;
+pub mod quorum;
+pub mod sql;
+#[cfg(feature = "node")]
+pub mod threads;
+#[cfg(feature = "node")]
+pub mod wake_pipe;
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+#[cfg(feature = "node")]
+pub use end::NodeEnd;
+#[cfg(feature = "node")]
+pub use env::{Clock, Env};
+#[cfg(feature = "node")]
+pub use exec::{Executor, Lane, Worker};
+pub use ids::{DatabaseId, DatabaseName, DeltaId, MemberInfo, NodeId, RequestId, Role};
+pub use level::{Freshness, ReadLevel};
+#[cfg(feature = "node")]
+pub use memory::Memory;
+
+/// Response to an error. Each layer's error type returns it from `fate()`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// The same request may succeed here a little later (busy, snapshot too old).
+    RetryHere,
+    /// The request was certainly not executed. Another node, the leader, can serve it.
+    RetryElsewhere,
+    /// The request is wrong or refused. Repeating it changes nothing.
+    Reject,
+    /// The request may or may not have been executed.
+    OutcomeUnknown,
+    /// This node must stop.
+    Fatal,
+}
+
+/// Source of random numbers. Not for secrets.
+pub trait Randomness: Send + Sync + 'static {
+    fn next_u64(&self) -> u64;
+}
+
+/// Small seeded generator (SplitMix64) for ids and jitter. The same seed gives the same numbers.
+pub struct SplitMix {
+    state: AtomicU64,
+}
+
+impl SplitMix {
+    pub fn new(seed: u64) -> SplitMix {
+        SplitMix { state: AtomicU64::new(seed) }
+    }
+
+    /// Generator with a seed from the operating system.
+    pub fn from_system() -> SplitMix {
+        SplitMix::new(system_seed())
+    }
+}
+
+impl Randomness for SplitMix {
+    fn next_u64(&self) -> u64 {
+        let step = 0x9E37_79B9_7F4A_7C15_u64;
+        let mut z = self.state.fetch_add(step, Ordering::Relaxed).wrapping_add(step);
+        z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
+        z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
+        z ^ (z >> 31)
+    }
+}
+
+fn system_seed() -> u64 {
+    use std::hash::{BuildHasher, Hasher};
+    // RandomState is seeded by the operating system once per process.
+    let mut hasher = std::collections::hash_map::RandomState::new().build_hasher();
+    hasher.write_u32(std::process::id());
+    hasher.finish()
+}

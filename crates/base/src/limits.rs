@@ -1,0 +1,377 @@
+//! Limits of the node, with units in their names.
+
+use std::time::Duration;
+
+/// Longest name of a database.
+pub const DATABASE_NAME_BYTES_MAX: usize = 128;
+
+/// Largest frame of the client protocol, header included, after authentication.
+pub const FRAME_BYTES_MAX: usize = 64 << 20;
+
+/// Largest value or table row, so that each fits into a frame. Larger ones get SQLite's error 18.
+pub const VALUE_BYTES_MAX: i32 = 63 << 20;
+
+const _: () = assert!(VALUE_BYTES_MAX as usize + (1 << 20) == FRAME_BYTES_MAX);
+
+/// Default of `limits.memory` when the size of the machine's memory is unknown.
+pub const CLIENTS_MEMORY_BYTES_MAX: u64 = 1 << 30;
+
+/// Smallest allowed `limits.memory`.
+pub const CLIENTS_MEMORY_BYTES_MIN: u64 = 16 << 20;
+
+/// After the clients' memory has shrunk this much, the allocator returns memory to the system.
+pub const CLIENTS_MEMORY_LEFT_BYTES: u64 = 32 << 20;
+
+/// Approximate size of the pieces in which a dump is read and sent.
+pub const DUMP_PIECE_BYTES: usize = 256 << 10;
+
+/// Largest frame before the client has asked to open a database.
+pub const FRAME_BYTES_BEFORE_OPEN_MAX: usize = 64 << 10;
+
+/// Bytes that an unfinished frame must bring within each `timeouts.frame`.
+pub const FRAME_PROGRESS_BYTES: usize = 256 << 10;
+
+/// Default of `timeouts.frame`.
+pub const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Connections that the system queues for the node. The sysctl net.core.somaxconn may lower it.
+pub const CONNECTING_MAX: i32 = 4096;
+
+/// Interval at which a node saves what it remembers of the voters' promises.
+pub const PROMISES_EVERY: Duration = Duration::from_secs(10);
+
+/// Bytes of a connection's requests that are free of charge. So small requests get through when the
+/// clients' memory is used up.
+pub const REQUEST_BYTES_FREE: usize = 64 << 10;
+
+/// Longest time that a request waits for the memory to receive it.
+pub const REQUEST_MEMORY_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Pause between two checks whether there is memory for a waiting request.
+pub const REQUEST_MEMORY_PAUSE: Duration = Duration::from_millis(20);
+
+/// Time that a refused client has to read the reason, before its connection is closed.
+pub const REFUSAL_READ_MAX: Duration = Duration::from_secs(5);
+
+/// Sockets allowed in addition to `limits.connections`: for members, health checks, administration,
+/// and clients without an open database.
+pub const SOCKETS_SPARE: usize = 512;
+
+/// When file descriptors run out, a socket that sent something within this time stays open.
+pub const SOCKET_SILENCE_MIN: Duration = Duration::from_secs(1);
+
+/// File descriptors reserved for files and members. At most a quarter of the process's limit.
+pub const DESCRIPTORS_RESERVED: u64 = 2 * BASES_OPEN_MAX as u64 + 256;
+
+/// Interval at which repeated reasons of closed connections are logged, with a count.
+pub const CLOSINGS_LOG_EVERY: Duration = Duration::from_secs(60);
+
+/// Close reasons logged within [`CLOSINGS_LOG_EVERY`]. Further reasons are counted together.
+pub const CLOSING_REASONS_MAX: usize = 32;
+
+/// A connection is closed when the other machine acknowledges nothing for this long.
+pub const TCP_SILENCE_MAX: Duration = Duration::from_secs(60);
+
+/// Idle time before the first probe of a connection. Further probes follow after each third of it.
+pub const TCP_PROBE_AFTER: Duration = Duration::from_secs(30);
+
+/// Time within which a new connection must name its protocol.
+pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Largest payload of an entry of the Raft log. A larger delta is split into parts.
+pub const ENTRY_BYTES_MAX: usize = 4 << 20;
+
+/// Largest part of a delta. Small, so that entries of other databases do not wait long.
+pub const PART_BYTES_MAX: usize = 1 << 20;
+
+/// Parts that are proposed and not yet applied, over all databases.
+pub const PARTS_IN_FLIGHT_MAX: usize = 8;
+
+/// Size at which a segment of the log is preallocated.
+pub const LOG_SEGMENT_BYTES: u64 = 16 << 20;
+
+/// Newest log entries that are kept in memory, in bytes.
+pub const LOG_CACHE_BYTES_MAX: usize = 16 << 20;
+
+/// Approximate limit of one read of log entries, which returns at least one entry. The leader sends
+/// them to a follower in one request. The lease is renewed only when the whole request has arrived.
+/// On a slow link, a larger request would look like a lost leader.
+pub const LOG_READ_BYTES_MAX: usize = 1 << 20;
+
+/// Run-ahead window of a database: transactions that a quorum has not acknowledged yet.
+pub const RUN_AHEAD_TRANSACTIONS_MAX: usize = 4096;
+
+/// Run-ahead window of a database, in bytes.
+pub const RUN_AHEAD_BYTES_MAX: usize = 64 << 20;
+
+/// Run-ahead window of all databases together, as a multiple of [`RUN_AHEAD_BYTES_MAX`].
+pub const RUN_AHEAD_SHARES: usize = 2;
+
+/// Default time that a writer waits for the write slot before SQLITE_BUSY.
+pub const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Greatest value of `PRAGMA busy_timeout`.
+pub const BUSY_TIMEOUT_MAX: Duration = Duration::from_secs(60);
+
+/// Threads for long statements.
+pub const SQL_THREADS_MAX: usize = 32;
+
+/// Threads for SQL that large queries may occupy. The rest stays free for writers.
+pub const READING_THREADS_MAX: usize = SQL_THREADS_MAX / 4 * 3;
+
+/// A statement that kept a socket thread longer than this runs on the SQL threads the next time.
+pub const SOCKETS_HELD_UP_MAX: Duration = Duration::from_millis(20);
+
+/// Threads for checkpoints, copies for members, and reads of old log entries. A long checkpoint
+/// must not block the rest, such as the lookup of a peer's host name.
+pub const FILES_THREADS_MAX: usize = 4;
+
+/// Longest time that an ending node waits for running work: a step of SQLite, a write to a file.
+pub const THREADS_END_MAX: Duration = Duration::from_secs(10);
+
+/// Longest time that a starting node waits for an ending node of the same process. That node may
+/// still hold the directory or the port.
+pub const PREVIOUS_NODE_END_MAX: Duration = Duration::from_secs(30);
+
+/// A transaction with the write slot is rolled back after it was idle this long while a writer
+/// waited. Shorter than the busy timeout, so that one idle writer cannot make all waiting writers
+/// fail.
+pub const IDLE_WRITER_MAX: Duration = Duration::from_secs(3);
+
+/// A transaction with the write slot is rolled back after writers have waited this long in all.
+pub const TRANSACTION_MAX: Duration = Duration::from_secs(30);
+
+/// Longest time that a leader waits for a silent quorum before an append or a read fails. The
+/// followers may only have slow disks. After a partition, they have elected another leader by then,
+/// and clients must go there.
+pub const QUORUM_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// Longest wait for a leader that lost its lease for a moment. Shorter than the time that a
+/// stopping node gives its clients.
+pub const LEASE_GAP_WAIT_MAX: Duration = Duration::from_millis(400);
+
+/// A statement of a transaction that took longer than this runs on the SQL threads the next time.
+pub const SHORT_STATEMENT_MAX: Duration = Duration::from_millis(1);
+
+const _: () = assert!(IDLE_WRITER_MAX.as_millis() < BUSY_TIMEOUT.as_millis());
+
+/// Largest remembered result of a request with an id, rows included. Beyond it the request fails.
+pub const REQUEST_RESULT_BYTES_MAX: usize = 64 << 10;
+
+/// Bytes that a remembered request counts in addition to its result.
+pub const REQUEST_OVERHEAD_BYTES: u64 = 128;
+
+/// Size of a database's remembered requests, some 200,000 without rows. The oldest go first.
+pub const REQUESTS_BYTES_MAX: u64 = 32 << 20;
+
+/// Age at which remembered requests are forgotten.
+pub const REQUESTS_KEPT_FOR: Duration = Duration::from_secs(60 * 60);
+
+/// The newest requests, up to this size, are remembered at any age. Enough for a thousand requests.
+pub const REQUESTS_BYTES_MIN: u64 = 1000 * REQUEST_OVERHEAD_BYTES;
+
+/// Greatest difference between the speeds of two clocks: one part in this many.
+pub const CLOCK_DRIFT_PARTS: u32 = 100;
+
+const _: () = assert!(REQUEST_RESULT_BYTES_MAX as u64 * 16 < REQUESTS_BYTES_MAX);
+
+/// Pages of one transaction in memory. Further pages go to a file.
+pub const TRANSACTION_HEAP_BYTES_MAX: usize = 32 << 20;
+
+/// Pages of transactions and page images in memory, over all databases. Further ones go to files.
+pub const PAGES_HEAP_BYTES_MAX: usize = 128 << 20;
+
+/// Pages and deltas of large transactions in files, over all databases.
+pub const SPILL_BYTES_MAX: u64 = 16 << 30;
+
+/// Old page images of a database, kept in files for readers below the base. Such readers are dumps,
+/// reports and transfers to members. Beyond this limit, or when the disk is nearly full, their
+/// snapshot is too old and they fail.
+pub const PRESERVED_BYTES_MAX: u64 = 4 << 30;
+
+/// Memory for each page of a transaction until the next checkpoint: position, hash and maps.
+pub const PAGE_BOOKKEEPING_BYTES: usize = 320;
+
+/// Anonymous memory of a node without page images: cache and groups of the log, peers' frames,
+/// SQLite's caches, stacks, and memory that the allocator keeps.
+pub const MEMORY_FIXED_BYTES_MAX: u64 = 192 << 20;
+
+/// Limit of a node's anonymous memory, without the clients' memory. `pages` is the number of pages
+/// that the largest running transactions change together.
+///
+/// The size of the transactions and the number of databases do not matter. Most pages and deltas
+/// are in files, and only [`PARTS_IN_FLIGHT_MAX`] parts are in memory.
+pub const fn memory_bytes_max(pages: u64) -> u64 {
+    let deltas = (RUN_AHEAD_BYTES_MAX * RUN_AHEAD_SHARES) as u64;
+    let images = PAGES_HEAP_BYTES_MAX as u64;
+    MEMORY_FIXED_BYTES_MAX + images + deltas + pages * PAGE_BOOKKEEPING_BYTES as u64
+}
+
+const _: () = assert!(PART_BYTES_MAX < ENTRY_BYTES_MAX);
+const _: () = assert!(ENTRY_BYTES_MAX < LOG_SEGMENT_BYTES as usize / 2);
+
+/// Largest body of a frame between nodes: one read of the log and its envelope.
+pub const PEER_FRAME_BYTES_MAX: usize = 16 << 20;
+
+/// Largest request on the request channel. Nodes outside of the cluster may send some.
+pub const PEER_REQUEST_BYTES_MAX: usize = 64 << 10;
+
+/// Append requests that a replication stream sends ahead of their answers.
+pub const PEER_APPENDS_IN_FLIGHT_MAX: usize = 64;
+
+/// Bytes of append requests that a replication stream sends ahead. The last one may exceed this.
+pub const PEER_APPEND_BYTES_IN_FLIGHT_MAX: usize = 32 << 20;
+
+/// A replication stream takes no further request while this many bytes wait to be written.
+pub const PEER_QUEUE_BYTES_MAX: usize = 1 << 20;
+
+/// Requests that a connection sends ahead of their answers on the request channel.
+pub const PEER_REQUESTS_IN_FLIGHT_MAX: usize = 1024;
+
+/// Timeout for a connection to a peer, hello included.
+pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A connection is closed when the peer leaves an append unanswered for this long. Longer than an
+/// acceptable fsync, shorter than a person's patience.
+pub const PEER_SILENCE_MAX: Duration = Duration::from_secs(3);
+
+/// A snapshot transfer fails when one side sends nothing for this long. At the end, the receiver
+/// may need time to verify and sync a large database.
+pub const SNAPSHOT_SILENCE_MAX: Duration = Duration::from_secs(60);
+
+/// Largest chunk of a snapshot's pages, before compression.
+pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 1 << 20;
+
+/// Chunks of a snapshot that the sender sends ahead of their acknowledgements.
+pub const SNAPSHOT_CHUNKS_IN_FLIGHT_MAX: usize = 8;
+
+/// Number of pages of a snapshot for which hashes are offered at a time.
+pub const SNAPSHOT_HASHES_MAX: u32 = 4096;
+
+/// Additional log kept during a snapshot transfer. A slower follower gets another snapshot.
+pub const LOG_HELD_BYTES_MAX: u64 = 4 << 30;
+
+/// Largest description of a database in a snapshot, without its pages.
+pub const SNAPSHOT_ABOUT_BYTES_MAX: usize = 64 << 10;
+
+const _: () = assert!(LOG_READ_BYTES_MAX + ENTRY_BYTES_MAX < PEER_FRAME_BYTES_MAX);
+const _: () = assert!(SNAPSHOT_CHUNK_BYTES_MAX * 2 < PEER_FRAME_BYTES_MAX);
+const _: () = assert!(SNAPSHOT_CHUNK_BYTES_MAX >= 1 << 16, "a chunk holds the largest page");
+
+/// Timeout of a commit or a quorum round. After it, the outcome is unknown.
+pub const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Longest time that Open waits until this node takes writes or another leader is known. A handover
+/// of the leadership may take this long.
+pub const OPEN_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// Longest time that a stopping node spends on handing over the leadership.
+pub const HANDOVER_AT_STOP_MAX: Duration = Duration::from_secs(4);
+
+/// Quiet time after which a stopping node closes a client's connection. Until then it answers that
+/// another node leads. An immediate close could lose a request that has just arrived, and its
+/// client would not know.
+pub const SHUTDOWN_QUIET: Duration = Duration::from_millis(50);
+
+/// Time within which a stopping node closes all connections.
+pub const SHUTDOWN_CLOSE_MAX: Duration = Duration::from_millis(500);
+
+/// Pause between two attempts to join a cluster.
+pub const JOIN_PAUSE: Duration = Duration::from_millis(200);
+
+/// Timeout of a member's check that the addresses to join belong to its cluster.
+pub const JOIN_CHECK_MAX: Duration = Duration::from_millis(200);
+
+/// Timeout of one attempt to join. Meanwhile the leader sends the missing data.
+pub const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Size of all temporary files of SQLite.
+pub const TEMP_BYTES_MAX: u64 = 16 << 30;
+
+/// Proposals without a known result, over all databases.
+pub const PROPOSALS_OPEN_MAX: usize = 4096;
+
+/// Size up to which small deltas are collected in one log entry.
+pub const ENTRY_GATHERED_BYTES: usize = ENTRY_BYTES_MAX / 16;
+
+/// Timeout of a member that is asked for part of a copy. Then another member is asked.
+pub const REPAIR_ANSWER_MAX: Duration = Duration::from_secs(10);
+
+/// Longest time that a leader with a damaged copy waits for a successor before it leads on.
+pub const HANDOVER_OF_DAMAGED_MAX: Duration = Duration::from_secs(3);
+
+/// A view that was lent for a repair is dropped when it is not used for this long.
+pub const REPAIR_VIEW_IDLE_MAX: Duration = Duration::from_secs(30);
+
+/// Views that are lent for repairs at a time.
+pub const REPAIR_VIEWS_MAX: usize = 8;
+
+/// Prepared statements that a SQLite connection keeps for reuse.
+pub const CACHED_STATEMENTS_MAX: usize = 64;
+
+/// Memory of the prepared statements that a SQLite connection keeps.
+pub const CACHED_STATEMENTS_BYTES_MAX: usize = 2 << 20;
+
+/// Default limit of the number of databases.
+pub const DATABASES_MAX: u32 = 1000;
+
+/// Database files that are open at a time, each with its file of page hashes. At most a sixteenth
+/// of the process's limit of open files. Other databases are opened when they are used.
+pub const BASES_OPEN_MAX: usize = 512;
+
+/// Number of open databases at which the node closes the connections of databases without clients.
+pub const IDLE_DATABASES_MAX: usize = 128;
+
+/// Idle SQLite connections of each kind that a database keeps.
+pub const IDLE_CONNECTIONS_MAX: usize = 8;
+
+/// Page cache of a pooled reader, and of a session's own connection.
+pub const CACHE_KIB: u32 = 2 << 10;
+
+/// Page cache of the connection that writes, one for each database.
+pub const WRITER_CACHE_KIB: u32 = 16 << 10;
+
+/// Longest time between two checkpoints while there are changes. So a busy node frees the memory
+/// and files of an earlier peak.
+pub const CHECKPOINT_EVERY: Duration = Duration::from_secs(60);
+
+/// Page images in files, over all databases, that cause a checkpoint.
+pub const SPILLED_BEFORE_CHECKPOINT_BYTES_MAX: u64 = 256 << 20;
+
+/// Prepared statements of a client's connection.
+pub const PREPARED_STATEMENTS_MAX: usize = 4096;
+
+/// Text of all prepared statements of a client's connection: two of SQLite's longest texts.
+pub const PREPARED_BYTES_MAX: usize = 32 << 20;
+
+/// Sessions that are listed for an operator. Those that block other sessions most come first.
+pub const SESSIONS_LISTED_MAX: usize = 1000;
+
+/// Bytes of a session's statement that an operator sees.
+pub const STATEMENT_SHOWN_BYTES_MAX: usize = 200;
+
+/// Longest time that an operator who ends a session waits for its statement to stop.
+pub const SESSION_END_MAX: Duration = Duration::from_secs(5);
+
+/// Requests that a client may send ahead of their answers.
+pub const REQUESTS_AHEAD_MAX: usize = 64;
+
+/// Size up to which a temporary file of SQLite stays in memory.
+pub const TEMP_HEAP_BYTES_MAX: usize = 256 << 10;
+
+/// Size up to which a rollback journal stays in memory: old images of some 500 pages. A database
+/// has one at a time.
+pub const JOURNAL_HEAP_BYTES_MAX: usize = 2 << 20;
+
+/// Time that the sender of a snapshot has to read why the receiver failed.
+pub const SNAPSHOT_FAILURE_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// After a snapshot, the log is kept this long for the follower to continue with it.
+pub const LOG_HELD_AFTER_TRANSFER_MAX: Duration = Duration::from_secs(15);
+
+/// Longest time without progress of a member that is to become a voter. Then the change is given
+/// up, and may be repeated after the member's snapshot.
+pub const CATCH_UP_STALL_MAX: Duration = Duration::from_secs(30);
+
+/// A client that reads nothing of its answer for this long is disconnected.
+pub const WRITE_STALL_MAX: Duration = Duration::from_secs(30);

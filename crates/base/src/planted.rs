@@ -1,0 +1,174 @@
+//! Known bugs that a test can put back, one at a time, to check that the tests find them.
+//!
+//! Each [`Bug`] breaks one rule of the engine. The code asks [`planted`], which is constant `false`
+//! without the feature `planted`. So no released program contains these bugs. A process has at most
+//! one bug, from its start to its end. [`plant`] chooses it, or the variable `QUIRE_PLANTED_BUG`
+//! when the code asks before [`plant`] is called.
+//!
+//! *Invariant*: without the feature nothing here is reachable. The node's configuration never
+//! plants a bug.
+
+macro_rules! bugs {
+    ($($(#[doc = $rule:literal])+ $bug:ident = $name:literal,)+) => {
+        /// Known bug. Its comment states the rule that it breaks.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Bug {
+            $($(#[doc = $rule])+ $bug,)+
+        }
+
+        impl Bug {
+            pub const ALL: &[(&str, Bug)] = &[$(($name, Bug::$bug),)+];
+        }
+    };
+}
+
+bugs! {
+    // The log.
+    /// A group of records is reported durable only after the log was synced.
+    AckBeforeSync = "ack-before-sync",
+    /// A vote is durable before the node reports it.
+    VoteNotSynced = "vote-not-synced",
+    /// A vote is reported only after the entries that were given to the log before it.
+    VoteBeforeEntries = "vote-before-entries",
+    /// After a failed sync nothing is reported durable.
+    SyncErrorIgnored = "sync-error-ignored",
+    /// At start, the copy of the last group is durable before the header that makes it valid.
+    LastGroupUnsynced = "last-group-unsynced",
+    /// A bad record with a later valid one after it is damage, not the torn end of the log.
+    DamageAsTornTail = "damage-as-torn-tail",
+
+    // Files and checkpoints.
+    /// After a power cut, a replaced file has its new content.
+    RenameNotSynced = "rename-not-synced",
+    /// The log is purged no further than the checkpoint record on the disk covers.
+    PurgePastRecord = "purge-past-record",
+    /// The checkpoint record covers only entries that are durable in this node's own log.
+    RecordAheadOfLog = "record-ahead-of-log",
+    /// The checkpoint record stays before the first part of an incomplete delta.
+    RecordPastStage = "record-past-stage",
+    /// A page of the base is overwritten only when its new image is durable elsewhere.
+    CheckpointFileUnsynced = "checkpoint-file-unsynced",
+    /// Only applied versions reach the base file.
+    FoldOfHead = "fold-of-head",
+    /// A reader of an older version sees it unchanged while a checkpoint overwrites pages.
+    FoldOverReaders = "fold-over-readers",
+    /// The base file serves a page only when the page matches its hash.
+    PageHashIgnored = "page-hash-ignored",
+
+    // Copies from other members.
+    /// A receiver reuses its own page only when the page has the offered hash.
+    SnapshotMixed = "snapshot-mixed",
+    /// A repaired copy serves only after it has caught up with the node's other databases.
+    RepairedTooEarly = "repaired-too-early",
+
+    // Apply, rewind.
+    /// A delta is applied once, on the version that it was made on.
+    AppliedTwice = "applied-twice",
+    /// `applied` moves only over the committed delta, compared by id and digest. Pending versions
+    /// are dropped when another term begins. (The bug compares only the version number.)
+    AppliedByVersion = "applied-by-version",
+    /// No image of a dropped version is left.
+    SpeculationKept = "speculation-kept",
+    /// A connection that has seen a dropped version is never used again.
+    ConnectionReused = "connection-reused",
+
+    // Leadership, reads and answers.
+    /// A restarted leader leads only in a new term.
+    LeaderRestored = "leader-restored",
+    /// A linearizable read waits for a quorum round that began after the read arrived.
+    StaleRead = "stale-read",
+    /// A lease read is answered only while a quorum's last answer is younger than the lease.
+    LeaseOutlived = "lease-outlived",
+    /// A restarted node takes no part in elections while a lease that it forgot may be valid.
+    LeaseForgotten = "lease-forgotten",
+    /// An answer is sent only when every version that it depends on is applied.
+    AnswerBeforeDebt = "answer-before-debt",
+    /// A reader begins on the applied version, never on the head.
+    HeadServed = "head-served",
+    /// A request with an id is executed once. The same transaction writes the row that records it.
+    RequestForgotten = "request-forgotten",
+    /// A voter is removed or demoted only while a majority of the remaining voters answers.
+    MajorityUnchecked = "majority-unchecked",
+
+    // The schema gate.
+    /// A node's gate opens only when every node's row has its level.
+    GateAlone = "gate-alone",
+}
+
+impl Bug {
+    pub fn named(name: &str) -> Option<Bug> {
+        Bug::ALL.iter().find(|(known, _)| *known == name).map(|(_, bug)| *bug)
+    }
+}
+
+/// Environment variable that plants a bug in a process.
+pub const VARIABLE: &str = "QUIRE_PLANTED_BUG";
+
+/// True when this process has the bug.
+#[cfg(not(feature = "planted"))]
+#[inline(always)]
+pub const fn planted(_: Bug) -> bool {
+    false
+}
+
+#[cfg(feature = "planted")]
+static PLANTED: std::sync::OnceLock<Option<Bug>> = std::sync::OnceLock::new();
+
+#[cfg(feature = "planted")]
+pub fn planted(bug: Bug) -> bool {
+    let from_environment = || {
+        let name = std::env::var(VARIABLE).ok()?;
+        let bug = Bug::named(&name);
+        tracing::warn!(name, known = bug.is_some(), "a bug is planted: this node loses data");
+        bug
+    };
+    *PLANTED.get_or_init(from_environment) == Some(bug)
+}
+
+/// Plants a bug in this process. `false` when the process has already decided on a bug or on none.
+#[cfg(feature = "planted")]
+pub fn plant(bug: Bug) -> bool {
+    PLANTED.set(Some(bug)).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::path::Path;
+
+    use super::Bug;
+
+    #[test]
+    fn names_are_unique_and_found() {
+        let names: BTreeSet<&str> = Bug::ALL.iter().map(|(name, _)| *name).collect();
+        assert_eq!(names.len(), Bug::ALL.len());
+        for (name, bug) in Bug::ALL {
+            assert_eq!(Bug::named(name), Some(*bug));
+        }
+        assert_eq!(Bug::named("none"), None);
+    }
+
+    fn sources(dir: &Path, text: &mut String) {
+        for entry in std::fs::read_dir(dir).unwrap() {
+            let path = entry.unwrap().path();
+            if path.is_dir() {
+                sources(&path, text);
+            } else {
+                text.push_str(&std::fs::read_to_string(path).unwrap_or_default());
+            }
+        }
+    }
+
+    /// Without a place in the code, a bug would never be found.
+    #[test]
+    fn each_has_a_place_in_the_code() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let mut text = String::new();
+        for dir in ["src", "crates"] {
+            sources(&root.join(dir), &mut text);
+        }
+        for (name, bug) in Bug::ALL {
+            assert!(text.contains(&format!("planted(Bug::{bug:?})")), "{name}");
+        }
+    }
+}

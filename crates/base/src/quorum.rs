@@ -1,0 +1,102 @@
+//! Sentence that explains why there is no leader: which members answer, why the rest does not, and
+//! how many votes are missing. Nodes and clients use the same sentence.
+//!
+//! *Invariant*: equal situations give equal sentences, because the text contains no time.
+
+/// Result of the last contact with a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Reachability {
+    Answers,
+    /// No answer, with the cause, such as `refused the connection`.
+    Silent(String),
+}
+
+/// Number of votes that make a majority of `voters`.
+pub const fn votes_needed(voters: usize) -> usize {
+    voters / 2 + 1
+}
+
+fn plural<'a>(count: usize, one: &'a str, more: &'a str) -> &'a str {
+    if count == 1 { one } else { more }
+}
+
+/// Builds the sentence. When `known` is true, `members` are the voters. When the membership is
+/// unknown, `members` are the addresses that were tried, and no votes are counted.
+pub fn no_leader(members: &[(String, Reachability)], known: bool) -> String {
+    let answering = members.iter().filter(|(_, voice)| *voice == Reachability::Answers);
+    let answering: Vec<&str> = answering.map(|(address, _)| address.as_str()).collect();
+    let what = if known { "member" } else { "address" };
+    let whats = if known { "members" } else { "addresses" };
+    let (count, of) = (answering.len(), members.len());
+    let mut text = format!(
+        "no leader: {count} of {of} {} {}",
+        plural(of, what, whats),
+        plural(count, "answers", "answer")
+    );
+    if count > 0 {
+        text.push_str(&format!(" ({})", answering.join(", ")));
+    }
+    let silent: Vec<String> = members
+        .iter()
+        .filter_map(|(address, voice)| match voice {
+            Reachability::Answers => None,
+            Reachability::Silent(how) => Some(format!("{address} {how}")),
+        })
+        .collect();
+    if !silent.is_empty() {
+        text.push_str("; ");
+        text.push_str(&silent.join(", "));
+    }
+    if known && of > 0 {
+        let needed = votes_needed(of);
+        let votes = plural(needed, "vote is", "votes are");
+        match needed.saturating_sub(count) {
+            0 => text.push_str(&format!(
+                "; {needed} {votes} needed, so the members that answer can elect a leader"
+            )),
+            missing => text.push_str(&format!(
+                "; {needed} {votes} needed, {missing} more {} missing",
+                plural(missing, "is", "are")
+            )),
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn silent(how: &str) -> Reachability {
+        Reachability::Silent(how.to_owned())
+    }
+
+    #[test]
+    fn the_sentence() {
+        let three = [
+            ("a:1".to_owned(), Reachability::Answers),
+            ("b:2".to_owned(), silent("refused the connection")),
+            ("c:3".to_owned(), silent("did not answer in 2 s")),
+        ];
+        assert_eq!(
+            no_leader(&three, true),
+            "no leader: 1 of 3 members answers (a:1); b:2 refused the connection, c:3 did not \
+             answer in 2 s; 2 votes are needed, 1 more is missing"
+        );
+        assert_eq!(
+            no_leader(&three, false),
+            "no leader: 1 of 3 addresses answers (a:1); b:2 refused the connection, c:3 did not \
+             answer in 2 s"
+        );
+        assert_eq!(
+            no_leader(&[("a:1".to_owned(), silent("is gone"))], true),
+            "no leader: 0 of 1 member answer; a:1 is gone; 1 vote is needed, 1 more is missing"
+        );
+        let two: Vec<_> = ["a:1", "b:2"].map(|a| (a.to_owned(), Reachability::Answers)).into();
+        assert_eq!(
+            no_leader(&two, true),
+            "no leader: 2 of 2 members answer (a:1, b:2); 2 votes are needed, so the members that \
+             answer can elect a leader"
+        );
+    }
+}

@@ -1,0 +1,307 @@
+//! Threads of a node in production: a runtime with one thread for consensus, and a runtime for
+//! clients. The log and apply have their own lanes.
+//!
+//! | group | threads | runs |
+//! |---|---|---|
+//! | consensus | 1 | Raft, peers, clients without an open database, the member's tasks |
+//! | files | up to 4, blocking pool of consensus | checkpoints, copies, old log entries |
+//! | clients | one for each core, and a reserve | client sockets, sessions, short statements |
+//! | SQL | up to 32, blocking pool of clients | all other statements |
+//!
+//! [`Executor::blocking`](super::Executor::blocking) uses the pool of its caller's runtime. The
+//! threads of both pools have a [lower priority](give_way).
+//!
+//! Consensus must never wait for SQLite or a file, because the node would lose its leadership.
+//! SQLite and the real disk call [`note_blocking`], and [`consensus_blocked`] returns the count.
+//!
+//! *Invariant*: when [`Threads::end`] returns, no task of the node is left.
+
+use std::cell::Cell;
+use std::convert::Infallible;
+use std::future::Future;
+use std::io;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use futures::channel::oneshot;
+use parking_lot::Mutex;
+use tokio::runtime::{Builder, Handle, Runtime};
+
+use super::limits;
+use super::wake_pipe::WakePipe;
+
+thread_local! {
+    static IS_CONSENSUS: Cell<bool> = const { Cell::new(false) };
+    static HAS_LOW_PRIORITY: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Increase of the `nice` value of threads for long work.
+const NICENESS: i32 = 5;
+
+static BLOCKED: AtomicU64 = AtomicU64::new(0);
+
+/// Number of ending nodes in this process that still release files and ports.
+static ENDING: AtomicUsize = AtomicUsize::new(0);
+
+/// Number of times that a consensus thread of this process ran SQL or used a file.
+pub fn consensus_blocked() -> u64 {
+    BLOCKED.load(Ordering::Relaxed)
+}
+
+/// Must be called before this thread runs SQL or uses a file.
+#[inline]
+pub fn note_blocking() {
+    if IS_CONSENSUS.get() {
+        note_blocked();
+    }
+}
+
+#[cold]
+fn note_blocked() {
+    if BLOCKED.fetch_add(1, Ordering::Relaxed) == 0 {
+        let place = match cfg!(debug_assertions) {
+            true => std::backtrace::Backtrace::force_capture(),
+            false => std::backtrace::Backtrace::capture(),
+        };
+        tracing::error!("the consensus thread ran SQL or used a file: this is a bug\n{place}");
+    }
+}
+
+/// Lowers the priority of this thread. So consensus, sockets and short statements run at once, even
+/// when many long statements share two cores.
+pub fn lower_priority() {
+    if !HAS_LOW_PRIORITY.replace(true) {
+        // When the system refuses, all threads have the same priority.
+        let _ = rustix::process::nice(NICENESS);
+    }
+}
+
+/// Marks this thread as a consensus thread. Called when the node has started.
+pub fn enter_consensus() {
+    IS_CONSENSUS.set(true);
+}
+
+/// Time of the last end of a node in this process.
+static LAST_END: Mutex<Option<Instant>> = Mutex::new(None);
+
+/// Longest time that the log and apply threads of a node run after the node's end.
+const LANES_END_MAX: Duration = Duration::from_secs(1);
+
+/// True when an ended node of this process may still hold its directory or port.
+pub fn is_any_ending() -> bool {
+    let lately = |at: Instant| at.elapsed() < LANES_END_MAX;
+    ENDING.load(Ordering::Acquire) > 0 || LAST_END.lock().is_some_and(lately)
+}
+
+/// Counts one ending node until it is dropped.
+struct Ending;
+
+impl Ending {
+    fn begin() -> Ending {
+        ENDING.fetch_add(1, Ordering::AcqRel);
+        Ending
+    }
+}
+
+impl Drop for Ending {
+    fn drop(&mut self) {
+        *LAST_END.lock() = Some(Instant::now());
+        ENDING.fetch_sub(1, Ordering::AcqRel);
+    }
+}
+
+/// Closure that runs when no task of the node is left.
+type LastWork = Box<dyn FnOnce() + Send>;
+
+/// Runtimes of one node. Dropping this ends them without waiting.
+pub struct Threads {
+    consensus: Handle,
+    clients: Handle,
+    end: Option<oneshot::Sender<LastWork>>,
+    thread: Option<JoinHandle<()>>,
+    ended: Option<oneshot::Receiver<()>>,
+}
+
+impl Threads {
+    /// # Errors
+    ///
+    /// The system cannot start more threads.
+    pub async fn start() -> io::Result<Threads> {
+        let (ready, started) = oneshot::channel();
+        let (end, told) = oneshot::channel();
+        let (left, ended) = oneshot::channel();
+        let name = "quire-consensus".to_owned();
+        let thread = std::thread::Builder::new().name(name).spawn(move || {
+            // Dropped last, also after a panic.
+            let _left = left;
+            // tokio panics when the system cannot start a thread. Then `ready` is dropped.
+            let runtimes = consensus_runtime().and_then(|one| Ok((one, clients_runtime()?)));
+            match runtimes {
+                Ok((consensus, clients)) => {
+                    let handles = (consensus.handle().clone(), clients.handle().clone());
+                    if ready.send(Ok(handles)).is_ok() {
+                        run(consensus, clients, told);
+                    }
+                }
+                // The caller may have gone away.
+                Err(error) => drop(ready.send(Err(error))),
+            }
+        })?;
+        let panicked = |_| io::Error::other("the system cannot start more threads");
+        let (consensus, clients) = started.await.map_err(panicked)??;
+        let (end, thread, ended) = (Some(end), Some(thread), Some(ended));
+        Ok(Threads { consensus, clients, end, thread, ended })
+    }
+
+    pub fn clients(&self) -> &Handle {
+        &self.clients
+    }
+
+    /// Runs `work` as a task of the consensus runtime. `None` when it panicked.
+    pub async fn run<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Option<T> {
+        self.consensus.spawn(work).await.ok()
+    }
+
+    /// Ends all tasks and threads, runs `last`, and waits for the end.
+    pub async fn end(mut self, last: impl FnOnce() + Send + 'static) {
+        self.begin_end(last);
+        if let Some(ended) = self.ended.take() {
+            // Nothing is ever sent: the sender is only dropped.
+            let _ = ended.await;
+        }
+        if let Some(thread) = self.thread.take()
+            && thread.join().is_err()
+        {
+            tracing::error!("a thread of this node panicked: this is a bug");
+        }
+    }
+
+    /// Starts the end of the runtimes, which then run `last`. Does not wait.
+    pub fn begin_end(&mut self, last: impl FnOnce() + Send + 'static) {
+        let Some(end) = self.end.take() else { return };
+        let ending = Ending::begin();
+        // Fails only when the thread has panicked. Then the closure is dropped here.
+        let _ = end.send(Box::new(move || {
+            last();
+            drop(ending);
+        }));
+    }
+}
+
+impl Drop for Threads {
+    fn drop(&mut self) {
+        self.begin_end(|| ());
+    }
+}
+
+fn consensus_runtime() -> io::Result<Runtime> {
+    Builder::new_current_thread()
+        .enable_io()
+        .enable_time()
+        .thread_name("quire-files")
+        .max_blocking_threads(limits::FILES_THREADS_MAX)
+        .build()
+}
+
+/// Interval of a timer that always runs in the clients' runtime.
+const TICK: Duration = Duration::from_secs(1);
+
+fn clients_runtime() -> io::Result<Runtime> {
+    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+    let (pipe, reader) = WakePipe::new()?;
+    let here = pipe.clone();
+    let clients = Builder::new_multi_thread()
+        .enable_io()
+        .enable_time()
+        .thread_name("quire-clients")
+        .worker_threads(cores + 1)
+        .max_blocking_threads(limits::SQL_THREADS_MAX)
+        .on_thread_start(move || here.assign_thread())
+        .build()?;
+    pipe.serve(reader, clients.handle())?;
+    // A new timer that is due first costs a system call and wakes a thread. This short timer is
+    // always due earlier than the long timers of requests.
+    clients.spawn(async {
+        loop {
+            tokio::time::sleep(TICK).await;
+        }
+    });
+    Ok(clients)
+}
+
+/// Longest time that client sockets wait while their thread runs a long step.
+const RELIEF: Duration = Duration::from_millis(20);
+
+/// Time after which the reserve thread rests again.
+const REST_AFTER: Duration = Duration::from_secs(10);
+
+/// Wakes another clients' thread when one is busy for long. One thread waits for all sockets and
+/// also runs the work that arrives. During a long step of SQLite, another thread must wait for the
+/// sockets. When only one thread is free, the [reserve](rest) is woken too.
+async fn relieve(clients: Handle, resting: SyncSender<()>) -> Infallible {
+    let threads = clients.metrics();
+    let mut seen = vec![0; threads.num_workers()];
+    let mut busy_before = vec![false; seen.len()];
+    loop {
+        tokio::time::sleep(RELIEF).await;
+        let busy = seen.iter_mut().enumerate().map(|(thread, seen)| {
+            let turns = threads.worker_park_unpark_count(thread);
+            // The count grows by one at each sleep and at each wake. An even count means awake.
+            std::mem::replace(seen, turns) == turns && turns.is_multiple_of(2)
+        });
+        let busy: Vec<bool> = busy.collect();
+        // The reserve counts as busy while it rests.
+        let count = busy.iter().filter(|busy| **busy).count();
+        if count > 1 || busy != busy_before {
+            clients.spawn(async {});
+        }
+        if count + 1 >= busy.len() {
+            // A full channel means that the reserve is already woken.
+            let _ = resting.try_send(());
+        }
+        busy_before = busy;
+    }
+}
+
+/// Blocks one of the clients' threads until it is needed. With more active threads than cores,
+/// short reads lose a tenth of their speed.
+async fn rest(woken: Receiver<()>) {
+    // An error means that the node ends.
+    while woken.recv().is_ok() {
+        tokio::time::sleep(REST_AFTER).await;
+        while woken.try_recv().is_ok() {
+            tokio::time::sleep(REST_AFTER).await;
+        }
+    }
+}
+
+/// Runs consensus on this thread until the node ends, then ends everything.
+fn run(consensus: Runtime, clients: Runtime, end_requested: oneshot::Receiver<LastWork>) {
+    let (resting, woken) = sync_channel(1);
+    clients.spawn(rest(woken));
+    let last = consensus.block_on(async {
+        tokio::select! {
+            biased;
+            last = end_requested => last,
+            never = relieve(clients.handle().clone(), resting) => match never {},
+        }
+    });
+    // Tasks that are dropped here may close files.
+    IS_CONSENSUS.set(false);
+    let began = Instant::now();
+    clients.shutdown_timeout(limits::THREADS_END_MAX);
+    consensus.shutdown_timeout(limits::THREADS_END_MAX);
+    if began.elapsed() >= limits::THREADS_END_MAX {
+        tracing::warn!(
+            "a statement or a checkpoint still runs: the data directory stays locked until it ends"
+        );
+    }
+    if let Ok(last) = last {
+        last();
+    }
+}

@@ -1,0 +1,122 @@
+//! Wakes tasks of one runtime from another thread, with one system call for all tasks that are due.
+//!
+//! This saves work: when another thread wakes a task, tokio wakes one thread for it, and that
+//! thread wakes a second one. A task woken by a socket does not cause this. So a pipe wakes the
+//! tasks that wait for consensus.
+//!
+//! *Invariant*: every task that is due is woken.
+
+use std::cell::RefCell;
+use std::future::Future;
+use std::io::{self, PipeReader, PipeWriter, Write as _};
+use std::sync::Arc;
+use std::task::{Context, Wake, Waker};
+
+use parking_lot::Mutex;
+use tokio::io::AsyncReadExt as _;
+use tokio::net::unix::pipe::Receiver;
+use tokio::runtime::Handle;
+
+thread_local! {
+    static PIPE: RefCell<Option<Arc<WakePipe>>> = const { RefCell::new(None) };
+}
+
+pub struct WakePipe {
+    writer: PipeWriter,
+    /// Keeps the pipe open, so that writing never fails.
+    _reader: PipeReader,
+    due: Mutex<Vec<Waker>>,
+}
+
+struct PipeWaker {
+    pipe: Arc<WakePipe>,
+    task: Waker,
+}
+
+impl Wake for PipeWaker {
+    fn wake(self: Arc<PipeWaker>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<PipeWaker>) {
+        let is_first = {
+            let mut due = self.pipe.due.lock();
+            due.push(self.task.clone());
+            due.len() == 1
+        };
+        // The pipe holds at most one byte, so this write never blocks.
+        if is_first && let Err(error) = (&self.pipe.writer).write_all(&[1]) {
+            tracing::error!(%error, "cannot wake the tasks of clients: this is a bug");
+        }
+    }
+}
+
+impl WakePipe {
+    /// Creates a pipe, with the reading end for [`WakePipe::serve`].
+    pub fn new() -> io::Result<(Arc<WakePipe>, PipeReader)> {
+        let (reader, writer) = io::pipe()?;
+        let pipe = WakePipe { writer, _reader: reader.try_clone()?, due: Mutex::default() };
+        Ok((Arc::new(pipe), reader))
+    }
+
+    /// Assigns this thread to the runtime that serves the pipe.
+    pub fn assign_thread(self: &Arc<WakePipe>) {
+        PIPE.set(Some(self.clone()));
+    }
+
+    /// Starts to wake due tasks on `runtime`.
+    pub fn serve(self: Arc<WakePipe>, reader: PipeReader, runtime: &Handle) -> io::Result<()> {
+        let _inside = runtime.enter();
+        let mut reader = Receiver::from_owned_fd(reader.into())?;
+        runtime.spawn(async move {
+            while reader.read_exact(&mut [0]).await.is_ok() {
+                let due = std::mem::take(&mut *self.due.lock());
+                due.into_iter().for_each(Waker::wake);
+            }
+        });
+        Ok(())
+    }
+}
+
+/// Waits for `future`, which another thread completes. Cheaper than `await` when there is a pipe.
+pub async fn woken_by_pipe<F: Future>(future: F) -> F::Output {
+    let Some(pipe) = PIPE.with_borrow(Clone::clone) else { return future.await };
+    let mut future = std::pin::pin!(future);
+    std::future::poll_fn(|context| {
+        let waker = PipeWaker { pipe: pipe.clone(), task: context.waker().clone() };
+        let waker = Waker::from(Arc::new(waker));
+        future.as_mut().poll(&mut Context::from_waker(&waker))
+    })
+    .await
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::channel::oneshot;
+
+    use super::*;
+
+    #[test]
+    fn everybody_is_woken() {
+        let (pipe, reader) = WakePipe::new().unwrap();
+        let here = pipe.clone();
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(2)
+            .enable_io()
+            .on_thread_start(move || here.assign_thread())
+            .build()
+            .unwrap();
+        pipe.serve(reader, runtime.handle()).unwrap();
+        for _ in 0..1000 {
+            let (tell, told): (Vec<_>, Vec<_>) = (0..20).map(|_| oneshot::channel::<u32>()).unzip();
+            let waiting: Vec<_> =
+                told.into_iter().map(|told| runtime.spawn(woken_by_pipe(told))).collect();
+            for (number, tell) in (0..).zip(tell) {
+                tell.send(number).unwrap();
+            }
+            for (number, waiting) in (0..).zip(waiting) {
+                assert_eq!(runtime.block_on(waiting).unwrap(), Ok(number));
+            }
+        }
+    }
+}

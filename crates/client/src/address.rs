@@ -1,0 +1,108 @@
+//! Addresses of servers: `host:port`, `/path/of/socket`, `unix:path`, or an abstract name `@name`.
+//!
+//! [`Dial`] hides the network, so that a test or a TLS wrapper can replace it.
+//!
+//! *Invariant*: the client compares and shows an address exactly as it was given.
+
+use std::io;
+
+use futures_util::future::BoxFuture;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+#[cfg(unix)]
+use tokio::net::UnixStream;
+
+use super::error::DriverError;
+
+/// A connection that reads and writes.
+pub trait Stream: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Stream for T {}
+
+/// Connects to servers.
+pub trait Dial: Send + Sync {
+    /// Connects to an address. The caller limits the time.
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>>;
+
+    /// Returns true when connections work only in the runtime of the client's callers, as a
+    /// simulated network does. Then the client starts no thread.
+    fn needs_callers_runtime(&self) -> bool {
+        false
+    }
+}
+
+/// TCP and Unix sockets in plain text.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PlainDial;
+
+impl Dial for PlainDial {
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
+        Box::pin(async move {
+            Ok(match Kind::of(address) {
+                Kind::Tcp => {
+                    let stream = TcpStream::connect(address).await?;
+                    stream.set_nodelay(true)?;
+                    Box::new(stream) as Box<dyn Stream>
+                }
+                #[cfg(unix)]
+                Kind::Unix(path) => Box::new(UnixStream::connect(path).await?),
+                #[cfg(unix)]
+                Kind::Abstract(name) => Box::new(UnixStream::connect(format!("\0{name}")).await?),
+                #[cfg(not(unix))]
+                Kind::Unix(_) | Kind::Abstract(_) => {
+                    return Err(io::Error::other("only Unix has sockets with a path"));
+                }
+            })
+        })
+    }
+}
+
+enum Kind<'a> {
+    Tcp,
+    Unix(&'a str),
+    Abstract(&'a str),
+}
+
+impl Kind<'_> {
+    fn of(address: &str) -> Kind<'_> {
+        let path = address.strip_prefix("unix:").unwrap_or(address);
+        if let Some(name) = path.strip_prefix('@') {
+            Kind::Abstract(name)
+        } else if path.len() < address.len() || path.starts_with('/') {
+            Kind::Unix(path)
+        } else {
+            Kind::Tcp
+        }
+    }
+}
+
+/// Refuses a malformed address, so that a typing error shows at once.
+pub(super) fn check(address: &str) -> Result<(), DriverError> {
+    let good = match Kind::of(address) {
+        Kind::Unix(rest) | Kind::Abstract(rest) => !rest.is_empty() && !rest.contains('\0'),
+        Kind::Tcp => address
+            .rsplit_once(':')
+            .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok()),
+    };
+    if good {
+        return Ok(());
+    }
+    Err(DriverError::Invalid(format!(
+        "`{address}` is no address: expected host:port, /path/of/socket or @name"
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::check;
+
+    #[test]
+    fn addresses() {
+        for good in ["127.0.0.1:9001", "db.example:1", "[::1]:9001", "/run/q", "unix:q", "@q"] {
+            assert!(check(good).is_ok(), "{good}");
+        }
+        for bad in ["", "localhost", ":9001", "a:b", "a:70000", "@", "unix:"] {
+            assert!(check(bad).is_err(), "{bad}");
+        }
+    }
+}

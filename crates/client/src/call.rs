@@ -1,0 +1,508 @@
+//! Runs one call with all its attempts, and decides which errors are retried.
+//!
+//! A call that was certainly not executed is retried on the next leader until its deadline. A read
+//! is retried after any failure. A write without an answer fails with
+//! [`DriverError::OutcomeUnknown`]. It is retried only if it has a [`RequestId`].
+//!
+//! *Invariant*: a write without an id is sent again only if it was certainly not executed.
+
+use std::sync::Arc;
+
+use tokio::time::Instant;
+use tracing::Instrument as _;
+
+use super::Inner;
+use super::background::callers_runtime;
+use super::batch;
+use super::connection::{Connection, Fault};
+use super::error::{DriverError, Outcome};
+use super::leader::{Backoff, Leaders};
+use super::once::{RequestId, Sending};
+use super::pool::{Lent, Wanted};
+use super::rows::{Collector, Rows};
+use super::spread::ReadFrom;
+use super::sql;
+use crate::wire::{EXTENSION_VERSION_ONCE, Params, Request, Response, Text, code};
+use quire_base::Freshness;
+
+pub(super) enum Target {
+    Leader(Arc<Leaders>),
+    /// One member, leader or not.
+    Member(Arc<str>),
+}
+
+/// Effect of a text, which decides if it can be repeated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Effect {
+    Read,
+    /// One statement, which is executed or not.
+    Write,
+    /// Several statements. Even "not leader" may come after some of them were executed.
+    Script,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Call<'a> {
+    pub(super) database: Option<&'a str>,
+    pub(super) level: Freshness,
+    pub(super) effect: Effect,
+    /// Members that may serve it, if it reads.
+    pub(super) from: ReadFrom,
+    /// True when it may leave a transaction open. Then its connection is not used again.
+    pub(super) opens_transaction: bool,
+    /// Id of a call that must be executed only once.
+    pub(super) once: Option<&'a RequestId>,
+    /// Minimum version of Quire's own requests on the server. 0 allows a dqlite server.
+    pub(super) version_min: u64,
+    pub(super) deadline: Instant,
+}
+
+impl<'a> Call<'a> {
+    pub(super) fn with_id(self, once: Option<&'a RequestId>) -> Call<'a> {
+        let version_min = if once.is_some() { EXTENSION_VERSION_ONCE } else { 0 };
+        Call { once, version_min: version_min.max(self.version_min), ..self }
+    }
+
+    /// Judges an attempt that sent nothing. An earlier attempt may have been executed all the same.
+    fn classify_unsent(&self, setback: AttemptError) -> AttemptError {
+        match setback {
+            AttemptError::Fail(error) if self.once.is_some_and(RequestId::may_be_executed) => {
+                AttemptError::Fail(DriverError::OutcomeUnknown { cause: error.to_string() })
+            }
+            other => other,
+        }
+    }
+}
+
+fn classify_attempt(
+    effect: Effect,
+    once: Option<&Sending<'_>>,
+    code: u64,
+    message: &Text,
+) -> AttemptError {
+    match once {
+        Some(sending) => sending.judge(code, message),
+        None => classify_failure(effect, code, message),
+    }
+}
+
+fn classify_attempt_fault(
+    effect: Effect,
+    once: Option<&Sending<'_>>,
+    fault: &Fault,
+) -> AttemptError {
+    if let (Some(sending), Fault::NotSent(_)) = (once, fault) {
+        sending.note_not_executed();
+    }
+    // A call with an id can be repeated like a read.
+    let effect = if once.is_some() { Effect::Read } else { effect };
+    classify_fault(effect, fault)
+}
+
+/// A request before it gets the ids of its connection.
+#[derive(Clone, Debug)]
+pub(super) enum Op {
+    /// A request without a database and a statement.
+    Plain(Request),
+    Exec(Text, Params),
+    Query(Text, Params),
+    Prepare(Arc<str>),
+    ExecPrepared(Arc<str>, Params),
+    QueryPrepared(Arc<str>, Params),
+    Batch(Request),
+}
+
+impl Op {
+    fn sql(&self) -> Option<&str> {
+        match self {
+            Op::Plain(_) | Op::Batch(_) => None,
+            Op::Exec(sql, _) | Op::Query(sql, _) => sql.as_str(),
+            Op::Prepare(sql) | Op::ExecPrepared(sql, _) | Op::QueryPrepared(sql, _) => Some(sql),
+        }
+    }
+
+    /// Makes the tracing span of a call. It has the operation, the database and a fingerprint of
+    /// the statement, but never its text or parameters.
+    fn span(&self, call: Call<'_>) -> tracing::Span {
+        let span = tracing::debug_span!(
+            "quire.call",
+            db.system.name = "sqlite",
+            db.namespace = call.database,
+            db.operation.name = tracing::field::Empty,
+            quire.fingerprint = tracing::field::Empty,
+            quire.effect = ?call.effect,
+        );
+        if !span.is_disabled()
+            && let Some(text) = self.sql()
+        {
+            span.record("db.operation.name", sql::operation(text));
+            let fingerprint = format!("{:016x}", sql::fingerprint(text));
+            span.record("quire.fingerprint", fingerprint.as_str());
+        }
+        span
+    }
+
+    /// Refuses requests that every server refuses.
+    fn check(&self) -> Result<(), DriverError> {
+        let (sql, params) = match self {
+            Op::Plain(request) | Op::Batch(request) => (request.encoded_bytes_max(), 0),
+            Op::Exec(sql, params) | Op::Query(sql, params) => {
+                if sql.has_nul() {
+                    return Err(DriverError::Invalid("a statement cannot hold a NUL".to_owned()));
+                }
+                (len_u64(sql.as_bytes().len()), params.encoded_bytes_max())
+            }
+            Op::Prepare(sql) => (len_u64(sql.len()), 0),
+            Op::ExecPrepared(sql, params) | Op::QueryPrepared(sql, params) => {
+                (len_u64(sql.len()), params.encoded_bytes_max())
+            }
+        };
+        const AROUND: u64 = 64;
+        let bytes = sql.saturating_add(params).saturating_add(AROUND);
+        if bytes > len_u64(quire_base::limits::FRAME_BYTES_MAX) {
+            let text = format!("a statement of {bytes} bytes is too large for one message");
+            return Err(DriverError::Invalid(text));
+        }
+        Ok(())
+    }
+
+    /// Sends the request and reads the first message of the answer.
+    pub(super) async fn perform(
+        &self,
+        connection: &mut Connection,
+        once: Option<&Sending<'_>>,
+        deadline: Instant,
+    ) -> Result<Response, Fault> {
+        let database = u64::from(connection.database_id());
+        // A repeated statement may no longer be valid, for example DROP TABLE. Preparing it would
+        // fail. As text it is safe, because the server looks for its id first.
+        let as_text = once.is_some_and(Sending::is_in_doubt);
+        let request = match self {
+            Op::Plain(request) => return connection.request(request, deadline).await,
+            Op::Batch(batch) => return batch::perform(batch, connection, once, deadline).await,
+            Op::ExecPrepared(sql, params) if as_text => {
+                Request::ExecSql { database, sql: (&**sql).into(), params: params.clone() }
+            }
+            Op::QueryPrepared(sql, params) if as_text => {
+                Request::QuerySql { database, sql: (&**sql).into(), params: params.clone() }
+            }
+            Op::Exec(sql, params) => {
+                Request::ExecSql { database, sql: sql.clone(), params: params.clone() }
+            }
+            Op::Query(sql, params) => {
+                Request::QuerySql { database, sql: sql.clone(), params: params.clone() }
+            }
+            Op::Prepare(sql) | Op::ExecPrepared(sql, _) | Op::QueryPrepared(sql, _) => {
+                let prepared = match connection.prepare(sql, deadline).await {
+                    Ok(Ok(prepared)) => prepared,
+                    Ok(Err(response)) => return Ok(response),
+                    // Preparing executes nothing.
+                    Err(fault) => return Err(Fault::NotSent(fault.cause().to_owned())),
+                };
+                let (database, statement) = (connection.database_id(), prepared.id);
+                match self {
+                    Op::ExecPrepared(_, params) => {
+                        Request::Exec { database, statement, params: params.clone() }
+                    }
+                    Op::QueryPrepared(_, params) => {
+                        Request::Query { database, statement, params: params.clone() }
+                    }
+                    _ => {
+                        let params = prepared.params;
+                        return Ok(Response::Stmt { database, statement, params, tail: None });
+                    }
+                }
+            }
+        };
+        match once {
+            Some(sending) => connection.request_once(sending, &request, deadline).await,
+            None => connection.request(&request, deadline).await,
+        }
+    }
+}
+
+fn len_u64(len: usize) -> u64 {
+    u64::try_from(len).unwrap_or(u64::MAX)
+}
+
+/// Result of a failed attempt.
+#[derive(Debug)]
+pub(super) enum AttemptError {
+    /// Try again, with another server if possible.
+    Again(Outcome),
+    /// Return the error to the caller.
+    Fail(DriverError),
+}
+
+/// Decides the consequence of a failure answer for a call.
+pub(super) fn classify_failure(effect: Effect, code: u64, message: &Text) -> AttemptError {
+    let text = message.to_string();
+    let lost = |cause: String| AttemptError::Fail(DriverError::OutcomeUnknown { cause });
+    match code {
+        code::NOT_LEADER if text.contains(code::NO_CLIENTS) => {
+            AttemptError::Again(Outcome::ClientsRefused(text))
+        }
+        code::NOT_LEADER | code::NOT_LEADER_OLD if effect == Effect::Script => {
+            lost("the leader changed while the statements ran".to_owned())
+        }
+        code::NOT_LEADER | code::NOT_LEADER_OLD => AttemptError::Again(Outcome::NotLeader),
+        code::NOTFOUND if text.starts_with(code::NO_DATABASE) || text == code::NO_STATEMENT => {
+            AttemptError::Again(Outcome::NotLeader)
+        }
+        code if code::is_outcome_unknown(code) => match effect {
+            Effect::Read => AttemptError::Again(Outcome::NotLeader),
+            Effect::Write | Effect::Script => lost(text),
+        },
+        code::IOERR if text == code::EXEC_FAILED && effect != Effect::Read => lost(text),
+        code => AttemptError::Fail(DriverError::Sqlite { code, message: text }),
+    }
+}
+
+/// Decides the consequence of a broken connection for a call.
+pub(super) fn classify_fault(effect: Effect, fault: &Fault) -> AttemptError {
+    let cause = fault.cause().to_owned();
+    match fault {
+        Fault::Lost(_) if effect != Effect::Read => {
+            AttemptError::Fail(DriverError::OutcomeUnknown { cause })
+        }
+        Fault::NotSent(_) | Fault::Lost(_) => AttemptError::Again(Outcome::Broke(cause)),
+    }
+}
+
+pub(super) enum Answer {
+    /// The first message. After a message of rows, more may follow on the connection.
+    First(Lent, Response),
+    Rows(Rows),
+}
+
+impl Inner {
+    /// Runs a call and returns the first message of its answer.
+    pub(super) async fn run(
+        &self,
+        call: Call<'_>,
+        op: &Op,
+    ) -> Result<(Lent, Response), DriverError> {
+        match self.run_until(call, op, None).await? {
+            Answer::First(lent, response) => Ok((lent, response)),
+            Answer::Rows(_) => Err(unexpected("rows")),
+        }
+    }
+
+    /// Runs a call and collects its rows, up to [`Options::result_bytes_max`](super::Options).
+    pub(super) async fn collect(&self, call: Call<'_>, op: &Op) -> Result<Rows, DriverError> {
+        match self.run_until(call, op, Some(self.options.result_bytes_max)).await? {
+            Answer::Rows(rows) => Ok(rows),
+            Answer::First(..) => Err(unexpected("an answer without rows")),
+        }
+    }
+
+    async fn run_until(
+        &self,
+        call: Call<'_>,
+        op: &Op,
+        collect: Option<usize>,
+    ) -> Result<Answer, DriverError> {
+        callers_runtime()?;
+        op.check()?;
+        self.counters.calls.add();
+        let answer = self.repeat(call, op, collect).instrument(op.span(call)).await;
+        let answer = answer.map_err(|error| match error {
+            DriverError::NoLeader { .. }
+            | DriverError::TimedOut(_)
+            | DriverError::Member { .. }
+                if call.once.is_some_and(RequestId::may_be_executed) =>
+            {
+                DriverError::OutcomeUnknown { cause: error.to_string() }
+            }
+            other => other,
+        });
+        if let Err(DriverError::OutcomeUnknown { .. }) = &answer {
+            self.counters.outcomes_unknown.add();
+        }
+        answer
+    }
+
+    async fn repeat(
+        &self,
+        call: Call<'_>,
+        op: &Op,
+        collect: Option<usize>,
+    ) -> Result<Answer, DriverError> {
+        if let Some(answer) = self.read_from_any(call, op, collect).await? {
+            return Ok(answer);
+        }
+        let mut backoff = Backoff::new(&self.options);
+        let mut broken = false;
+        // Reason of a leader that lets no clients in.
+        let mut shut = None;
+        loop {
+            let (address, follower) = match &self.target {
+                Target::Leader(leaders) => {
+                    let found = leaders.find(call.deadline).await;
+                    (found.map_err(|error| error.because(shut.take()))?, false)
+                }
+                Target::Member(address) => (address.clone(), true),
+            };
+            let outcome = match self.attempt(&address, follower, call, op, collect).await {
+                Ok(answer) => return Ok(answer),
+                Err(AttemptError::Fail(error)) => {
+                    self.forget_leader_if_unknown(&address, &error);
+                    return Err(error);
+                }
+                Err(AttemptError::Again(outcome)) => outcome,
+            };
+            tracing::debug!(%address, %outcome, "not executed");
+            let leaders = match &self.target {
+                Target::Leader(leaders) => leaders,
+                // An idle connection may have broken unnoticed, so one retry is allowed.
+                Target::Member(_) if matches!(outcome, Outcome::Broke(_)) && !broken => {
+                    broken = true;
+                    continue;
+                }
+                Target::Member(_) => {
+                    let attempt = super::error::Attempt { address: address.to_string(), outcome };
+                    return Err(DriverError::Member { attempt });
+                }
+            };
+            let late = DriverError::TimedOut(format!("{address} {outcome}"));
+            shut = match &outcome {
+                Outcome::ClientsRefused(text) => Some(text.clone()),
+                _ => None,
+            };
+            leaders.demote(&address, outcome);
+            self.pool.forget(&address);
+            if Instant::now() >= call.deadline {
+                return Err(late);
+            }
+            if !backoff.wait(call.deadline).await {
+                return Err(leaders.no_leader().because(shut));
+            }
+            self.counters.retries.add();
+        }
+    }
+
+    /// Makes the next call search for the leader after an unknown outcome.
+    pub(super) fn forget_leader_if_unknown(&self, address: &Arc<str>, error: &DriverError) {
+        if let (Target::Leader(leaders), DriverError::OutcomeUnknown { cause }) =
+            (&self.target, error)
+        {
+            leaders.demote(address, Outcome::Broke(cause.clone()));
+        }
+    }
+
+    pub(super) async fn attempt(
+        &self,
+        address: &Arc<str>,
+        follower: bool,
+        call: Call<'_>,
+        op: &Op,
+        collect: Option<usize>,
+    ) -> Result<Answer, AttemptError> {
+        let connected = self.connect(address, follower, call).await;
+        let mut lent = connected.map_err(|setback| call.classify_unsent(setback))?;
+        let result = self.exchange(&mut lent, call, op, collect).await;
+        match result {
+            Ok(Exchanged::First(response)) => Ok(Answer::First(lent, response)),
+            Ok(Exchanged::Rows(rows)) => Ok(Answer::Rows(rows)),
+            Err(setback) => {
+                // The server may have lost the state of this connection, too.
+                let unknown =
+                    matches!(setback, AttemptError::Fail(DriverError::OutcomeUnknown { .. }));
+                if unknown || matches!(setback, AttemptError::Again(_)) {
+                    lent.give_up();
+                }
+                Err(setback)
+            }
+        }
+    }
+
+    async fn exchange(
+        &self,
+        lent: &mut Lent,
+        call: Call<'_>,
+        op: &Op,
+        collect: Option<usize>,
+    ) -> Result<Exchanged, AttemptError> {
+        let sending = call.once.map(Sending::new);
+        let once = sending.as_ref();
+        let faulty = |fault: Fault| classify_attempt_fault(call.effect, once, &fault);
+        let failed = |code, message: &Text| classify_attempt(call.effect, once, code, message);
+        let connection = lent.get().map_err(faulty)?;
+        if call.opens_transaction {
+            connection.set_in_transaction(true);
+        }
+        match op.perform(connection, once, call.deadline).await.map_err(faulty)? {
+            Response::Failure { code, message } => Err(failed(code, &message)),
+            Response::Rows(body) if let Some(bytes_max) = collect => {
+                let mut collector = Collector::new(bytes_max);
+                let mut next = Response::Rows(body);
+                loop {
+                    let done = match next {
+                        Response::Rows(body) => collector.add(&body),
+                        Response::Failure { code, message } => return Err(failed(code, &message)),
+                        _ => Err(unexpected("no rows")),
+                    };
+                    if done.map_err(AttemptError::Fail)? {
+                        return Ok(Exchanged::Rows(collector.into_rows()));
+                    }
+                    next = connection.response(call.deadline).await.map_err(faulty)?;
+                }
+            }
+            response => Ok(Exchanged::First(response)),
+        }
+    }
+
+    /// Returns a connection that meets the call's requirements. Sends nothing of the call itself.
+    async fn connect(
+        &self,
+        address: &Arc<str>,
+        follower: bool,
+        call: Call<'_>,
+    ) -> Result<Lent, AttemptError> {
+        let Call { database, level, deadline, .. } = call;
+        let wanted = Wanted { address, database, level, follower };
+        let slot = self.pool.slot(wanted, deadline).await;
+        let mut slot = slot.map_err(AttemptError::Fail)?;
+        let connection = match slot.take_idle() {
+            Some(connection) => connection,
+            None => {
+                let dialled = deadline.min(Instant::now() + self.options.dial_timeout);
+                let (dial, counters) = (&*self.options.dial, &self.counters);
+                let dialled = Connection::dial(dial, address, follower, counters, dialled).await;
+                dialled.map_err(AttemptError::Again)?
+            }
+        };
+        let mut lent = slot.lend(connection);
+        let faulty = |fault: Fault| classify_fault(Effect::Read, &fault);
+        let connection = lent.get().map_err(faulty)?;
+        let answer = connection.prepare_for(database, level, deadline).await;
+        let setback = match answer.map_err(faulty)? {
+            None if !connection.supports_version(call.version_min) => {
+                let what = match call.version_min {
+                    EXTENSION_VERSION_ONCE => "request ids",
+                    _ => "batches with a request id or a number of rows",
+                };
+                let text = format!("{address} does not know {what}; nothing was sent");
+                AttemptError::Fail(DriverError::Invalid(text))
+            }
+            None => return Ok(lent),
+            Some(Response::Failure { code, message }) => {
+                classify_failure(Effect::Read, code, &message)
+            }
+            Some(_) => AttemptError::Fail(unexpected("another answer to Open")),
+        };
+        lent.discard();
+        Err(setback)
+    }
+}
+
+enum Exchanged {
+    First(Response),
+    Rows(Rows),
+}
+
+/// Makes the error for a server that breaks the protocol.
+pub(super) fn unexpected(what: &str) -> DriverError {
+    let cause = format!("the server broke the protocol: {what}");
+    DriverError::OutcomeUnknown { cause }
+}

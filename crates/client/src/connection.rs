@@ -1,0 +1,419 @@
+//! One connection to one server. It sends a request and reads its answer. After a failure it knows
+//! if the request may have been executed ([`Fault`]).
+//!
+//! It remembers its state on the server: the open database, the read level, the prepared
+//! statements. So the pool can lend a connection that already fits a call.
+//!
+//! *Invariant*: each request adds a pending answer, and the last message of an answer removes it.
+//! While one is pending, only an Interrupt is sent, and no other caller gets the connection.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use futures_util::FutureExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::runtime;
+use tokio::time::{Instant, timeout_at};
+
+use super::address::{Dial, Stream};
+use super::background::callers_runtime;
+use super::error::Outcome;
+use super::metrics::{Counters, OpenMark};
+use super::once::Sending;
+use crate::wire::request::{HELLO_FOLLOWER_READS, HELLO_NO_TIME_LIMIT};
+use crate::wire::{
+    EXTENSION_VERSION, End, Frame, FrameDecoder, Handshake, Request, Response, Text, WireError,
+    code,
+};
+use quire_base::{Freshness, limits};
+
+/// The reason for a missing answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    /// The server did not get the whole request, so it did not execute it.
+    NotSent(String),
+    /// The whole request was sent, and its outcome is unknown.
+    Lost(String),
+}
+
+impl Fault {
+    pub(super) fn cause(&self) -> &str {
+        match self {
+            Fault::NotSent(cause) | Fault::Lost(cause) => cause,
+        }
+    }
+}
+
+/// A server's answer to Hello.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Extension {
+    NotAsked,
+    Absent,
+    /// The server knows this version of Quire's own requests.
+    Present(u64),
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Prepared {
+    pub(super) sql: Arc<str>,
+    pub(super) id: u32,
+    pub(super) params: u64,
+}
+
+pub(super) struct Connection {
+    address: Arc<str>,
+    /// The runtime that dialled the connection. The stream works only while this runtime runs.
+    runtime: Option<runtime::Id>,
+    stream: Box<dyn Stream>,
+    decoder: FrameDecoder,
+    out: BytesMut,
+    /// Number of pending answers, including one that was read in part.
+    pending_answers: usize,
+    /// True when the last request is a statement and was sent whole. Then an Interrupt ends it.
+    interruptible: bool,
+    /// True when an answer missed its deadline. It may still come.
+    answer_overdue: bool,
+    in_transaction: bool,
+    /// True when the member may serve reads without being the leader. Hello says so, once.
+    follower: bool,
+    database: Option<(String, u32)>,
+    extension: Extension,
+    level: Freshness,
+    /// Prepared statements, least recently used first.
+    statements: VecDeque<Prepared>,
+    /// Time of the last answer.
+    last_answer_at: Instant,
+    _open: OpenMark,
+}
+
+const STATEMENTS_MAX: usize = 64;
+
+/// Maximum age of the server's last answer when an id is sent. The server takes an id to be as old
+/// as that answer. If the answer is older, the client sends a small request first.
+const ID_AFTER_ANSWER_MAX: Duration = Duration::from_secs(1);
+
+/// Decodes a message. The second value says if more messages of the same answer follow.
+fn decode(frame: &Frame) -> Result<(Response, End), WireError> {
+    let response = Response::decode(frame)?;
+    let end = match &response {
+        Response::Rows(body) => End::of(body)?,
+        _ => End::Done,
+    };
+    Ok((response, end))
+}
+
+pub(super) async fn open_stream(
+    dial: &dyn Dial,
+    address: &str,
+    deadline: Instant,
+) -> Result<Box<dyn Stream>, Outcome> {
+    let began = Instant::now();
+    match timeout_at(deadline, dial.dial(address)).await {
+        Ok(Ok(stream)) => Ok(stream),
+        Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
+            Err(Outcome::Refused)
+        }
+        Ok(Err(error)) => Err(Outcome::Unreachable(error.to_string())),
+        Err(_) => Err(Outcome::TimedOut(deadline.saturating_duration_since(began))),
+    }
+}
+
+impl Connection {
+    /// Connects to an address. The handshake is sent together with the first request.
+    pub(super) async fn dial(
+        dial: &dyn Dial,
+        address: &Arc<str>,
+        follower: bool,
+        counters: &Counters,
+        deadline: Instant,
+    ) -> Result<Box<Connection>, Outcome> {
+        let stream = open_stream(dial, address, deadline).await?;
+        Ok(Box::new(Connection {
+            address: address.clone(),
+            runtime: callers_runtime().ok(),
+            stream,
+            decoder: FrameDecoder::new(limits::FRAME_BYTES_MAX),
+            out: BytesMut::from(&Handshake::Current.bytes()[..]),
+            pending_answers: 0,
+            interruptible: false,
+            answer_overdue: false,
+            in_transaction: false,
+            follower,
+            database: None,
+            extension: Extension::NotAsked,
+            level: Freshness::default(),
+            statements: VecDeque::new(),
+            last_answer_at: Instant::now(),
+            _open: OpenMark::new(counters),
+        }))
+    }
+
+    pub(super) fn address(&self) -> &Arc<str> {
+        &self.address
+    }
+
+    pub(super) fn runtime(&self) -> Option<runtime::Id> {
+        self.runtime
+    }
+
+    pub(super) fn database(&self) -> Option<&str> {
+        self.database.as_ref().map(|(name, _)| name.as_str())
+    }
+
+    pub(super) fn level(&self) -> Freshness {
+        self.level
+    }
+
+    /// Returns true while an answer is pending.
+    pub(super) fn is_busy(&self) -> bool {
+        self.pending_answers > 0
+    }
+
+    pub(super) fn database_id(&self) -> u32 {
+        self.database.as_ref().map_or(0, |(_, id)| *id)
+    }
+
+    pub(super) fn set_in_transaction(&mut self, open: bool) {
+        self.in_transaction = open;
+    }
+
+    pub(super) fn is_follower(&self) -> bool {
+        self.follower
+    }
+
+    /// Returns true when [`Connection::interrupt`] can end the statement outside of a transaction.
+    pub(super) fn is_interruptible(&self) -> bool {
+        self.is_busy() && self.interruptible && !self.in_transaction
+    }
+
+    pub(super) fn is_late(&self) -> bool {
+        self.answer_overdue
+    }
+
+    /// Returns true when another caller can use it: no answer is pending and no bytes are left.
+    pub(super) fn is_reusable(&self) -> bool {
+        !self.is_busy() && !self.in_transaction && self.decoder.buffered_bytes() == 0
+    }
+
+    /// Returns false when the server closed the idle connection or sent unexpected bytes.
+    pub(super) fn is_alive(&mut self) -> bool {
+        let mut buffer = [0; 1];
+        self.stream.read(&mut buffer).now_or_never().is_none()
+    }
+
+    /// Sends a request and reads the first message of its answer. Only answers with rows have more.
+    pub(super) async fn request(
+        &mut self,
+        request: &Request,
+        deadline: Instant,
+    ) -> Result<Response, Fault> {
+        self.send(&[request], deadline).await?;
+        self.response(deadline).await
+    }
+
+    /// Sends a statement together with its request id, and reads the first message of its answer.
+    pub(super) async fn request_once(
+        &mut self,
+        sending: &Sending<'_>,
+        request: &Request,
+        deadline: Instant,
+    ) -> Result<Response, Fault> {
+        if self.last_answer_at.elapsed() > ID_AFTER_ANSWER_MAX {
+            let asked = self.request(&Request::Leader, deadline).await;
+            asked.map_err(|fault| Fault::NotSent(fault.cause().to_owned()))?;
+        }
+        let (database, age_ms) = (u64::from(self.database_id()), sending.note_sent());
+        let named = Request::RequestId { database, id: sending.bytes(), age_ms };
+        self.send(&[&named, request], deadline).await?;
+        if self.response(deadline).await? != Response::Empty {
+            return Err(Fault::Lost("the server broke the protocol: an id refused".to_owned()));
+        }
+        self.response(deadline).await
+    }
+
+    /// Sends requests. Each adds a pending answer, even if this future is dropped halfway.
+    async fn send(&mut self, requests: &[&Request], deadline: Instant) -> Result<(), Fault> {
+        if self.is_busy() && !matches!(requests, [Request::Interrupt { .. }]) {
+            return Err(Fault::NotSent("an earlier answer was not read".to_owned()));
+        }
+        callers_runtime().map_err(|error| Fault::NotSent(error.to_string()))?;
+        self.pending_answers += requests.len();
+        self.interruptible = false;
+        for request in requests {
+            let encoded = request.encode(&mut self.out);
+            encoded.map_err(|error| Fault::NotSent(error.to_string()))?;
+        }
+        // A server executes only whole frames, so nothing runs before the last byte is written.
+        match timeout_at(deadline, self.stream.write_all(&self.out)).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => return Err(Fault::NotSent(error.to_string())),
+            Err(_) => return Err(Fault::NotSent("the server takes no bytes".to_owned())),
+        }
+        self.out.clear();
+        // A wrapping stream such as TLS may still hold bytes.
+        match timeout_at(deadline, self.stream.flush()).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => return Err(Fault::Lost(error.to_string())),
+            Err(_) => return Err(Fault::Lost("the server takes no bytes".to_owned())),
+        }
+        // Other requests may have an Empty as answer, like an Interrupt. The answer to Prepare must
+        // be read, because it names a statement that the server keeps.
+        self.interruptible = matches!(
+            requests.last(),
+            Some(
+                Request::Exec { .. }
+                    | Request::ExecSql { .. }
+                    | Request::Query { .. }
+                    | Request::QuerySql { .. }
+                    | Request::Batch { .. }
+            )
+        );
+        Ok(())
+    }
+
+    /// Returns true when the server knows this version of Quire's requests. 0 is always known.
+    pub(super) fn supports_version(&self, version: u64) -> bool {
+        version == 0 || matches!(self.extension, Extension::Present(known) if known >= version)
+    }
+
+    fn hello(&self) -> Request {
+        let flags = if self.follower { HELLO_FOLLOWER_READS } else { 0 };
+        Request::Hello { version: EXTENSION_VERSION, flags }
+    }
+
+    /// Makes the request that exempts the open transaction from the server's time limits. Returns
+    /// `None` if the server does not know Hello.
+    pub(super) fn exemption(&self) -> Option<Request> {
+        match (&self.extension, self.hello()) {
+            (Extension::Present(_), Request::Hello { version, flags }) => {
+                Some(Request::Hello { version, flags: flags | HELLO_NO_TIME_LIMIT })
+            }
+            _ => None,
+        }
+    }
+
+    /// Reads the next message of the pending answers. Dropping this future loses no message.
+    pub(super) async fn response(&mut self, deadline: Instant) -> Result<Response, Fault> {
+        if !self.is_busy() {
+            return Err(Fault::Lost("the server broke the protocol: no more rows".to_owned()));
+        }
+        let decoded = match self.frame(deadline).await {
+            Ok(frame) => decode(&frame).map_err(|error| Fault::Lost(error.to_string())),
+            Err(fault) => Err(fault),
+        };
+        self.last_answer_at = Instant::now();
+        // After a malformed answer no more can be read. After a late one the answer may still come.
+        self.interruptible &= decoded.is_ok() || self.answer_overdue;
+        let (response, end) = decoded?;
+        if end == End::Done {
+            self.pending_answers -= 1;
+        }
+        Ok(response)
+    }
+
+    async fn frame(&mut self, deadline: Instant) -> Result<Frame, Fault> {
+        callers_runtime().map_err(|error| Fault::Lost(error.to_string()))?;
+        loop {
+            match self.decoder.next_frame() {
+                Ok(Some(frame)) => return Ok(frame),
+                Ok(None) => {}
+                Err(error) => return Err(Fault::Lost(error.to_string())),
+            }
+            match timeout_at(deadline, self.stream.read_buf(self.decoder.space())).await {
+                Ok(Ok(0)) => return Err(Fault::Lost("the server closed the connection".into())),
+                Ok(Ok(_)) => {}
+                Ok(Err(error)) => return Err(Fault::Lost(error.to_string())),
+                Err(_) => {
+                    self.answer_overdue = true;
+                    return Err(Fault::Lost("no answer in time".into()));
+                }
+            }
+        }
+    }
+
+    /// Asks the server to stop the running statement, and reads all pending answers.
+    pub(super) async fn interrupt(&mut self, deadline: Instant) -> Result<(), Fault> {
+        let before_statement = self.pending_answers.saturating_sub(1);
+        let database = u64::from(self.database_id());
+        self.send(&[&Request::Interrupt { database }], deadline).await?;
+        for _ in 0..before_statement {
+            self.response(deadline).await?;
+        }
+        // Only the Interrupt has an Empty as answer. Nothing more follows of the interrupted query.
+        while self.response(deadline).await? != Response::Empty {}
+        self.pending_answers = 0;
+        self.answer_overdue = false;
+        Ok(())
+    }
+
+    /// Says Hello, sets the read level and opens the database, as far as they are missing. Returns
+    /// the server's answer if it refuses one of these.
+    pub(super) async fn prepare_for(
+        &mut self,
+        database: Option<&str>,
+        level: Freshness,
+        deadline: Instant,
+    ) -> Result<Option<Response>, Fault> {
+        // Only after Hello does a server send texts with a NUL whole.
+        if self.extension == Extension::NotAsked {
+            self.extension = match self.request(&self.hello(), deadline).await? {
+                Response::HelloOk { version, .. } => Extension::Present(version),
+                Response::Failure { code: code::PARSE, .. } => Extension::Absent,
+                other => return Ok(Some(other)),
+            };
+        }
+        if level != self.level && matches!(self.extension, Extension::Present(_)) {
+            // The server takes 0 as any age.
+            let millis = |max: Duration| u64::try_from(max.as_millis()).unwrap_or(u64::MAX).max(1);
+            let max_staleness_ms = level.staleness_max.map_or(0, millis);
+            let request = Request::ReadLevel { level: level.level.code(), max_staleness_ms };
+            match self.request(&request, deadline).await? {
+                Response::Empty => self.level = level,
+                other => return Ok(Some(other)),
+            }
+        }
+        if let (Some(name), None) = (database, &self.database) {
+            let open = Request::Open { name: name.into(), flags: 0, vfs: Text::default() };
+            match self.request(&open, deadline).await? {
+                Response::Db { id } => self.database = Some((name.to_owned(), id)),
+                other => return Ok(Some(other)),
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the prepared statement for a text. Prepares it if this connection does not have it.
+    pub(super) async fn prepare(
+        &mut self,
+        sql: &Arc<str>,
+        deadline: Instant,
+    ) -> Result<Result<Prepared, Response>, Fault> {
+        let known = self.statements.iter().position(|prepared| prepared.sql == *sql);
+        if let Some(prepared) = known.and_then(|at| self.statements.remove(at)) {
+            self.statements.push_back(prepared.clone());
+            return Ok(Ok(prepared));
+        }
+        let database = self.database_id();
+        if self.statements.len() >= STATEMENTS_MAX
+            && let Some(oldest) = self.statements.pop_front()
+        {
+            let finalize = Request::Finalize { database, statement: oldest.id };
+            match self.request(&finalize, deadline).await? {
+                Response::Empty => {}
+                other => return Ok(Err(other)),
+            }
+        }
+        let request =
+            Request::Prepare { database: u64::from(database), sql: (&**sql).into(), tail: false };
+        match self.request(&request, deadline).await? {
+            Response::Stmt { statement, params, .. } => {
+                let prepared = Prepared { sql: sql.clone(), id: statement, params };
+                self.statements.push_back(prepared.clone());
+                Ok(Ok(prepared))
+            }
+            other => Ok(Err(other)),
+        }
+    }
+}

@@ -1,0 +1,259 @@
+//! Handles on a database: statements as text, and prepared statements.
+//!
+//! Each call borrows a connection from the pool. So the state of a connection (transactions,
+//! temporary tables, pragmas) does not survive a call. For such state use
+//! [`Database::transaction`], [`Database::begin`] or [`Database::session`].
+//!
+//! A handle holds settings: read level, members that serve reads, time limit. It is cheap to clone,
+//! so a clone can have settings for a single call.
+//!
+//! *Invariant*: a statement that begins or ends a transaction is refused here. Scripts may have
+//! them, because the connection of such a script is not used again.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::Client;
+use super::call::{Call, Effect, Op, unexpected};
+use super::error::DriverError;
+use super::rows::{ExecResult, RowStream, Rows, Source};
+use super::session::Session;
+use super::spread::ReadFrom;
+use super::sql;
+use super::statements::statement_methods;
+use super::transaction::{Begin, Transaction};
+use crate::wire::{Params, Response};
+use quire_base::{Freshness, ReadLevel};
+
+/// A handle on a database of a cluster. Cheap to clone.
+///
+/// ```no_run
+/// # async fn example(shop: quire_client::Database) -> Result<(), quire_client::DriverError> {
+/// #[derive(serde::Deserialize)]
+/// struct Order {
+///     item: String,
+///     count: u32,
+/// }
+/// shop.execute("INSERT INTO orders VALUES (?, ?)", ("tea", 2)).await?;
+/// let orders: Vec<Order> = shop.query_as("SELECT item, count FROM orders", ()).await?;
+/// let row = shop.query_one("SELECT sum(count) AS total FROM orders", ()).await?;
+/// let total: u32 = row.get("total")?;
+/// # let _ = (orders, total); Ok(()) }
+/// ```
+#[derive(Clone)]
+pub struct Database {
+    client: Client,
+    name: Arc<str>,
+    level: Freshness,
+    from: ReadFrom,
+    timeout: Duration,
+}
+
+debug_fields!(Database { name, level, from, timeout });
+
+/// Properties of a text, found without running it.
+pub(super) struct Shape {
+    pub(super) effect: Effect,
+    /// True when one of its statements begins or ends a transaction.
+    pub(super) controls: bool,
+}
+
+impl Shape {
+    pub(super) fn of(text: &str) -> Shape {
+        let mut pieces = sql::pieces(text);
+        let (first, second) = (pieces.next(), pieces.next());
+        let controls = sql::pieces(text).any(|piece| sql::control(piece.text).is_some());
+        let effect = match (first, second) {
+            (_, Some(_)) => Effect::Script,
+            (Some(piece), None) if sql::is_read_only(piece.text) => Effect::Read,
+            _ => Effect::Write,
+        };
+        Shape { effect, controls }
+    }
+}
+
+impl Database {
+    pub(super) fn new(client: Client, name: &str, timeout: Duration) -> Database {
+        let from = client.inner.options.read_from;
+        Database { client, name: name.into(), level: Freshness::default(), from, timeout }
+    }
+
+    /// Returns the database's name.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Sets the read level.
+    pub fn read_level(mut self, level: ReadLevel) -> Database {
+        self.level.level = level;
+        self
+    }
+
+    /// Sets the members that serve reads.
+    pub fn read_from(mut self, from: ReadFrom) -> Database {
+        self.from = from;
+        self
+    }
+
+    /// Sets the maximum age of the data that a local read may show. 0 allows any age.
+    pub fn max_staleness(mut self, age: Duration) -> Database {
+        self.level.staleness_max = (!age.is_zero()).then_some(age);
+        self
+    }
+
+    /// Sets the time limit of each call.
+    pub fn timeout(mut self, timeout: Duration) -> Database {
+        self.timeout = timeout;
+        self
+    }
+
+    pub(super) fn client(&self) -> &Client {
+        &self.client
+    }
+
+    pub(super) fn call_timeout(&self) -> Duration {
+        self.timeout
+    }
+
+    pub(super) fn call(&self, effect: Effect, opens_transaction: bool) -> Call<'_> {
+        Call {
+            database: Some(&self.name),
+            level: self.level,
+            effect,
+            from: self.from,
+            opens_transaction,
+            once: None,
+            version_min: 0,
+            deadline: Instant::now() + self.timeout,
+        }
+    }
+
+    statement_methods!(self: &Self, (sql), sql, 'static);
+
+    async fn run_execute(&self, sql: &str, params: Params) -> Result<ExecResult, DriverError> {
+        let shape = Shape::of(sql);
+        if shape.controls && shape.effect != Effect::Script {
+            return Err(refuse_control());
+        }
+        let op = Op::Exec(sql.into(), params);
+        let id = self.own_id(sql, shape.effect);
+        let call = self.call(shape.effect, shape.controls).with_id(id.as_ref());
+        let (_lent, response) = self.client.inner.run(call, &op).await?;
+        ExecResult::from_response(&response)
+    }
+
+    pub(super) async fn run_query(&self, sql: &str, params: Params) -> Result<Rows, DriverError> {
+        let (call, op) = self.query_call(sql, params)?;
+        let id = self.own_id(sql, call.effect);
+        self.client.inner.collect(call.with_id(id.as_ref()), &op).await
+    }
+
+    pub(super) async fn run_stream(
+        &self,
+        sql: &str,
+        params: Params,
+    ) -> Result<RowStream<'static>, DriverError> {
+        let (call, op) = self.query_call(sql, params)?;
+        let (lent, first) = self.client.inner.run(call, &op).await?;
+        RowStream::new(Source::Own(lent), &first, call.effect, self.timeout)
+    }
+
+    /// Runs any number of statements without parameters. If one fails, the effects of those before
+    /// it stay, unless the text has its own BEGIN and COMMIT.
+    pub async fn execute_batch(&self, sql: &str) -> Result<ExecResult, DriverError> {
+        self.execute(sql, ()).await
+    }
+
+    fn query_call(&self, sql: &str, params: Params) -> Result<(Call<'_>, Op), DriverError> {
+        let shape = Shape::of(sql);
+        if shape.controls {
+            return Err(refuse_control());
+        }
+        let op = Op::Query(sql.into(), params);
+        Ok((self.call(shape.effect, false), op))
+    }
+
+    /// Prepares one statement.
+    pub async fn prepare(&self, sql: &str) -> Result<Statement, DriverError> {
+        let shape = Shape::of(sql);
+        if shape.controls {
+            return Err(refuse_control());
+        }
+        let sql = Arc::<str>::from(sql);
+        let call = self.call(Effect::Read, false);
+        let op = Op::Prepare(sql.clone());
+        match self.client.inner.run(call, &op).await? {
+            (_lent, Response::Stmt { params, .. }) => {
+                Ok(Statement { database: self.clone(), sql, params, effect: shape.effect })
+            }
+            _ => Err(unexpected("no statement")),
+        }
+    }
+
+    /// Begins a transaction that takes its locks when it needs them.
+    pub async fn begin(&self) -> Result<Transaction, DriverError> {
+        self.begin_with(Begin::Deferred).await
+    }
+
+    /// Begins a transaction that takes its locks as `begin` says.
+    pub async fn begin_with(&self, begin: Begin) -> Result<Transaction, DriverError> {
+        Transaction::begin(self.session(), begin).await
+    }
+
+    /// Makes a session: it runs statements in order, BEGIN and COMMIT among them.
+    pub fn session(&self) -> Session {
+        Session::new(self.clone())
+    }
+}
+
+pub(super) fn refuse_control() -> DriverError {
+    let text = "BEGIN, COMMIT and the like need a begin(), a transaction() or a session()";
+    DriverError::Invalid(text.to_owned())
+}
+
+/// A prepared statement. Each connection prepares it once, at its first use there.
+#[derive(Clone, Debug)]
+pub struct Statement {
+    database: Database,
+    sql: Arc<str>,
+    params: u64,
+    effect: Effect,
+}
+
+impl Statement {
+    /// Returns its text.
+    pub fn sql(&self) -> &str {
+        &self.sql
+    }
+
+    /// Returns the number of its parameters.
+    pub fn parameters(&self) -> u64 {
+        self.params
+    }
+
+    statement_methods!(self: &Self, (), &self.sql, 'static);
+
+    async fn run_execute(&self, params: Params) -> Result<ExecResult, DriverError> {
+        let op = Op::ExecPrepared(self.sql.clone(), params);
+        let id = self.database.own_id(&self.sql, self.effect);
+        let call = self.database.call(self.effect, false).with_id(id.as_ref());
+        let (_lent, response) = self.database.client.inner.run(call, &op).await?;
+        ExecResult::from_response(&response)
+    }
+
+    async fn run_query(&self, params: Params) -> Result<Rows, DriverError> {
+        let op = Op::QueryPrepared(self.sql.clone(), params);
+        let id = self.database.own_id(&self.sql, self.effect);
+        let call = self.database.call(self.effect, false).with_id(id.as_ref());
+        self.database.client.inner.collect(call, &op).await
+    }
+
+    async fn run_stream(&self, params: Params) -> Result<RowStream<'static>, DriverError> {
+        let op = Op::QueryPrepared(self.sql.clone(), params);
+        let call = self.database.call(self.effect, false);
+        let (lent, first) = self.database.client.inner.run(call, &op).await?;
+        RowStream::new(Source::Own(lent), &first, self.effect, self.database.timeout)
+    }
+}

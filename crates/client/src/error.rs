@@ -1,0 +1,220 @@
+//! Errors of the client, sorted by what the caller can do about them ([`DriverError::fate`]).
+//!
+//! *Invariant*: every error except [`DriverError::OutcomeUnknown`] means that nothing of the
+//! statement was kept. [`DriverError::Row`], [`DriverError::NotOneRow`] and
+//! [`DriverError::ResultTooLarge`] are exceptions: they concern the rows of a statement that ran.
+
+use std::fmt;
+use std::time::Duration;
+
+use crate::wire::code;
+use quire_base::Fate;
+use quire_base::quorum::Reachability;
+
+/// Result of one address in a search for the leader.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Attempt {
+    /// The address that was asked.
+    pub address: String,
+    /// The result.
+    pub outcome: Outcome,
+}
+
+/// Kinds of results of an [`Attempt`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// The address refused the connection.
+    Refused,
+    /// No connection was possible. Holds the system's reason.
+    Unreachable(String),
+    /// No connection or no answer came within this time.
+    TimedOut(Duration),
+    /// The connection broke, or the answer was malformed. Holds the reason.
+    Broke(String),
+    /// The node named another node as the leader.
+    NamedLeader(String),
+    /// The node knows no leader.
+    KnowsNoLeader,
+    /// The node refused a request with "not leader".
+    NotLeader,
+    /// The node lets no clients in, because its schema gate is closed. Holds its message.
+    ClientsRefused(String),
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Outcome::Refused => f.write_str("refused the connection"),
+            Outcome::Unreachable(reason) => write!(f, "cannot be reached ({reason})"),
+            // The time left for this attempt was less than a millisecond.
+            Outcome::TimedOut(within) if within.as_millis() == 0 => {
+                f.write_str("did not answer in time")
+            }
+            Outcome::TimedOut(within) if within.subsec_millis() == 0 => {
+                write!(f, "did not answer in {} s", within.as_secs())
+            }
+            Outcome::TimedOut(within) => {
+                write!(f, "did not answer in {} ms", within.as_millis())
+            }
+            Outcome::Broke(reason) => write!(f, "broke off ({reason})"),
+            Outcome::NamedLeader(leader) => write!(f, "named {leader}"),
+            Outcome::KnowsNoLeader => f.write_str("knows no leader"),
+            Outcome::NotLeader => f.write_str("does not lead"),
+            Outcome::ClientsRefused(text) => write!(f, "refused: {text}"),
+        }
+    }
+}
+
+impl Outcome {
+    /// Returns its meaning for the count of votes: any answer counts.
+    pub(super) fn voice(&self) -> Reachability {
+        match self {
+            Outcome::NamedLeader(_)
+            | Outcome::KnowsNoLeader
+            | Outcome::NotLeader
+            | Outcome::ClientsRefused(_) => Reachability::Answers,
+            silent => Reachability::Silent(silent.to_string()),
+        }
+    }
+}
+
+impl fmt::Display for Attempt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.address, self.outcome)
+    }
+}
+
+/// An error of the driver.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DriverError {
+    /// No leader was found, or the leader lets no clients in. Nothing was executed.
+    #[error("{why}")]
+    NoLeader {
+        /// The reason: which members answer, which do not, and how many votes are missing.
+        why: String,
+        /// Last result of each address.
+        attempts: Vec<Attempt>,
+    },
+    /// SQLite or the server refused the statement.
+    #[error("{message}")]
+    Sqlite {
+        /// SQLite's extended code, or one of [`code`].
+        code: u64,
+        /// The text of SQLite or the server.
+        message: String,
+    },
+    /// The statement was sent, and it is unknown if it was executed.
+    #[error("the outcome of the statement is unknown: {cause}")]
+    OutcomeUnknown {
+        /// The reason.
+        cause: String,
+    },
+    /// The transaction was rolled back because its connection or its leader was lost.
+    #[error("the transaction was rolled back: {cause}")]
+    TransactionLost {
+        /// The reason.
+        cause: String,
+    },
+    /// The client's one member cannot serve the call. Nothing was executed.
+    #[error("{attempt}")]
+    Member {
+        /// The member and its result.
+        attempt: Attempt,
+    },
+    /// A stream of rows ended early. The rows before the error are right, the rest is missing.
+    #[error("the rows broke off: {cause}")]
+    StreamBroken {
+        /// The reason.
+        cause: String,
+    },
+    /// The deadline passed before the statement was sent, or before a read had its answer.
+    #[error("timed out: {0}")]
+    TimedOut(String),
+    /// Too many calls wait for a connection of the pool. Nothing was executed.
+    #[error(
+        "{waiters_max} calls wait for a connection already; allow more connections, or send less"
+    )]
+    Overloaded {
+        /// The limit, from [`super::Options`].
+        waiters_max: usize,
+    },
+    /// The client was closed by [`super::Client::close`]. Nothing was executed.
+    #[error("the client is closed")]
+    Closed,
+    /// A row does not fit the requested type. The statement ran all the same.
+    #[error("row {row}: {problem}")]
+    Row {
+        /// Number of the row, from 1.
+        row: usize,
+        /// The column, the expected type, and the type that it holds.
+        problem: String,
+    },
+    /// The statement has no row or several rows, and the caller asked for one.
+    #[error("expected one row, not {rows}")]
+    NotOneRow {
+        /// Number of its rows.
+        rows: usize,
+    },
+    /// The result is larger than a collected result may be.
+    #[error("the result has more than {bytes_max} bytes; read it as a stream")]
+    ResultTooLarge {
+        /// The limit, from [`super::Options`].
+        bytes_max: usize,
+    },
+    /// The call is wrong in itself, for example a malformed address.
+    #[error("{0}")]
+    Invalid(String),
+}
+
+impl DriverError {
+    /// Replaces the reason of `NoLeader` by the leader's reason for letting no clients in.
+    pub(super) fn because(self, shut: Option<String>) -> DriverError {
+        match (self, shut) {
+            (DriverError::NoLeader { attempts, .. }, Some(why)) => {
+                DriverError::NoLeader { why, attempts }
+            }
+            (error, _) => error,
+        }
+    }
+
+    /// Returns what the caller can do about the error.
+    pub fn fate(&self) -> Fate {
+        match self {
+            DriverError::NoLeader { .. }
+            | DriverError::Member { .. }
+            | DriverError::StreamBroken { .. }
+            | DriverError::TransactionLost { .. } => Fate::RetryElsewhere,
+            DriverError::Sqlite { code, .. } if code & 0xFF == code::BUSY => Fate::RetryHere,
+            DriverError::TimedOut(_) | DriverError::Overloaded { .. } => Fate::RetryHere,
+            DriverError::OutcomeUnknown { .. } => Fate::OutcomeUnknown,
+            DriverError::Sqlite { .. }
+            | DriverError::ResultTooLarge { .. }
+            | DriverError::Row { .. }
+            | DriverError::NotOneRow { .. }
+            | DriverError::Closed
+            | DriverError::Invalid(_) => Fate::Reject,
+        }
+    }
+
+    /// Returns true when another writer was active: SQLITE_BUSY and its extended codes.
+    pub fn is_busy(&self) -> bool {
+        matches!(self, DriverError::Sqlite { code, .. } if code & 0xFF == code::BUSY)
+    }
+
+    /// Returns true when the statement broke a constraint: UNIQUE, NOT NULL, CHECK, FOREIGN KEY or
+    /// another one.
+    pub fn is_constraint(&self) -> bool {
+        matches!(self, DriverError::Sqlite { code, .. } if code & 0xFF == code::CONSTRAINT)
+    }
+
+    /// Returns true when a row with this primary key or unique value exists already.
+    pub fn is_unique_violation(&self) -> bool {
+        // SQLITE_CONSTRAINT_PRIMARYKEY, _UNIQUE and _ROWID.
+        matches!(self, DriverError::Sqlite { code: 1555 | 2067 | 2579, .. })
+    }
+
+    /// Returns true when the statement may have been executed or not.
+    pub fn is_outcome_unknown(&self) -> bool {
+        matches!(self, DriverError::OutcomeUnknown { .. })
+    }
+}

@@ -1,0 +1,465 @@
+//! The client of a cluster. It finds the leader and keeps a bounded pool of connections to it. It
+//! repeats only what was certainly not executed. If the outcome of a write is unknown, it says so.
+//!
+//! ```no_run
+//! # async fn example() -> Result<(), quire_client::DriverError> {
+//! use quire_client::{Client, Options};
+//!
+//! let members = ["10.0.0.1:9001", "10.0.0.2:9001", "10.0.0.3:9001"];
+//! let client = Client::new(members, Options::default())?;
+//! let shop = client.database("shop");
+//! shop.execute("INSERT INTO orders(item, count) VALUES (?, ?)", ("tea", 2)).await?;
+//! let rows = shop.query("SELECT item, count FROM orders", ()).await?;
+//! # let _ = rows; Ok(())
+//! # }
+//! ```
+//!
+//! | file | content |
+//! |---|---|
+//! | `address` | addresses, and the trait for the network ([`Dial`]) |
+//! | `background` | the client's own thread, for tasks that outlast their caller |
+//! | `connect` | a database from one text |
+//! | `connection` | one connection: a request and its answer |
+//! | [`store`] | the saved list of servers: memory, a YAML file, an SQLite table |
+//! | `members` | the known servers, and the reason why none of them leads |
+//! | `leader` | the search for the leader, shared by all callers; refreshes the list |
+//! | `pool` | lends connections; interrupts abandoned statements |
+//! | `call` | a call with its retries: the rule of what may be repeated |
+//! | `spread` | reads served by other members |
+//! | `database`, `batch` | databases, statements, and batches of statements |
+//! | `session`, `transaction`, `closure` | transactions by hand, with savepoints, as closures |
+//! | `once` | writes and transactions that are executed once |
+//! | `params`, `statements` | parameters, and the methods that run statements |
+//! | `rows`, `typed` | results, and rows as Rust types |
+//! | `dump` | copies a whole database out |
+//! | `blocking` | the client for programs that are not async (feature `blocking`) |
+//! | `metrics` | counters of a client; also for the crate `metrics` (feature `metrics`) |
+//! | [`sql`] | splits a text into statements; knows which ones only read; fingerprints |
+//!
+//! The client speaks the dqlite protocol and works with a dqlite server, too. Hello asks for more:
+//! read levels, reads on a follower, digests. An old server refuses Hello and works without them.
+//!
+//! *Invariant*: every wait has a deadline, and every queue has a limit.
+
+#![warn(missing_docs, missing_debug_implementations)]
+
+/// Implements `Debug` with some fields of a type, never with parameters.
+macro_rules! debug_fields {
+    ($type:ident $(<$life:lifetime>)? { $($field:ident),* }) => {
+        impl std::fmt::Debug for $type $(<$life>)? {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                let mut shown = f.debug_struct(stringify!($type));
+                $(shown.field(stringify!($field), &self.$field);)*
+                shown.finish_non_exhaustive()
+            }
+        }
+    };
+}
+
+mod address;
+mod background;
+mod batch;
+#[cfg(feature = "blocking")]
+pub mod blocking;
+mod call;
+mod closure;
+mod connect;
+mod connection;
+mod database;
+mod dump;
+mod error;
+mod leader;
+mod members;
+mod metrics;
+mod once;
+mod params;
+mod pool;
+mod rows;
+mod session;
+mod spread;
+mod statements;
+pub mod store;
+#[cfg(test)]
+mod tests;
+mod transaction;
+mod typed;
+mod value;
+pub mod wire;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+pub use address::{Dial, PlainDial, Stream};
+pub use batch::BatchStatement;
+pub use closure::TransactionOptions;
+pub use database::{Database, Statement};
+pub use dump::Dump;
+pub use error::{Attempt, DriverError, Outcome};
+pub use metrics::Metrics;
+pub use once::{BeginOnce, RequestId};
+#[cfg(feature = "serde_json")]
+pub use params::from_json;
+pub use params::{IntoParams, NamedParams};
+pub use quire_base::sql;
+pub use rows::{ExecResult, RowStream, Rows};
+pub use session::Session;
+pub use spread::ReadFrom;
+#[cfg(feature = "sqlite")]
+pub use store::SqliteStore;
+#[cfg(feature = "yaml")]
+pub use store::YamlStore;
+pub use store::{MemoryStore, Role, Server, ServerStore};
+pub use transaction::{Begin, Savepoint, Transaction};
+pub use typed::Row;
+
+pub use crate::wire::response::{Digest, Status};
+pub use crate::wire::{NodeInfo, SchemaNode, SchemaStatus, SessionInfo, Sessions, Text, Value};
+pub use quire_base::ReadLevel;
+
+use crate::wire::{Request, Response};
+use background::Background;
+use call::{Call, Effect, Op, Target, unexpected};
+use leader::Leaders;
+use metrics::Counters;
+use pool::Pool;
+use quire_base::{Freshness, Randomness, SplitMix};
+
+/// Settings of a client.
+#[derive(Clone)]
+pub struct Options {
+    /// Time limit of a call with all its retries. [`Database::timeout`] overrides this.
+    pub call_timeout: Duration,
+    /// Time limit for connecting to one address.
+    pub dial_timeout: Duration,
+    /// Time limit for one connected address to name the leader.
+    pub probe_timeout: Duration,
+    /// Maximum number of connections.
+    pub connections_max: usize,
+    /// Maximum number of calls that wait for a connection. Further calls fail at once.
+    pub waiters_max: usize,
+    /// Time limit for the end of an interrupted statement. Then its connection is closed.
+    pub cancel_timeout: Duration,
+    /// Age of the list of members at which the client asks the leader for a new one.
+    pub refresh_every: Duration,
+    /// Members that serve reads. [`Database::read_from`] overrides this.
+    pub read_from: ReadFrom,
+    /// Maximum size of a collected result in bytes. A stream has no limit.
+    pub result_bytes_max: usize,
+    /// The connector to servers: plain sockets, or for example TLS.
+    pub dial: Arc<dyn Dial>,
+    /// Gives each single-statement write of a [`Database`] a [`RequestId`]. Then it is retried
+    /// after any failure. Off by default: an id costs a row in a table, and old servers refuse it.
+    pub request_ids: bool,
+    /// Source of jitter and ids.
+    pub random: Arc<dyn Randomness>,
+}
+
+debug_fields!(Options {
+    call_timeout,
+    dial_timeout,
+    probe_timeout,
+    connections_max,
+    waiters_max,
+    cancel_timeout,
+    refresh_every,
+    read_from,
+    result_bytes_max,
+    request_ids
+});
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            call_timeout: Duration::from_secs(15),
+            dial_timeout: Duration::from_secs(3),
+            probe_timeout: Duration::from_secs(2),
+            connections_max: 16,
+            waiters_max: 1024,
+            cancel_timeout: Duration::from_secs(1),
+            refresh_every: Duration::from_secs(30),
+            read_from: ReadFrom::Leader,
+            result_bytes_max: 256 << 20,
+            dial: Arc::new(PlainDial),
+            request_ids: false,
+            random: Arc::new(SplitMix::from_system()),
+        }
+    }
+}
+
+/// A client of a cluster: the leader answers. A client of one member ([`Client::at`]) asks only
+/// that node. Clones share its connections. Several tokio runtimes may use it, in turn or at once.
+#[derive(Clone)]
+pub struct Client {
+    inner: Arc<Inner>,
+}
+
+debug_fields!(Client {});
+
+struct Inner {
+    options: Arc<Options>,
+    target: Target,
+    pool: Arc<Pool>,
+    counters: Arc<Counters>,
+}
+
+/// The leader of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Leader {
+    /// Id of the node.
+    pub id: u64,
+    /// Address of the node.
+    pub address: String,
+}
+
+/// Description of a member: its part in the choice of voters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Description {
+    /// Number of the failure domain. Members with the same number may fail together.
+    pub failure_domain: u64,
+    /// Members with a lower weight are preferred as voters.
+    pub weight: u64,
+}
+
+impl Client {
+    /// Makes a client from the addresses of some or all members. It connects at its first call.
+    ///
+    /// # Errors
+    ///
+    /// [`DriverError::Invalid`]: there is no address, or a malformed one.
+    pub fn new<A: Into<String>>(
+        addresses: impl IntoIterator<Item = A>,
+        options: Options,
+    ) -> Result<Client, DriverError> {
+        let addresses: Vec<String> = addresses.into_iter().map(A::into).collect();
+        if addresses.is_empty() {
+            return Err(DriverError::Invalid("no address given".to_owned()));
+        }
+        addresses.iter().try_for_each(|address| address::check(address))?;
+        let servers = addresses.into_iter().map(Server::at).collect();
+        Ok(Client::with_store(Arc::new(MemoryStore::new(servers)), options))
+    }
+
+    /// Makes a client that reads its servers from a store. It updates the store when members
+    /// change. The client connects at its first call.
+    pub fn with_store(store: Arc<dyn ServerStore>, options: Options) -> Client {
+        let (options, counters) = (Arc::new(options), Arc::new(Counters::default()));
+        let background = Arc::new(Background::new(&*options.dial));
+        let leaders = Leaders::new(store, options.clone(), counters.clone(), background.clone());
+        Client::with_target(options, Target::Leader(Arc::new(leaders)), counters, background)
+    }
+
+    fn with_target(
+        options: Arc<Options>,
+        target: Target,
+        counters: Arc<Counters>,
+        background: Arc<Background>,
+    ) -> Client {
+        let pool = Pool::new(&options, counters.clone(), background);
+        Client { inner: Arc::new(Inner { options, target, pool, counters }) }
+    }
+
+    /// Makes a client of one member, leader or not: for local reads, digests and administration. It
+    /// never searches for the leader. It has its own connections and metrics.
+    ///
+    /// # Errors
+    ///
+    /// [`DriverError::Invalid`]: the address is malformed.
+    pub fn at(&self, address: &str) -> Result<Client, DriverError> {
+        address::check(address)?;
+        let (options, background) = (self.inner.options.clone(), self.inner.pool.background());
+        let target = Target::Member(address.into());
+        Ok(Client::with_target(options, target, Arc::default(), background))
+    }
+
+    /// Closes the client and all its clones. New calls fail with [`DriverError::Closed`]. Running
+    /// calls have the time `within` to end. Returns true when all of them ended.
+    ///
+    /// Dropping all clones closes idle connections at once, and lent ones after their call.
+    pub async fn close(&self, within: Duration) -> bool {
+        if let Target::Leader(leaders) = &self.inner.target {
+            leaders.close();
+        }
+        self.inner.pool.close(Instant::now() + within).await
+    }
+
+    /// Returns the counters of this client and its clones.
+    pub fn metrics(&self) -> Metrics {
+        self.inner.counters.snapshot(self.inner.pool.idle())
+    }
+
+    /// Makes a handle on a database. The first call opens the database.
+    pub fn database(&self, name: &str) -> Database {
+        Database::new(self.clone(), name, self.inner.options.call_timeout)
+    }
+
+    /// Returns the leader, as the answering node names it.
+    pub async fn leader(&self) -> Result<Leader, DriverError> {
+        match self.request(Request::Leader).await? {
+            Response::Node { id, address } => Ok(Leader { id, address: address.to_string() }),
+            _ => Err(unexpected("no leader")),
+        }
+    }
+
+    /// Returns the members with their roles.
+    pub async fn cluster(&self) -> Result<Vec<NodeInfo>, DriverError> {
+        match self.request(Request::Cluster { format: 1 }).await? {
+            Response::Nodes { nodes } => Ok(nodes),
+            _ => Err(unexpected("no nodes")),
+        }
+    }
+
+    /// Succeeds when the leader answers. A client of one member asks that member.
+    pub async fn ping(&self) -> Result<(), DriverError> {
+        self.leader().await.map(drop)
+    }
+
+    /// Adds a member as a spare. Its node need not run yet.
+    pub async fn add(&self, id: u64, address: &str) -> Result<(), DriverError> {
+        self.request(Request::Add { id, address: address.into() }).await.map(drop)
+    }
+
+    /// Gives a member a role. A new voter catches up first: see [`Options::call_timeout`].
+    pub async fn assign(&self, id: u64, role: Role) -> Result<(), DriverError> {
+        self.request(Request::Assign { id, role: Some(role.code()) }).await.map(drop)
+    }
+
+    /// Removes a member.
+    pub async fn remove(&self, id: u64) -> Result<(), DriverError> {
+        self.request(Request::Remove { id }).await.map(drop)
+    }
+
+    /// Removes the member `old` and makes `new` a voter in its place. `None` takes the best member
+    /// that does not vote yet. The new voter catches up first, so no write is on fewer disks.
+    pub async fn replace(&self, old: u64, new: Option<u64>) -> Result<(), DriverError> {
+        self.request(Request::Replace { old, new: new.unwrap_or(0) }).await.map(drop)
+    }
+
+    /// Hands leadership to the voter `to`. `None` lets the leader choose.
+    pub async fn transfer(&self, to: Option<u64>) -> Result<(), DriverError> {
+        self.request(Request::Transfer { id: to.unwrap_or(0) }).await.map(drop)
+    }
+
+    /// Returns the failure domain and the weight of the answering node.
+    pub async fn describe(&self) -> Result<Description, DriverError> {
+        match self.request(Request::Describe { format: 0 }).await? {
+            Response::Metadata { failure_domain, weight } => {
+                Ok(Description { failure_domain, weight })
+            }
+            _ => Err(unexpected("no description")),
+        }
+    }
+
+    /// Sets the weight of the answering node until it stops.
+    pub async fn set_weight(&self, weight: u64) -> Result<(), DriverError> {
+        self.request(Request::Weight { weight }).await.map(drop)
+    }
+
+    /// Returns the digest of a database on the answering node. `deep` reads the pages themselves.
+    pub async fn digest(&self, database: &str, deep: bool) -> Result<Digest, DriverError> {
+        let flags = if deep { crate::wire::request::DIGEST_DEEP } else { 0 };
+        match self.request(Request::Digest { database: database.into(), flags }).await? {
+            Response::DigestOk(digest) => Ok(digest),
+            _ => Err(unexpected("no digest")),
+        }
+    }
+
+    /// Returns the names of the databases.
+    pub async fn databases(&self) -> Result<Vec<String>, DriverError> {
+        match self.request(Request::Databases).await? {
+            Response::DatabasesOk { names } => Ok(names.iter().map(Text::to_string).collect()),
+            _ => Err(unexpected("no databases")),
+        }
+    }
+
+    /// Copies a database's applied pages into its base file, on the answering node.
+    pub async fn checkpoint(&self, database: &str) -> Result<(), DriverError> {
+        self.request(Request::Checkpoint { database: database.into() }).await.map(drop)
+    }
+
+    /// Returns the answering node's view of the cluster: its term, its last contact with a leader,
+    /// and the reachable members. It says why there is no leader.
+    pub async fn status(&self) -> Result<Status, DriverError> {
+        match self.request(Request::Status).await? {
+            Response::StatusOk(status) => Ok(status),
+            _ => Err(unexpected("no status")),
+        }
+    }
+
+    /// Returns the answering node's view of the schema gate and of all nodes.
+    ///
+    /// # Errors
+    ///
+    /// [`DriverError::Sqlite`] with code 1: the node has no schema gate.
+    pub async fn schema(&self) -> Result<SchemaStatus, DriverError> {
+        match self.request(Request::Schema).await? {
+            Response::SchemaOk(status) => Ok(status),
+            _ => Err(unexpected("no schema")),
+        }
+    }
+
+    /// Returns the answering node's client sessions. Those that block most clients come first.
+    pub async fn sessions(&self) -> Result<Sessions, DriverError> {
+        match self.request(Request::Sessions).await? {
+            Response::SessionsOk(told) => Ok(told),
+            _ => Err(unexpected("no sessions")),
+        }
+    }
+
+    /// Ends the current work of a session. Returns a constant that says what ended, such as
+    /// [`crate::wire::sessions::ENDED_TRANSACTION`].
+    ///
+    /// # Errors
+    ///
+    /// [`DriverError::Sqlite`] with code 12: there is no such session.
+    pub async fn end_session(&self, id: u64) -> Result<u64, DriverError> {
+        match self.request(Request::EndSession { id }).await? {
+            Response::SessionEnded { what } => Ok(what),
+            _ => Err(unexpected("no end of a session")),
+        }
+    }
+
+    /// Sends a request that needs no open database, for administration. Requests that only read are
+    /// repeated like reads, all other requests like writes.
+    pub async fn request(&self, request: Request) -> Result<Response, DriverError> {
+        let effect = match &request {
+            Request::Leader
+            | Request::Cluster { .. }
+            | Request::Describe { .. }
+            | Request::Digest { .. }
+            | Request::Databases
+            | Request::Status
+            | Request::Schema
+            | Request::Sessions
+            | Request::Checkpoint { .. }
+            | Request::Dump { .. } => Effect::Read,
+            Request::Client { .. }
+            | Request::Add { .. }
+            | Request::Assign { .. }
+            | Request::Remove { .. }
+            | Request::Transfer { .. }
+            | Request::EndSession { .. }
+            | Request::Replace { .. }
+            | Request::Weight { .. } => Effect::Write,
+            _ => return Err(DriverError::Invalid("that request needs a database".to_owned())),
+        };
+        let call = Call {
+            database: None,
+            level: Freshness::default(),
+            effect,
+            from: ReadFrom::Leader,
+            opens_transaction: false,
+            once: None,
+            version_min: 0,
+            deadline: Instant::now() + self.inner.options.call_timeout,
+        };
+        let (_lent, response) = self.inner.run(call, &Op::Plain(request)).await?;
+        Ok(response)
+    }
+}
+
+/// Compiles the program in the document.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/clients.md")]
+struct ClientsDocument;

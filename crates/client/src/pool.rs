@@ -1,0 +1,250 @@
+//! A bounded pool of connections. Each connection serves one database for its whole life. The pool
+//! lends the idle connection that fits best: first by database and read level, then by database.
+//! Next comes one without a database. If none fits, the oldest idle connection closes to make room.
+//!
+//! A connection belongs to the runtime that dialled it. Only callers of that runtime can borrow it.
+//!
+//! Callers wait in the order of arrival, at most [`Options::waiters_max`](super::Options).
+//!
+//! If a caller abandons a statement, the pool interrupts it and reads its answer. The connection is
+//! closed if that takes longer than [`Options::cancel_timeout`](super::Options).
+//!
+//! *Invariant*: idle, lent and interrupted connections together never exceed the limit. Only a
+//! connection without pending answers comes back ([`Connection::is_reusable`]).
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, timeout_at};
+
+use super::Options;
+use super::background::{Background, callers_runtime};
+use super::connection::{Connection, Fault};
+use super::error::DriverError;
+use super::metrics::Counters;
+use quire_base::Freshness;
+
+const CONNECTIONS_MAX: usize = 1 << 20;
+
+pub(super) struct Pool {
+    idle: Mutex<VecDeque<Box<Connection>>>,
+    permits: Arc<Semaphore>,
+    connections_max: usize,
+    waiting: AtomicUsize,
+    waiters_max: usize,
+    cancel_timeout: Duration,
+    closed: AtomicBool,
+    counters: Arc<Counters>,
+    background: Arc<Background>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Wanted<'a> {
+    pub(super) address: &'a Arc<str>,
+    pub(super) database: Option<&'a str>,
+    pub(super) level: Freshness,
+    /// True when the member may serve reads without being the leader.
+    pub(super) follower: bool,
+}
+
+/// A place in the pool, with an idle connection if one fits.
+pub(super) struct Slot {
+    pool: Arc<Pool>,
+    permit: OwnedSemaphorePermit,
+    idle: Option<Box<Connection>>,
+}
+
+/// Counts one waiting caller until it is dropped.
+struct Waiter<'a>(&'a AtomicUsize);
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Pool {
+    pub(super) fn new(
+        options: &Options,
+        counters: Arc<Counters>,
+        background: Arc<Background>,
+    ) -> Arc<Pool> {
+        let connections_max = options.connections_max.clamp(1, CONNECTIONS_MAX);
+        Arc::new(Pool {
+            idle: Mutex::new(VecDeque::new()),
+            permits: Arc::new(Semaphore::new(connections_max)),
+            connections_max,
+            waiting: AtomicUsize::new(0),
+            waiters_max: options.waiters_max,
+            cancel_timeout: options.cancel_timeout,
+            closed: AtomicBool::new(false),
+            counters,
+            background,
+        })
+    }
+
+    pub(super) fn background(&self) -> Arc<Background> {
+        self.background.clone()
+    }
+
+    /// Waits for a place and takes the idle connection that fits best.
+    pub(super) async fn slot(
+        self: &Arc<Self>,
+        wanted: Wanted<'_>,
+        deadline: Instant,
+    ) -> Result<Slot, DriverError> {
+        let permit = self.permit(deadline).await?;
+        if self.is_closed() {
+            return Err(DriverError::Closed);
+        }
+        let idle = self.take(wanted);
+        Ok(Slot { pool: self.clone(), permit, idle })
+    }
+
+    async fn permit(&self, deadline: Instant) -> Result<OwnedSemaphorePermit, DriverError> {
+        if self.is_closed() {
+            return Err(DriverError::Closed);
+        }
+        if let Ok(permit) = self.permits.clone().try_acquire_owned() {
+            return Ok(permit);
+        }
+        if self.waiting.fetch_add(1, Ordering::Relaxed) >= self.waiters_max {
+            self.waiting.fetch_sub(1, Ordering::Relaxed);
+            self.counters.pool_refusals.add();
+            return Err(DriverError::Overloaded { waiters_max: self.waiters_max });
+        }
+        let _waiter = Waiter(&self.waiting);
+        self.counters.pool_waits.add();
+        let busy = |_| DriverError::TimedOut("all connections are in use".to_owned());
+        let permit = timeout_at(deadline, self.permits.clone().acquire_owned()).await;
+        permit.map_err(busy)?.map_err(|_| DriverError::Closed)
+    }
+
+    fn take(&self, wanted: Wanted<'_>) -> Option<Box<Connection>> {
+        let Wanted { address, database, level, follower } = wanted;
+        let runtime = callers_runtime().ok();
+        let mut idle = self.idle.lock();
+        loop {
+            let here = |c: &Connection| {
+                c.address() == address && c.is_follower() == follower && c.runtime() == runtime
+            };
+            let same = |c: &Connection| here(c) && (database.is_none() || c.database() == database);
+            let best = idle
+                .iter()
+                .rposition(|c| same(c) && c.level() == level)
+                .or_else(|| idle.iter().rposition(|c| same(c)))
+                .or_else(|| idle.iter().rposition(|c| here(c) && c.database().is_none()));
+            let Some(mut connection) = best.and_then(|at| idle.remove(at)) else { break };
+            if connection.is_alive() {
+                return Some(connection);
+            }
+        }
+        // The caller dials a new connection, so one idle connection may have to close.
+        while idle.len() > self.permits.available_permits() {
+            idle.pop_front();
+        }
+        None
+    }
+
+    /// Closes the idle connections to an address that failed or no longer leads.
+    pub(super) fn forget(&self, address: &str) {
+        self.idle.lock().retain(|connection| **connection.address() != *address);
+    }
+
+    pub(super) fn idle(&self) -> usize {
+        self.idle.lock().len()
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.closed.load(Ordering::Acquire)
+    }
+
+    /// Closes idle connections and waits for lent ones. Returns true when all came back in time.
+    pub(super) async fn close(&self, deadline: Instant) -> bool {
+        self.closed.store(true, Ordering::Release);
+        self.idle.lock().clear();
+        let all = u32::try_from(self.connections_max).unwrap_or(u32::MAX);
+        let all_back = match callers_runtime() {
+            Ok(_) => {
+                matches!(timeout_at(deadline, self.permits.acquire_many(all)).await, Ok(Ok(_)))
+            }
+            // Without a runtime there is no timer, so it cannot wait.
+            Err(_) => self.permits.try_acquire_many(all).is_ok(),
+        };
+        // Waiting callers fail now.
+        self.permits.close();
+        all_back
+    }
+
+    /// Keeps a connection for the next caller, or closes it if it is not reusable.
+    fn give_back(&self, connection: Box<Connection>) {
+        if !connection.is_reusable() {
+            return;
+        }
+        let mut idle = self.idle.lock();
+        // Checked under the lock, because `close` sets the flag before it empties the list.
+        if !self.is_closed() {
+            idle.push_back(connection);
+        }
+    }
+}
+
+impl Slot {
+    pub(super) fn take_idle(&mut self) -> Option<Box<Connection>> {
+        self.idle.take()
+    }
+
+    /// Puts a connection into this place and lends it.
+    pub(super) fn lend(self, connection: Box<Connection>) -> Lent {
+        Lent { connection: Some(connection), pool: self.pool, permit: Some(self.permit) }
+    }
+}
+
+/// A lent connection. Dropping it returns the connection to the pool, if it is reusable.
+pub(super) struct Lent {
+    /// `None` only after [`Lent::discard`] or [`Lent::give_up`].
+    connection: Option<Box<Connection>>,
+    pool: Arc<Pool>,
+    permit: Option<OwnedSemaphorePermit>,
+}
+
+impl Lent {
+    pub(super) fn get(&mut self) -> Result<&mut Connection, Fault> {
+        self.connection
+            .as_deref_mut()
+            .ok_or_else(|| Fault::NotSent("the connection is closed".into()))
+    }
+
+    pub(super) fn discard(&mut self) {
+        self.connection = None;
+    }
+
+    /// Closes the connection, unless its late statement can be interrupted on drop.
+    pub(super) fn give_up(&mut self) {
+        let late = |c: &mut Box<Connection>| c.is_late() && c.is_interruptible();
+        self.connection = self.connection.take_if(late);
+    }
+}
+
+impl Drop for Lent {
+    fn drop(&mut self) {
+        // The permit is dropped after this function, so the place stays reserved until then.
+        let Some(mut connection) = self.connection.take() else { return };
+        if !connection.is_interruptible() {
+            return self.pool.give_back(connection);
+        }
+        let (pool, permit) = (self.pool.clone(), self.permit.take());
+        pool.counters.cancels.add();
+        self.pool.background.spawn(async move {
+            let deadline = Instant::now() + pool.cancel_timeout;
+            if connection.interrupt(deadline).await.is_ok() {
+                pool.give_back(connection);
+            }
+            drop(permit);
+        });
+    }
+}

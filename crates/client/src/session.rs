@@ -1,0 +1,362 @@
+//! Runs statements in order, as one client. A [`Session`] takes BEGIN and COMMIT like any
+//! statement. A [`Transaction`](super::Transaction) is built on a session.
+//!
+//! While a transaction is open, the session keeps its connection. Otherwise it borrows one from the
+//! pool for each statement. Nothing is retried within a transaction. If its connection is lost
+//! before COMMIT was sent, the transaction was rolled back ([`DriverError::TransactionLost`]). A
+//! COMMIT without an answer is [`DriverError::OutcomeUnknown`].
+//!
+//! *Invariant*: a connection with an open transaction never returns to the pool. Dropping the
+//! connection closes it, and the server rolls back. After a transaction is lost, the session
+//! refuses all statements until the caller ends the transaction.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::batch;
+use super::call::{AttemptError, Effect, Op, classify_failure, unexpected};
+use super::connection::Fault;
+use super::database::{Database, Shape};
+use super::error::DriverError;
+use super::once::RequestId;
+use super::pool::Lent;
+use super::rows::{ExecResult, RowStream, Rows, Source};
+use super::sql::{self, Control};
+use super::statements::statement_methods;
+use crate::wire::{self, EXTENSION_VERSION_BATCH, Params, Request, Response, code};
+
+/// Transaction that the caller has begun and not ended, by the statement that began it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+enum OpenTransaction {
+    #[default]
+    No,
+    /// Begun by BEGIN. COMMIT or ROLLBACK ends it.
+    ByBegin,
+    /// Begun by SAVEPOINT. Its RELEASE ends it, too. Holds the open savepoints, oldest first.
+    BySavepoint(Vec<String>),
+}
+
+impl OpenTransaction {
+    /// Returns the state after the statements of a text, if all succeed.
+    fn after(&self, sql: &str) -> OpenTransaction {
+        let mut begun = self.clone();
+        for piece in sql::pieces(sql) {
+            let Some(control) = sql::control(piece.text) else { continue };
+            begun = match (control, begun) {
+                (Control::Begin, _) => OpenTransaction::ByBegin,
+                (Control::Commit | Control::Rollback, _) => OpenTransaction::No,
+                (Control::Savepoint, OpenTransaction::No) => {
+                    OpenTransaction::BySavepoint(sql::savepoint(piece.text).into_iter().collect())
+                }
+                (Control::Savepoint, OpenTransaction::BySavepoint(mut open)) => {
+                    open.extend(sql::savepoint(piece.text));
+                    OpenTransaction::BySavepoint(open)
+                }
+                (Control::Release, OpenTransaction::BySavepoint(open)) => {
+                    released(open, piece.text)
+                }
+                (_, begun) => begun,
+            };
+        }
+        begun
+    }
+}
+
+/// Returns the state after RELEASE or ROLLBACK TO.
+fn released(mut open: Vec<String>, sql: &str) -> OpenTransaction {
+    let name = sql::savepoint(sql);
+    // ROLLBACK TO keeps the savepoint itself.
+    let kept = usize::from(sql::operation(sql).eq_ignore_ascii_case("ROLLBACK"));
+    if let Some(at) = open.iter().rposition(|savepoint| Some(savepoint) == name.as_ref()) {
+        open.truncate(at + kept);
+    }
+    if open.is_empty() { OpenTransaction::No } else { OpenTransaction::BySavepoint(open) }
+}
+
+/// Runs statements in order, BEGIN and COMMIT among them. Made by [`Database::session`].
+pub struct Session {
+    database: Database,
+    begun: OpenTransaction,
+    /// Connection of the transaction. Without one, a begun transaction is lost.
+    open: Option<Lent>,
+    /// True until a statement fails. After that SQLite may have ended the transaction.
+    certain: bool,
+    /// The reason why the transaction was lost.
+    cause: String,
+}
+
+debug_fields!(Session { database, begun, certain });
+
+impl Session {
+    pub(super) fn new(database: Database) -> Session {
+        Session {
+            database,
+            begun: OpenTransaction::No,
+            open: None,
+            certain: true,
+            cause: String::new(),
+        }
+    }
+
+    /// Sets the time limit of later calls.
+    pub fn set_timeout(&mut self, timeout: Duration) {
+        self.database = self.database.clone().timeout(timeout);
+    }
+
+    /// Moves the session with its transaction out, and leaves a new one.
+    pub(super) fn take(&mut self) -> Session {
+        let new = Session::new(self.database.clone());
+        std::mem::replace(self, new)
+    }
+
+    /// Returns true when the caller has begun a transaction and not ended it. After a transaction
+    /// is lost, the session refuses all statements until ROLLBACK or COMMIT. Such a COMMIT fails.
+    pub fn in_transaction(&self) -> bool {
+        self.begun != OpenTransaction::No
+    }
+
+    pub(super) fn is_lost(&self) -> bool {
+        self.in_transaction() && self.open.is_none()
+    }
+
+    /// Rolls an open transaction back by closing its connection.
+    pub fn abandon(&mut self) {
+        (self.begun, self.open) = (OpenTransaction::No, None);
+    }
+
+    statement_methods!(self: &mut Self, (sql), sql, '_);
+
+    pub(super) async fn run_execute(
+        &mut self,
+        sql: &str,
+        params: Params,
+    ) -> Result<ExecResult, DriverError> {
+        let op = Op::Exec(sql.into(), params);
+        if self.is_lost() {
+            return self.end_lost(sql);
+        }
+        let shape = Shape::of(sql);
+        let response = match self.open.take() {
+            Some(lent) => self.within(lent, sql, &op).await?,
+            None if shape.controls => self.begin(sql, shape.effect, &op).await?,
+            None => {
+                let call = self.database.call(shape.effect, false);
+                self.database.client().inner.run(call, &op).await?.1
+            }
+        };
+        ExecResult::from_response(&response)
+    }
+
+    pub(super) async fn run_query(
+        &mut self,
+        sql: &str,
+        params: Params,
+    ) -> Result<Rows, DriverError> {
+        if !self.in_transaction() && sql::control(sql).is_none() {
+            return self.database.run_query(sql, params).await;
+        }
+        let bytes_max = self.database.client().inner.options.result_bytes_max;
+        self.run_stream(sql, params).await?.collect(bytes_max).await
+    }
+
+    pub(super) async fn run_stream(
+        &mut self,
+        sql: &str,
+        params: Params,
+    ) -> Result<RowStream<'_>, DriverError> {
+        if self.is_lost() || sql::control(sql).is_some() {
+            self.run_execute(sql, params).await?;
+            return Ok(RowStream::empty());
+        }
+        let Some(lent) = self.open.take() else {
+            return self.database.run_stream(sql, params).await;
+        };
+        let op = Op::Query(sql.into(), params);
+        let first = self.within(lent, sql, &op).await?;
+        let timeout = self.database.call_timeout();
+        let Some(lent) = &mut self.open else { return Err(unexpected("no connection")) };
+        RowStream::new(Source::Pinned(lent), &first, Shape::of(sql).effect, timeout)
+    }
+
+    async fn begin(&mut self, sql: &str, effect: Effect, op: &Op) -> Result<Response, DriverError> {
+        // BEGIN alone changes nothing, so it can be repeated like a read.
+        let effect = if effect == Effect::Write { Effect::Read } else { effect };
+        let call = self.database.call(effect, true);
+        let result = self.database.client().inner.run(call, op).await;
+        let (lent, response) = result.inspect_err(|error| {
+            // If a script failed after its BEGIN, SQLite would have kept the transaction.
+            self.begun = match error {
+                DriverError::Sqlite { .. } if effect == Effect::Script => OpenTransaction::ByBegin,
+                DriverError::OutcomeUnknown { .. } => OpenTransaction::No.after(sql),
+                _ => OpenTransaction::No,
+            };
+            self.cause = error.to_string();
+        })?;
+        self.certain = true;
+        self.keep(lent, OpenTransaction::No.after(sql));
+        Ok(response)
+    }
+
+    /// Begins a transaction with an id. Returns its saved outcome if it was committed before.
+    pub(super) async fn begin_once(
+        &mut self,
+        sql: &str,
+        id: &RequestId,
+    ) -> Result<Option<Vec<u8>>, DriverError> {
+        let call = self.database.call(Effect::Read, true).with_id(Some(id));
+        let op = Op::Exec(sql.into(), Params::default());
+        let (lent, response) = self.database.client().inner.run(call, &op).await?;
+        let before = match response {
+            Response::AlreadyExecuted { outcome, .. } => Some(outcome.to_vec()),
+            _ => None,
+        };
+        self.certain = true;
+        self.keep(
+            lent,
+            if before.is_none() { OpenTransaction::No.after(sql) } else { OpenTransaction::No },
+        );
+        Ok(before)
+    }
+
+    /// Saves the outcome that a repeat of the open transaction returns.
+    pub(super) async fn set_outcome(&mut self, outcome: &[u8]) -> Result<(), DriverError> {
+        let Some(lent) = self.open.take() else { return Ok(()) };
+        let outcome = outcome.to_vec().into();
+        let op = Op::Plain(Request::Outcome { database: 0, outcome });
+        self.within(lent, "", &op).await.map(drop)
+    }
+
+    pub(super) async fn batch(
+        &mut self,
+        statements: Vec<wire::BatchStatement>,
+    ) -> Result<ExecResult, DriverError> {
+        let Some(mut lent) = self.open.take() else { return Err(unexpected("no connection")) };
+        if lent.get().is_ok_and(|connection| !connection.supports_version(EXTENSION_VERSION_BATCH))
+        {
+            self.open = Some(lent);
+            let text = "the server does not know batches within a transaction; nothing was sent";
+            return Err(DriverError::Invalid(text.to_owned()));
+        }
+        let response = self.within(lent, "", &batch::op(statements)).await?;
+        ExecResult::from_response(&response)
+    }
+
+    pub(super) async fn exempt(&mut self) -> Result<(), DriverError> {
+        let Some(mut lent) = self.open.take() else { return Ok(()) };
+        match lent.get().ok().and_then(|connection| connection.exemption()) {
+            Some(request) => self.within(lent, "", &Op::Plain(request)).await.map(drop),
+            None => {
+                self.open = Some(lent);
+                Ok(())
+            }
+        }
+    }
+
+    /// Runs statements within the transaction. Dropping this future loses the transaction.
+    async fn within(
+        &mut self,
+        mut lent: Lent,
+        sql: &str,
+        op: &Op,
+    ) -> Result<Response, DriverError> {
+        let after = self.begun.after(sql);
+        let ends = after == OpenTransaction::No;
+        // Even if this fails, the caller has ended the transaction.
+        let before = if ends { std::mem::take(&mut self.begun) } else { self.begun.clone() };
+        "a statement in it was given up".clone_into(&mut self.cause);
+        let commits = |piece: sql::Piece<'_>| match sql::control(piece.text) {
+            Some(Control::Commit) => true,
+            Some(Control::Release) => ends,
+            _ => false,
+        };
+        let commits = sql::pieces(sql).any(commits);
+        let (code, message) = match self.exchange(&mut lent, op).await {
+            Ok(Response::Failure { code, message }) => (code, message),
+            Ok(response) => {
+                self.keep(lent, after);
+                return Ok(response);
+            }
+            Err(Fault::NotSent(cause)) => return Err(self.lose(self.certain, cause)),
+            Err(Fault::Lost(cause)) => return Err(self.lose(self.certain && !commits, cause)),
+        };
+        let alone = Shape::of(sql).effect != Effect::Script;
+        match classify_failure(Effect::Write, code, &message) {
+            // The server refused the text. If a COMMIT was alone, it was not executed either.
+            AttemptError::Again(_) => {
+                Err(self.lose(self.certain && (alone || !commits), message.to_string()))
+            }
+            AttemptError::Fail(DriverError::OutcomeUnknown { cause }) => {
+                Err(self.lose(self.certain && !commits, cause))
+            }
+            // The server had rolled the transaction back before.
+            AttemptError::Fail(DriverError::Sqlite {
+                code: code::TRANSACTION_ENDED | code::ABORT_ROLLBACK,
+                message,
+            }) => Err(self.lose(true, message)),
+            AttemptError::Fail(error) => {
+                self.certain = false;
+                if ends && !commits {
+                    // ROLLBACK fails if SQLite has already ended the transaction.
+                } else if ends && alone {
+                    // A dqlite server keeps the transaction open after a failed COMMIT.
+                    let rollback = Op::Exec("ROLLBACK".into(), Params::default());
+                    if self.exchange(&mut lent, &rollback).await.is_ok() {
+                        self.keep(lent, OpenTransaction::No);
+                    }
+                } else if alone || (after == before && !commits) {
+                    self.keep(lent, before);
+                } else {
+                    // A script that begins or ends a transaction may have stopped at any statement.
+                    self.begun = before;
+                    self.cause = error.to_string();
+                }
+                Err(error)
+            }
+        }
+    }
+
+    async fn exchange(&self, lent: &mut Lent, op: &Op) -> Result<Response, Fault> {
+        let deadline = Instant::now() + self.database.call_timeout();
+        let connection = lent.get()?;
+        if connection.is_busy() {
+            let drained = connection.interrupt(deadline).await;
+            drained.map_err(|fault| Fault::NotSent(fault.cause().to_owned()))?;
+        }
+        op.perform(connection, None, deadline).await
+    }
+
+    /// Keeps the connection while a transaction is open. Otherwise returns it to the pool.
+    fn keep(&mut self, mut lent: Lent, begun: OpenTransaction) {
+        self.begun = begun;
+        let open = self.in_transaction();
+        if let Ok(connection) = lent.get() {
+            connection.set_in_transaction(open);
+        }
+        self.open = open.then_some(lent);
+    }
+
+    fn lose(&mut self, rolled_back: bool, cause: String) -> DriverError {
+        self.cause.clone_from(&cause);
+        if rolled_back {
+            DriverError::TransactionLost { cause }
+        } else {
+            DriverError::OutcomeUnknown { cause }
+        }
+    }
+
+    /// Handles statements after the transaction was lost: they can only end it.
+    fn end_lost(&mut self, sql: &str) -> Result<ExecResult, DriverError> {
+        let mut controls = sql::pieces(sql).map(|piece| sql::control(piece.text));
+        let only_controls = controls.clone().all(|control| control.is_some());
+        if !only_controls || self.begun.after(sql) != OpenTransaction::No {
+            let cause = format!("{}; nothing else runs until a ROLLBACK", self.cause);
+            return Err(DriverError::TransactionLost { cause });
+        }
+        self.begun = OpenTransaction::No;
+        if controls.all(|control| control == Some(Control::Rollback)) {
+            return Ok(ExecResult::default());
+        }
+        Err(DriverError::TransactionLost { cause: self.cause.clone() })
+    }
+}

@@ -1,0 +1,88 @@
+//! Reads on members other than the leader.
+//!
+//! Members are asked in turn. One that fails gets no reads for a while. After [`TRIES`] failures
+//! the leader is asked, as for any other call.
+//!
+//! *Invariant*: other members get only reads, and no lease reads: only the leader has a lease.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::Inner;
+use super::call::{Answer, AttemptError, Call, Effect, Op, Target};
+use super::error::DriverError;
+use crate::wire::code;
+use quire_base::ReadLevel;
+
+/// Number of members to ask before the leader.
+const TRIES: usize = 2;
+
+/// Time limit for one of these members, if the call has more time left.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Choice of the members that serve the reads of a database.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ReadFrom {
+    /// Only the leader.
+    #[default]
+    Leader,
+    /// All members in turn. Linearizable reads go to voters and stand-bys, local ones also to
+    /// spares. Lease reads and all writes go to the leader.
+    Any,
+}
+
+/// Returns true when another member may succeed.
+fn elsewhere(setback: &AttemptError) -> bool {
+    match setback {
+        AttemptError::Again(_) => true,
+        AttemptError::Fail(DriverError::Sqlite { code, .. }) => {
+            // CORRUPT: a damaged copy. CANTOPEN: too many clients, or no such database yet.
+            matches!(*code, code::CORRUPT | code::CANTOPEN)
+        }
+        AttemptError::Fail(_) => false,
+    }
+}
+
+impl Inner {
+    /// Asks members in turn. Returns `None` when the leader must be asked.
+    pub(super) async fn read_from_any(
+        &self,
+        call: Call<'_>,
+        op: &Op,
+        collect: Option<usize>,
+    ) -> Result<Option<Answer>, DriverError> {
+        let Target::Leader(leaders) = &self.target else { return Ok(None) };
+        let spares = match call.level.level {
+            ReadLevel::Local => true,
+            ReadLevel::Linearizable => false,
+            ReadLevel::Lease => return Ok(None),
+        };
+        let reads = call.effect == Effect::Read && call.database.is_some();
+        if call.from == ReadFrom::Leader || !reads || call.opens_transaction {
+            return Ok(None);
+        }
+        for _ in 0..TRIES {
+            let Some(member) = leaders.pick(spares, call.deadline).await else { return Ok(None) };
+            self.counters.spread_reads.add();
+            let deadline = call.deadline.min(Instant::now() + PATIENCE);
+            let call = Call { deadline, ..call };
+            let setback = match self.attempt(&member, true, call, op, collect).await {
+                Ok(answer) => return Ok(Some(answer)),
+                Err(setback) if elsewhere(&setback) => setback,
+                Err(AttemptError::Fail(error)) => return Err(error),
+                Err(AttemptError::Again(_)) => return Ok(None),
+            };
+            self.counters.spread_fallbacks.add();
+            self.leave_out(leaders, &member, &setback);
+        }
+        Ok(None)
+    }
+
+    fn leave_out(&self, leaders: &super::leader::Leaders, member: &Arc<str>, why: &AttemptError) {
+        tracing::debug!(%member, ?why, "a member could not serve a read");
+        leaders.avoid(member);
+        self.pool.forget(member);
+    }
+}

@@ -1,0 +1,93 @@
+//! The methods that run statements, written once for `Database`, `Session`, `Transaction` and
+//! `Statement`. Each type has `run_execute`, `run_query` and `run_stream`, which take encoded
+//! parameters.
+
+/// Writes the methods: `self` and its type, the parameter `sql` if there is one, the statement's
+/// text, and the lifetime of a stream.
+macro_rules! statement_methods {
+    ($self:ident: $receiver:ty, ($($sql:ident)?), $text:expr, $stream:lifetime) => {
+        /// Runs the statement and returns what it changed. A text may hold several statements. They
+        /// take their parameters from the list in turn, and the result is that of the last one.
+        pub async fn execute(
+            $self: $receiver,
+            $($sql: &str,)?
+            params: impl $crate::IntoParams,
+        ) -> Result<$crate::ExecResult, $crate::DriverError> {
+            let params = $crate::params::encode($text, params)?;
+            $self.run_execute($($sql,)? params).await
+        }
+
+        /// Runs one statement and collects its rows.
+        pub async fn query(
+            $self: $receiver,
+            $($sql: &str,)?
+            params: impl $crate::IntoParams,
+        ) -> Result<$crate::Rows, $crate::DriverError> {
+            let params = $crate::params::encode($text, params)?;
+            $self.run_query($($sql,)? params).await
+        }
+
+        /// Runs one statement and returns its only row.
+        ///
+        /// # Errors
+        ///
+        /// [`DriverError::NotOneRow`](crate::DriverError::NotOneRow): it has none, or several.
+        pub async fn query_one(
+            $self: $receiver,
+            $($sql: &str,)?
+            params: impl $crate::IntoParams,
+        ) -> Result<$crate::Row, $crate::DriverError> {
+            $self.query($($sql,)? params).await?.one()
+        }
+
+        /// Runs one statement and returns its only row, or `None` if there is no row.
+        ///
+        /// # Errors
+        ///
+        /// [`DriverError::NotOneRow`](crate::DriverError::NotOneRow): there are several rows.
+        pub async fn query_optional(
+            $self: $receiver,
+            $($sql: &str,)?
+            params: impl $crate::IntoParams,
+        ) -> Result<Option<$crate::Row>, $crate::DriverError> {
+            $self.query($($sql,)? params).await?.optional()
+        }
+
+        /// Runs one statement and converts each row to a `T`. A struct takes columns by name, a
+        /// tuple by position. A single value takes the only column. See [`Row::to`](crate::Row::to).
+        ///
+        /// # Errors
+        ///
+        /// [`DriverError::Row`](crate::DriverError::Row): a row does not fit `T`.
+        pub async fn query_as<T: serde::de::DeserializeOwned>(
+            $self: $receiver,
+            $($sql: &str,)?
+            params: impl $crate::IntoParams,
+        ) -> Result<Vec<T>, $crate::DriverError> {
+            $self.query($($sql,)? params).await?.to()
+        }
+
+        /// Runs one statement and converts each row with a function.
+        pub async fn query_map<T>(
+            $self: $receiver,
+            $($sql: &str,)?
+            params: impl $crate::IntoParams,
+            row: impl FnMut(&$crate::Row) -> Result<T, $crate::DriverError>,
+        ) -> Result<Vec<T>, $crate::DriverError> {
+            $self.query($($sql,)? params).await?.map(row)
+        }
+
+        /// Runs one statement and returns its rows as they arrive. Nothing is retried after the
+        /// first ones. If the stream is dropped early, the server stops the statement.
+        pub async fn query_stream(
+            $self: $receiver,
+            $($sql: &str,)?
+            params: impl $crate::IntoParams,
+        ) -> Result<$crate::RowStream<$stream>, $crate::DriverError> {
+            let params = $crate::params::encode($text, params)?;
+            $self.run_stream($($sql,)? params).await
+        }
+    };
+}
+
+pub(super) use statement_methods;

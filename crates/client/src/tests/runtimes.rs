@@ -1,0 +1,98 @@
+//! One client in several runtimes that end or stop, and without any runtime.
+
+use futures::executor::block_on;
+use futures_util::FutureExt;
+use tokio::runtime::{Builder, Runtime};
+
+use super::*;
+
+const INSERT: &str = "INSERT INTO t VALUES(1)";
+
+fn server() -> (Runtime, Fake) {
+    let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let fake = runtime.block_on(Fake::tcp());
+    (runtime, fake)
+}
+
+/// Makes a runtime like `#[tokio::test]` does: it runs only within `block_on`.
+fn caller() -> Runtime {
+    Builder::new_current_thread().enable_all().build().unwrap()
+}
+
+/// Two tests shared a `static` client. The second test borrowed the first one's connection after
+/// the first runtime had stopped. Its write waited until the deadline and had an unknown outcome.
+#[test]
+fn a_client_outlives_the_runtimes_of_its_callers() {
+    let (_server, fake) = server();
+    let db = client(&[&fake]).database("db");
+    let mut stopped = Vec::new();
+    for n in 0..10 {
+        let runtime = caller();
+        for _ in 0..2 {
+            let told = runtime.block_on(db.execute(INSERT, vec![]));
+            assert!(told.is_ok(), "runtime {n}: {told:?}");
+        }
+        // Half of the runtimes end, the other half only stop running.
+        if n % 2 == 0 {
+            stopped.push(runtime);
+        }
+    }
+    assert_eq!(fake.count(kind::EXEC_SQL), 20, "nothing was sent twice");
+    assert!(fake.open() <= options().connections_max, "{}", fake.open());
+}
+
+/// The search for the leader ran in the first caller's runtime. When this runtime stopped, all
+/// callers waited for a search that never continued.
+#[test]
+fn a_search_goes_on_when_its_first_caller_has_stopped() {
+    let (_server, fake) = server();
+    let db = client(&[&fake]).database("db");
+    let first = caller();
+    assert!(first.block_on(async { db.execute(INSERT, vec![]).now_or_never() }).is_none());
+    let told = caller().block_on(db.execute(INSERT, vec![]));
+    assert!(told.is_ok(), "{told:?}");
+}
+
+/// A caller abandoned a statement, and its runtime stopped. The interrupt did not continue and kept
+/// its place in the pool.
+#[test]
+fn a_place_in_the_pool_does_not_depend_on_the_runtime_that_had_it() {
+    let (_server, fake) = server();
+    let options = Options { connections_max: 1, ..options() };
+    let client = Client::new([fake.address.clone()], options).unwrap();
+    let db = client.database("db");
+    let first = caller();
+    first.block_on(db.execute(INSERT, vec![])).unwrap();
+    fake.next(kind::EXEC_SQL, Reply::Stall(None));
+    assert!(first.block_on(async { db.execute(INSERT, vec![]).now_or_never() }).is_none());
+    assert_eq!(client.metrics().cancels, 1);
+    let told = caller().block_on(db.execute(INSERT, vec![]));
+    assert!(told.is_ok(), "{told:?}");
+}
+
+/// Without a runtime these calls once panicked.
+#[test]
+fn without_a_runtime_there_is_an_error() {
+    let (_server, fake) = server();
+    let client = client(&[&fake]);
+    let db = client.database("db");
+    let refused = |error: DriverError| {
+        assert!(error.to_string().contains("within a tokio runtime"), "{error}");
+    };
+    refused(block_on(db.execute(INSERT, vec![])).unwrap_err());
+    refused(block_on(db.begin()).map(drop).unwrap_err());
+    refused(block_on(db.transaction(|tx| tx.commit())).unwrap_err());
+    refused(block_on(client.dump("db")).map(drop).unwrap_err());
+    assert_eq!(fake.accepted(), 0);
+
+    let runtime = caller();
+    let mut transaction = runtime.block_on(db.begin()).unwrap();
+    refused(block_on(transaction.execute(INSERT, vec![])).unwrap_err());
+    fake.next(kind::QUERY_SQL, Reply::Parts(vec![10; 5]));
+    let mut stream = runtime.block_on(db.query_stream("SELECT n", vec![])).unwrap();
+    block_on(stream.next_batch()).unwrap();
+    refused(block_on(stream.next_batch()).unwrap_err());
+    drop((transaction, stream));
+    block_on(client.close(Duration::from_secs(1)));
+    assert_eq!(runtime.block_on(db.execute(INSERT, vec![])), Err(DriverError::Closed));
+}

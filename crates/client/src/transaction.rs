@@ -1,0 +1,340 @@
+//! Transactions by hand. A [`Transaction`] ends with a commit, a rollback or a drop, which rolls
+//! back. A [`Savepoint`] is a part of a transaction and ends in the same ways.
+//!
+//! Dropping a transaction closes its connection, and then the server rolls back. A dropped
+//! savepoint is rolled back before the next statement of its transaction.
+//!
+//! *Invariant*: changes of an uncommitted savepoint are undone before the next statement or commit.
+
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use super::batch::{BatchStatement, check_all};
+use super::error::DriverError;
+use super::once::{BeginOnce, RequestId};
+use super::rows::{ExecResult, RowStream, Rows};
+use super::session::Session;
+use super::sql::{self, Control};
+use super::statements::statement_methods;
+use crate::wire::Params;
+use quire_base::Fate;
+
+const SAVEPOINTS_MAX: usize = 64;
+
+/// Time at which a transaction takes its locks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Begin {
+    /// Locks at the first read and at the first write. A write after a read fails with
+    /// SQLITE_BUSY_SNAPSHOT if another transaction was committed between them.
+    #[default]
+    Deferred,
+    /// Takes the write lock at once.
+    Immediate,
+    /// Does the same as [`Begin::Immediate`]. Readers are never blocked.
+    Exclusive,
+}
+
+impl Begin {
+    fn sql(self) -> &'static str {
+        match self {
+            Begin::Deferred => "BEGIN",
+            Begin::Immediate => "BEGIN IMMEDIATE",
+            Begin::Exclusive => "BEGIN EXCLUSIVE",
+        }
+    }
+}
+
+/// Place of a closure's transaction.
+pub(super) enum ClosureTransaction {
+    /// The closure owns it.
+    Out,
+    /// The closure dropped it, so it can be committed.
+    Back(Transaction),
+    /// The closure ended it.
+    Ended,
+}
+
+/// A transaction. Dropping it rolls it back.
+pub struct Transaction {
+    session: Session,
+    /// Number of open savepoints.
+    depth: usize,
+    /// Outermost dropped savepoint. The transaction undoes it before its next statement.
+    undo: Option<usize>,
+    /// True when the last statement failed and a new run of the whole transaction may succeed.
+    worth_repeating: bool,
+    /// Place where a closure's transaction is put when it is dropped.
+    home: Option<Arc<Mutex<ClosureTransaction>>>,
+}
+
+debug_fields!(Transaction { session, depth, undo });
+
+/// Returns the name of the savepoint at a depth. Depths begin at 1.
+fn name(depth: usize) -> String {
+    format!("quire_savepoint_{depth}")
+}
+
+impl Transaction {
+    /// Sets the time limit of later calls; see [`Database::timeout`](super::Database::timeout).
+    pub fn set_timeout(&mut self, timeout: Duration) {
+        self.session.set_timeout(timeout);
+    }
+
+    /// Exempts the transaction from the server's limits `timeouts.transaction` and
+    /// `timeouts.idle_writer`. Then it can block other writers for any time. For migrations.
+    pub async fn exempt(&mut self) -> Result<(), DriverError> {
+        self.session.exempt().await
+    }
+
+    pub(super) async fn begin(
+        mut session: Session,
+        begin: Begin,
+    ) -> Result<Transaction, DriverError> {
+        session.execute(begin.sql(), ()).await?;
+        Ok(Transaction::of(session))
+    }
+
+    pub(super) async fn begin_once(
+        mut session: Session,
+        begin: Begin,
+        id: &RequestId,
+    ) -> Result<BeginOnce, DriverError> {
+        Ok(match session.begin_once(begin.sql(), id).await? {
+            Some(outcome) => BeginOnce::AlreadyCommitted(outcome),
+            None => BeginOnce::Begun(Transaction::of(session)),
+        })
+    }
+
+    fn of(session: Session) -> Transaction {
+        Transaction { session, depth: 0, undo: None, worth_repeating: false, home: None }
+    }
+
+    /// Gives the transaction a place where it is put when it is dropped.
+    pub(super) fn with_home(mut self) -> (Transaction, Arc<Mutex<ClosureTransaction>>) {
+        let home = Arc::new(Mutex::new(ClosureTransaction::Out));
+        self.home = Some(home.clone());
+        (self, home)
+    }
+
+    /// Marks the transaction as ended, so that dropping it does not put it back.
+    fn leave_home(&mut self) {
+        if let Some(home) = self.home.take() {
+            *home.lock() = ClosureTransaction::Ended;
+        }
+    }
+
+    /// Returns true when nothing was kept and another run may succeed.
+    pub(super) fn is_worth_repeating(&self) -> bool {
+        self.worth_repeating
+    }
+
+    statement_methods!(self: &mut Self, (sql), sql, '_);
+
+    async fn run_execute(&mut self, sql: &str, params: Params) -> Result<ExecResult, DriverError> {
+        self.ready(sql).await?;
+        let result = self.session.run_execute(sql, params).await;
+        self.noted(result)
+    }
+
+    async fn run_query(&mut self, sql: &str, params: Params) -> Result<Rows, DriverError> {
+        self.ready(sql).await?;
+        let result = self.session.run_query(sql, params).await;
+        self.noted(result)
+    }
+
+    async fn run_stream(
+        &mut self,
+        sql: &str,
+        params: Params,
+    ) -> Result<RowStream<'_>, DriverError> {
+        self.ready(sql).await?;
+        self.session.run_stream(sql, params).await
+    }
+
+    /// Runs several statements in one round trip. All of them take effect in the transaction, or
+    /// none. Returns the result of the last one. Old servers refuse it.
+    pub async fn batch(
+        &mut self,
+        statements: impl IntoIterator<Item = impl Into<BatchStatement>>,
+    ) -> Result<ExecResult, DriverError> {
+        let statements = check_all(statements)?;
+        self.undo_dropped().await?;
+        self.alive()?;
+        if statements.is_empty() {
+            return Ok(ExecResult::default());
+        }
+        let result = self.session.batch(statements).await;
+        self.noted(result)
+    }
+
+    /// Begins a savepoint, which can be undone alone. Use the transaction through it.
+    pub async fn savepoint(&mut self) -> Result<Savepoint<'_>, DriverError> {
+        if self.depth >= SAVEPOINTS_MAX {
+            let text = format!("savepoints nest at most {SAVEPOINTS_MAX} deep");
+            return Err(DriverError::Invalid(text));
+        }
+        self.control(&format!("SAVEPOINT {}", name(self.depth + 1))).await?;
+        self.depth += 1;
+        let depth = self.depth;
+        Ok(Savepoint { transaction: self, depth, ended: false })
+    }
+
+    /// Commits the transaction.
+    ///
+    /// # Errors
+    ///
+    /// [`DriverError::OutcomeUnknown`]: it may be committed. Any other error: it is not.
+    pub async fn commit(mut self) -> Result<(), DriverError> {
+        self.leave_home();
+        self.end().await
+    }
+
+    pub(super) async fn end(&mut self) -> Result<(), DriverError> {
+        self.control("COMMIT").await
+    }
+
+    /// Commits a transaction that has an id ([`super::Database::begin_once`]). A repeat with this
+    /// id returns `outcome`, which must be less than 64 KiB.
+    ///
+    /// # Errors
+    ///
+    /// [`DriverError::OutcomeUnknown`]: begin again with the same id. Any other: not committed.
+    pub async fn commit_with(mut self, outcome: &[u8]) -> Result<(), DriverError> {
+        self.leave_home();
+        self.end_with(outcome).await
+    }
+
+    pub(super) async fn end_with(&mut self, outcome: &[u8]) -> Result<(), DriverError> {
+        self.undo_dropped().await?;
+        self.alive()?;
+        if !outcome.is_empty() {
+            let result = self.session.set_outcome(outcome).await;
+            self.noted(result)?;
+        }
+        self.end().await
+    }
+
+    /// Rolls the transaction back.
+    pub async fn rollback(mut self) -> Result<(), DriverError> {
+        self.leave_home();
+        if self.session.in_transaction() {
+            self.session.execute("ROLLBACK", ()).await?;
+        }
+        Ok(())
+    }
+
+    /// Refuses statements that end the transaction, and all statements after it is lost.
+    async fn ready(&mut self, sql: &str) -> Result<(), DriverError> {
+        let ends = |piece: sql::Piece<'_>| {
+            matches!(
+                sql::control(piece.text),
+                Some(Control::Begin | Control::Commit | Control::Rollback)
+            )
+        };
+        if sql::pieces(sql).any(ends) {
+            let text = "a transaction ends by commit(), rollback() or a drop";
+            return Err(DriverError::Invalid(text.to_owned()));
+        }
+        self.undo_dropped().await?;
+        self.alive()
+    }
+
+    async fn control(&mut self, sql: &str) -> Result<(), DriverError> {
+        self.undo_dropped().await?;
+        self.alive()?;
+        let result = self.session.execute(sql, ()).await.map(drop);
+        self.noted(result)
+    }
+
+    async fn undo_dropped(&mut self) -> Result<(), DriverError> {
+        let Some(depth) = self.undo else { return Ok(()) };
+        self.alive()?;
+        self.session.execute(&undo(depth), ()).await?;
+        // Cleared only after success. If this future is dropped, the next call does it again.
+        self.undo = None;
+        Ok(())
+    }
+
+    fn noted<T>(&mut self, result: Result<T, DriverError>) -> Result<T, DriverError> {
+        if let Err(error) = &result {
+            self.worth_repeating = matches!(error.fate(), Fate::RetryHere | Fate::RetryElsewhere);
+        }
+        result
+    }
+
+    fn alive(&self) -> Result<(), DriverError> {
+        if self.session.in_transaction() && !self.session.is_lost() {
+            return Ok(());
+        }
+        Err(DriverError::Invalid("the transaction was lost by an earlier error".to_owned()))
+    }
+}
+
+impl Drop for Transaction {
+    fn drop(&mut self) {
+        let Some(home) = self.home.take() else { return };
+        let (session, undo) = (self.session.take(), self.undo);
+        let (depth, worth_repeating) = (self.depth, self.worth_repeating);
+        let back = Transaction { session, depth, undo, worth_repeating, home: None };
+        *home.lock() = ClosureTransaction::Back(back);
+    }
+}
+
+/// Returns the text that undoes and removes the savepoint at `depth`.
+fn undo(depth: usize) -> String {
+    let name = name(depth);
+    format!("ROLLBACK TO {name}; RELEASE {name}")
+}
+
+/// A part of a transaction that can be undone alone. Dropping it undoes its changes. It has the
+/// methods of its [`Transaction`].
+#[derive(Debug)]
+pub struct Savepoint<'t> {
+    transaction: &'t mut Transaction,
+    depth: usize,
+    ended: bool,
+}
+
+impl Deref for Savepoint<'_> {
+    type Target = Transaction;
+
+    fn deref(&self) -> &Transaction {
+        self.transaction
+    }
+}
+
+impl DerefMut for Savepoint<'_> {
+    fn deref_mut(&mut self) -> &mut Transaction {
+        self.transaction
+    }
+}
+
+impl Savepoint<'_> {
+    /// Keeps the changes, if the transaction is committed.
+    pub async fn commit(mut self) -> Result<(), DriverError> {
+        self.transaction.control(&format!("RELEASE {}", name(self.depth))).await?;
+        self.ended = true;
+        Ok(())
+    }
+
+    /// Undoes the changes.
+    pub async fn rollback(mut self) -> Result<(), DriverError> {
+        self.transaction.control(&undo(self.depth)).await?;
+        self.ended = true;
+        Ok(())
+    }
+}
+
+impl Drop for Savepoint<'_> {
+    fn drop(&mut self) {
+        let transaction = &mut *self.transaction;
+        transaction.depth = self.depth.saturating_sub(1);
+        if !self.ended {
+            // Inner savepoints are dropped first, so the last write is the outermost one.
+            transaction.undo = Some(self.depth);
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Errors in received bytes, and the server's reaction to each. Most often the server closes the
+//! connection without an answer. After a malformed body the server cannot trust the next request.
+//!
+//! *Invariant*: every error has a [`WireError::answer`] and a [`WireError::fate`].
+
+use super::code;
+use quire_base::Fate;
+
+/// Reaction of a server to a request that it cannot decode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Answer {
+    /// Close the connection without an answer.
+    Close,
+    /// Send a Failure and keep the connection.
+    Failure {
+        /// Code of the Failure.
+        code: u64,
+        /// Text of the Failure.
+        text: &'static str,
+    },
+}
+
+/// Error in received bytes, or in a message to be sent.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum WireError {
+    /// Frame that is longer than the current limit, received or to be sent.
+    #[error("a frame of {bytes} bytes, more than the {bytes_max} allowed")]
+    TooLong {
+        /// Length of header and body together.
+        bytes: u64,
+        /// Limit in bytes.
+        bytes_max: u64,
+    },
+    /// Frame without a body.
+    #[error("a frame without a body")]
+    EmptyBody,
+    /// Body that ends within this field.
+    #[error("the body ends within {0}")]
+    Truncated(&'static str),
+    /// Field with an impossible value.
+    #[error("malformed {0}")]
+    Malformed(&'static str),
+    /// Request type that this build does not know.
+    #[error("unknown request type {0}")]
+    UnknownRequest(u8),
+    /// Known request type in a schema that this build does not know.
+    #[error("unknown schema {schema} of request type {kind}")]
+    UnknownSchema {
+        /// Request type.
+        kind: u8,
+        /// Schema of the request.
+        schema: u8,
+        /// True when the type has two schemas; the Failure then has another code.
+        two_schemas: bool,
+    },
+    /// Response type that this build does not know.
+    #[error("unknown response type {0}")]
+    UnknownResponse(u8),
+}
+
+impl WireError {
+    /// Returns the server's reaction to the error.
+    pub fn answer(&self) -> Answer {
+        match self {
+            WireError::UnknownRequest(_) => {
+                Answer::Failure { code: code::PARSE, text: code::UNKNOWN_REQUEST }
+            }
+            WireError::UnknownSchema { two_schemas, .. } => Answer::Failure {
+                code: if *two_schemas { code::ERROR } else { code::PARSE },
+                text: code::UNKNOWN_SCHEMA,
+            },
+            WireError::TooLong { .. }
+            | WireError::EmptyBody
+            | WireError::Truncated(_)
+            | WireError::Malformed(_)
+            | WireError::UnknownResponse(_) => Answer::Close,
+        }
+    }
+
+    /// Returns [`Fate::Reject`]: every server refuses such bytes.
+    pub fn fate(&self) -> Fate {
+        Fate::Reject
+    }
+}

@@ -1,0 +1,114 @@
+//! Fields of a body: integers, texts and blobs. A text ends with a NUL and is padded to whole
+//! words. A blob follows its length. A [`Reader`] reads a body; `put_*` append to a message.
+//!
+//! *Invariant*: a [`Reader`] never reads beyond its bytes. A length found in them is checked
+//! against the bytes that are there before it is used.
+
+use bytes::{BufMut, BytesMut};
+
+use super::error::WireError;
+
+/// Length of a word in bytes; every field begins at a multiple of it.
+pub(super) const WORD: usize = 8;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Reader<'a> {
+    rest: &'a [u8],
+}
+
+impl<'a> Reader<'a> {
+    pub(super) fn new(body: &'a [u8]) -> Reader<'a> {
+        Reader { rest: body }
+    }
+
+    pub(super) fn rest(&self) -> &'a [u8] {
+        self.rest
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.rest.is_empty()
+    }
+
+    pub(super) fn u64(&mut self, field: &'static str) -> Result<u64, WireError> {
+        Ok(u64::from_le_bytes(self.array(field)?))
+    }
+
+    pub(super) fn i64(&mut self, field: &'static str) -> Result<i64, WireError> {
+        Ok(i64::from_le_bytes(self.array(field)?))
+    }
+
+    pub(super) fn u32(&mut self, field: &'static str) -> Result<u32, WireError> {
+        Ok(u32::from_le_bytes(self.array(field)?))
+    }
+
+    /// Returns the next word without consuming it; `None` at the end.
+    pub(super) fn peek(&self) -> Option<u64> {
+        self.rest.first_chunk().map(|word| u64::from_le_bytes(*word))
+    }
+
+    pub(super) fn array<const N: usize>(
+        &mut self,
+        field: &'static str,
+    ) -> Result<[u8; N], WireError> {
+        let (head, rest) = self.rest.split_first_chunk().ok_or(WireError::Truncated(field))?;
+        self.rest = rest;
+        Ok(*head)
+    }
+
+    pub(super) fn bytes(&mut self, len: usize, field: &'static str) -> Result<&'a [u8], WireError> {
+        let (head, rest) = self.rest.split_at_checked(len).ok_or(WireError::Truncated(field))?;
+        self.rest = rest;
+        Ok(head)
+    }
+
+    /// Reads `len` bytes and the padding that fills their last word. `before` bytes precede them in
+    /// the same word.
+    pub(super) fn padded(
+        &mut self,
+        len: usize,
+        before: usize,
+        field: &'static str,
+    ) -> Result<&'a [u8], WireError> {
+        let head = self.bytes(len, field)?;
+        let used = len.checked_add(before).ok_or(WireError::Truncated(field))?;
+        self.bytes(padding(used), field)?;
+        Ok(head)
+    }
+
+    /// Reads a text and drops its NUL.
+    pub(super) fn text(&mut self, field: &'static str) -> Result<&'a [u8], WireError> {
+        let len = self.rest.iter().position(|&b| b == 0).ok_or(WireError::Truncated(field))?;
+        let text = self.bytes(len, field)?;
+        // The padding includes the NUL, so it has at least one byte.
+        self.bytes(WORD - len % WORD, field)?;
+        Ok(text)
+    }
+
+    pub(super) fn blob(&mut self, field: &'static str) -> Result<&'a [u8], WireError> {
+        let len = self.u64(field)?;
+        let len = usize::try_from(len).map_err(|_| WireError::Truncated(field))?;
+        self.padded(len, 0, field)
+    }
+}
+
+/// Returns the number of bytes missing to a whole word.
+pub(super) fn padding(len: usize) -> usize {
+    len.next_multiple_of(WORD).saturating_sub(len)
+}
+
+pub(super) fn len_u64(len: usize) -> u64 {
+    u64::try_from(len).unwrap_or(u64::MAX)
+}
+
+/// Appends a text up to its first NUL, as dqlite does: texts have no length field.
+pub(super) fn put_text(out: &mut BytesMut, text: &[u8]) {
+    let text = text.split(|&b| b == 0).next().unwrap_or_default();
+    out.put_slice(text);
+    out.put_bytes(0, WORD - text.len() % WORD);
+}
+
+pub(super) fn put_blob(out: &mut BytesMut, blob: &[u8]) {
+    out.put_u64_le(len_u64(blob.len()));
+    out.put_slice(blob);
+    out.put_bytes(0, padding(blob.len()));
+}

@@ -1,0 +1,102 @@
+//! The dqlite wire protocol and Quire's own requests, as pure encoding and decoding.
+//!
+//! A connection starts with eight bytes from the client, the [`Handshake`] word. The server does
+//! not answer the word. After that both sides send frames: a header of eight bytes and a body of
+//! whole eight-byte words ([`frame`]). A client sends one [`Request`] and reads its [`Response`].
+//! Only Rows may come in several messages ([`rows`]). Integers are little-endian. docs/format.md,
+//! "The client protocol", draws every message.
+//!
+//! | file | content |
+//! |---|---|
+//! | `code` | codes and texts of Failure answers that clients look for |
+//! | `error` | errors in received bytes, and the server's answer to each |
+//! | `field` | integers, texts and blobs in a body |
+//! | `frame` | headers, and whole frames out of a stream of bytes |
+//! | `value` | values and parameters; parameters are decoded when they are bound |
+//! | `request`, `response` | the messages |
+//! | `files` | a dumped database, the one message that may exceed the memory |
+//! | `rows` | result rows, encoded without an allocation per value |
+//!
+//! This module opens no socket, never waits, and knows neither SQLite nor the leader. Decoding
+//! never panics. Decoding allocates at most a small multiple of the bytes that arrived, whatever
+//! lengths they claim.
+//!
+//! *Invariant*: `wire` does no I/O and imports neither tokio nor rusqlite. `as` casts, indexing and
+//! `unwrap` are forbidden here.
+
+#![cfg_attr(not(test), deny(clippy::as_conversions, clippy::indexing_slicing))]
+#![cfg_attr(not(test), deny(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
+
+pub mod code;
+pub mod error;
+mod field;
+pub mod files;
+pub mod frame;
+pub mod request;
+pub mod response;
+pub mod rows;
+pub mod schema;
+pub mod sessions;
+#[cfg(test)]
+mod tests;
+pub mod value;
+
+pub use crate::value::{Text, Value, ValueRef};
+pub use error::{Answer, WireError};
+pub use files::{FilesDecoder, FilesPiece};
+pub use frame::{Frame, FrameDecoder, Header};
+pub use request::{BatchStatement, Request};
+pub use response::{Dialect, File, NodeInfo, Response, Status, StatusMember};
+pub use rows::{Batch, End, RowsDecoder, RowsEncoder, Step};
+pub use schema::{SchemaNode, SchemaStatus};
+pub use sessions::{SessionInfo, Sessions};
+pub use value::{BadParameter, Declared, Params};
+
+/// First eight bytes of a connection, as a little-endian integer that selects the protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Handshake {
+    /// Current client protocol.
+    Current,
+    /// Client protocol before its version 1. Only the answer to Leader differs.
+    Legacy,
+    /// Protocol between the nodes of a cluster, which this module does not decode.
+    Peer,
+}
+
+impl Handshake {
+    /// Length of the word in bytes.
+    pub const BYTES: usize = 8;
+
+    /// Returns the handshake with this word. After `None` the server closes the connection.
+    pub fn from_word(word: u64) -> Option<Handshake> {
+        [Handshake::Current, Handshake::Legacy, Handshake::Peer]
+            .into_iter()
+            .find(|handshake| handshake.word() == word)
+    }
+
+    /// Returns the word of this handshake.
+    pub const fn word(self) -> u64 {
+        match self {
+            Handshake::Current => 1,
+            Handshake::Legacy => 0x8610_4dd7_6043_3fe5,
+            Handshake::Peer => u64::from_le_bytes(*b"QUIREPR1"),
+        }
+    }
+
+    /// Returns the word as the client sends it.
+    pub const fn bytes(self) -> [u8; Handshake::BYTES] {
+        self.word().to_le_bytes()
+    }
+}
+
+/// Version of Quire's own requests (types from 128 on) that this build announces in Hello.
+pub const EXTENSION_VERSION: u64 = 4;
+
+/// First version in which a server knows RequestId and Outcome.
+pub const EXTENSION_VERSION_ONCE: u64 = 2;
+
+/// First version in which a client accepts rows with a NUL in a text.
+pub const EXTENSION_VERSION_NUL: u64 = 3;
+
+/// First version in which a server knows Batch.
+pub const EXTENSION_VERSION_BATCH: u64 = 4;

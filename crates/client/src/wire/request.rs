@@ -1,0 +1,614 @@
+//! Requests of clients. Types 0 to 19 are dqlite's, types from 128 on are Quire's own. dqlite and
+//! Quire answer an unknown type with Failure 1005, `unrecognized request type`. Quire does not know
+//! type 2 (Heartbeat), which dqlite removed.
+//!
+//! Decoding checks type, schema and body in this order, as clients expect. Words after the last
+//! field are ignored.
+//!
+//! *Invariant*: [`Request::decode`] returns the value that [`Request::encode`] wrote, if its texts
+//! hold no NUL.
+
+use bytes::{BufMut, Bytes, BytesMut};
+
+use super::error::WireError;
+use super::field::{Reader, len_u64, put_blob, put_text};
+use super::frame::{self, Frame};
+use super::value::Params;
+use crate::value::Text;
+
+pub use quire_base::Role;
+
+/// Request types.
+pub mod kind {
+    /// Type of [`super::Request::Leader`].
+    pub const LEADER: u8 = 0;
+    /// Type of [`super::Request::Client`].
+    pub const CLIENT: u8 = 1;
+    /// Type of [`super::Request::Open`].
+    pub const OPEN: u8 = 3;
+    /// Type of [`super::Request::Prepare`].
+    pub const PREPARE: u8 = 4;
+    /// Type of [`super::Request::Exec`].
+    pub const EXEC: u8 = 5;
+    /// Type of [`super::Request::Query`].
+    pub const QUERY: u8 = 6;
+    /// Type of [`super::Request::Finalize`].
+    pub const FINALIZE: u8 = 7;
+    /// Type of [`super::Request::ExecSql`].
+    pub const EXEC_SQL: u8 = 8;
+    /// Type of [`super::Request::QuerySql`].
+    pub const QUERY_SQL: u8 = 9;
+    /// Type of [`super::Request::Interrupt`].
+    pub const INTERRUPT: u8 = 10;
+    /// Type of [`super::Request::Connect`].
+    pub const CONNECT: u8 = 11;
+    /// Type of [`super::Request::Add`].
+    pub const ADD: u8 = 12;
+    /// Type of [`super::Request::Assign`].
+    pub const ASSIGN: u8 = 13;
+    /// Type of [`super::Request::Remove`].
+    pub const REMOVE: u8 = 14;
+    /// Type of [`super::Request::Dump`].
+    pub const DUMP: u8 = 15;
+    /// Type of [`super::Request::Cluster`].
+    pub const CLUSTER: u8 = 16;
+    /// Type of [`super::Request::Transfer`].
+    pub const TRANSFER: u8 = 17;
+    /// Type of [`super::Request::Describe`].
+    pub const DESCRIBE: u8 = 18;
+    /// Type of [`super::Request::Weight`].
+    pub const WEIGHT: u8 = 19;
+    /// Type of [`super::Request::Hello`].
+    pub const HELLO: u8 = 128;
+    /// Type of [`super::Request::ReadLevel`].
+    pub const READ_LEVEL: u8 = 129;
+    /// Type of [`super::Request::Digest`].
+    pub const DIGEST: u8 = 130;
+    /// Type of [`super::Request::Databases`].
+    pub const DATABASES: u8 = 131;
+    /// Type of [`super::Request::Checkpoint`].
+    pub const CHECKPOINT: u8 = 132;
+    /// Type of [`super::Request::Status`].
+    pub const STATUS: u8 = 134;
+    /// Type of [`super::Request::RequestId`].
+    pub const REQUEST_ID: u8 = 133;
+    /// Type of [`super::Request::Outcome`].
+    pub const OUTCOME: u8 = 135;
+    /// Type of [`super::Request::Schema`].
+    pub const SCHEMA: u8 = 136;
+    /// Type of [`super::Request::Sessions`].
+    pub const SESSIONS: u8 = 137;
+    /// Type of [`super::Request::EndSession`].
+    pub const END_SESSION: u8 = 138;
+    /// Type of [`super::Request::Batch`].
+    pub const BATCH: u8 = 139;
+    /// Type of [`super::Request::Replace`].
+    pub const REPLACE: u8 = 140;
+}
+
+/// Flag of Hello: the connection may use Open and Query on a node that does not lead.
+pub const HELLO_FOLLOWER_READS: u64 = 1;
+
+/// Flag of Hello: the connection's open transaction is exempt from the time limits. Migrations and
+/// copies of the database need it.
+pub const HELLO_NO_TIME_LIMIT: u64 = 2;
+
+/// Flag of Digest: read and check the pages themselves, not only their stored hashes.
+pub const DIGEST_DEEP: u64 = 1;
+
+/// Statement of a Batch.
+#[derive(Clone, Debug, PartialEq)]
+pub struct BatchStatement {
+    /// SQL text.
+    pub sql: Text,
+    /// Number of rows that the statement must change; `None` allows any number.
+    pub changes: Option<u64>,
+    /// Parameters of the statement.
+    pub params: Params,
+}
+
+/// Encoding of `None` in [`BatchStatement::changes`].
+const ANY_CHANGES: u64 = u64::MAX;
+
+/// Request of a client. Variants from [`Request::Hello`] on are Quire's own.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Request {
+    /// Asks for the leader. Answered by Node.
+    Leader,
+    /// Registers a client. Answered by Welcome.
+    Client {
+        /// Any number.
+        id: u64,
+    },
+    /// Opens a database. Answered by Db.
+    Open {
+        /// Name of the database.
+        name: Text,
+        /// Ignored.
+        flags: u64,
+        /// Ignored.
+        vfs: Text,
+    },
+    /// Prepares a statement. Answered by Stmt.
+    Prepare {
+        /// Database id from Db.
+        database: u64,
+        /// SQL text.
+        sql: Text,
+        /// True when more statements may follow the first; the answer then says where (schema 1).
+        tail: bool,
+    },
+    /// Runs a prepared statement for its effect. Answered by Result.
+    Exec {
+        /// Database id from Db.
+        database: u32,
+        /// Statement id from Stmt.
+        statement: u32,
+        /// Parameters of the statement.
+        params: Params,
+    },
+    /// Runs a prepared statement for its rows. Answered by Rows.
+    Query {
+        /// Database id from Db.
+        database: u32,
+        /// Statement id from Stmt.
+        statement: u32,
+        /// Parameters of the statement.
+        params: Params,
+    },
+    /// Drops a prepared statement. Answered by Empty.
+    Finalize {
+        /// Database id from Db.
+        database: u32,
+        /// Statement id from Stmt.
+        statement: u32,
+    },
+    /// Runs any number of statements for their effect. Answered by Result.
+    ExecSql {
+        /// Database id from Db.
+        database: u64,
+        /// SQL text.
+        sql: Text,
+        /// Parameters of all statements, in order.
+        params: Params,
+    },
+    /// Runs one statement for its rows. Answered by Rows.
+    QuerySql {
+        /// Database id from Db.
+        database: u64,
+        /// SQL text.
+        sql: Text,
+        /// Parameters of the statement.
+        params: Params,
+    },
+    /// Stops the running request. Answered by Empty.
+    Interrupt {
+        /// Database id from Db.
+        database: u64,
+    },
+    /// Message between dqlite's nodes; no client sends it.
+    Connect {
+        /// Id of the sender.
+        id: u64,
+        /// Address of the sender.
+        address: Text,
+    },
+    /// Adds a node as a spare. Answered by Empty.
+    Add {
+        /// Id of the node.
+        id: u64,
+        /// Address of the node.
+        address: Text,
+    },
+    /// Gives a node a role. Answered by Empty.
+    Assign {
+        /// Id of the node.
+        id: u64,
+        /// Number of a [`Role`]. The older layout has none, which means voter.
+        role: Option<u64>,
+    },
+    /// Removes a node. Answered by Empty.
+    Remove {
+        /// Id of the node.
+        id: u64,
+    },
+    /// Copies a database to the client. Answered by Files.
+    Dump {
+        /// Name of the database.
+        name: Text,
+    },
+    /// Lists the nodes. Answered by Nodes.
+    Cluster {
+        /// Format of the answer: 0 for id and address, 1 to add the role.
+        format: u64,
+    },
+    /// Transfers leadership. Answered by Empty.
+    Transfer {
+        /// Id of the new leader; 0 for any voter.
+        id: u64,
+    },
+    /// Describes this node. Answered by Metadata.
+    Describe {
+        /// Always 0.
+        format: u64,
+    },
+    /// Sets this node's weight. Answered by Empty.
+    Weight {
+        /// Weight of the node.
+        weight: u64,
+    },
+    /// Agrees on the version of Quire's own requests. Answered by HelloOk.
+    Hello {
+        /// Version that the client asks for.
+        version: u64,
+        /// Bits [`HELLO_FOLLOWER_READS`] and [`HELLO_EXEMPT`]; unknown bits are ignored.
+        flags: u64,
+    },
+    /// Sets the level of the connection's later reads. Answered by Empty.
+    ReadLevel {
+        /// Number of a [`ReadLevel`](quire_base::ReadLevel).
+        level: u64,
+        /// Greatest age of the data in milliseconds; 0 for no limit.
+        max_staleness_ms: u64,
+    },
+    /// Asks for the digest of a database on this node. Answered by DigestOk.
+    Digest {
+        /// Name of the database.
+        database: Text,
+        /// Bit [`DIGEST_DEEP`]; unknown bits are ignored.
+        flags: u64,
+    },
+    /// Lists the databases. Answered by DatabasesOk.
+    Databases,
+    /// Folds a database's overlay into its base file now. Answered by Empty.
+    Checkpoint {
+        /// Name of the database.
+        database: Text,
+    },
+    /// Asks for this node's view of leader and members. Answered by StatusOk.
+    Status,
+    /// Asks for the state of this node's schema gate. Answered by SchemaOk.
+    Schema,
+    /// Lists the sessions of this node's clients. Answered by SessionsOk.
+    Sessions,
+    /// Ends a session's statement and transaction, else its connection. Answered by SessionEnded.
+    EndSession {
+        /// Session id from SessionsOk.
+        id: u64,
+    },
+    /// Removes a member and lets another one vote instead. Answered by Empty.
+    Replace {
+        /// Id of the member to remove.
+        old: u64,
+        /// Id of the new voter; 0 for the best member that does not vote yet.
+        new: u64,
+    },
+    /// Executes the next statement, or the transaction that it begins, only once. The client may
+    /// repeat it with the same id. Answered by Empty.
+    RequestId {
+        /// Database id from Db.
+        database: u64,
+        /// Request id.
+        id: [u8; 16],
+        /// Milliseconds since the id was first sent; 0 for the first time.
+        age_ms: u64,
+    },
+    /// Sets the data that AlreadyExecuted returns to a repeat of the open transaction. The
+    /// transaction must have a request id. Answered by Empty.
+    Outcome {
+        /// Database id from Db.
+        database: u64,
+        /// Any bytes.
+        outcome: Bytes,
+    },
+    /// Runs statements as one transaction, or as a part of the open one. Answered by Rows: for each
+    /// statement the last insert row id and the number of changed rows.
+    Batch {
+        /// Database id from Db.
+        database: u64,
+        /// Statements in order.
+        statements: Vec<BatchStatement>,
+    },
+}
+
+impl Request {
+    /// Returns the type on the wire.
+    pub fn kind(&self) -> u8 {
+        match self {
+            Request::Leader => kind::LEADER,
+            Request::Client { .. } => kind::CLIENT,
+            Request::Open { .. } => kind::OPEN,
+            Request::Prepare { .. } => kind::PREPARE,
+            Request::Exec { .. } => kind::EXEC,
+            Request::Query { .. } => kind::QUERY,
+            Request::Finalize { .. } => kind::FINALIZE,
+            Request::ExecSql { .. } => kind::EXEC_SQL,
+            Request::QuerySql { .. } => kind::QUERY_SQL,
+            Request::Interrupt { .. } => kind::INTERRUPT,
+            Request::Connect { .. } => kind::CONNECT,
+            Request::Add { .. } => kind::ADD,
+            Request::Assign { .. } => kind::ASSIGN,
+            Request::Remove { .. } => kind::REMOVE,
+            Request::Dump { .. } => kind::DUMP,
+            Request::Cluster { .. } => kind::CLUSTER,
+            Request::Transfer { .. } => kind::TRANSFER,
+            Request::Describe { .. } => kind::DESCRIBE,
+            Request::Weight { .. } => kind::WEIGHT,
+            Request::Hello { .. } => kind::HELLO,
+            Request::ReadLevel { .. } => kind::READ_LEVEL,
+            Request::Digest { .. } => kind::DIGEST,
+            Request::Databases => kind::DATABASES,
+            Request::Checkpoint { .. } => kind::CHECKPOINT,
+            Request::Status => kind::STATUS,
+            Request::Schema => kind::SCHEMA,
+            Request::Sessions => kind::SESSIONS,
+            Request::EndSession { .. } => kind::END_SESSION,
+            Request::Replace { .. } => kind::REPLACE,
+            Request::RequestId { .. } => kind::REQUEST_ID,
+            Request::Outcome { .. } => kind::OUTCOME,
+            Request::Batch { .. } => kind::BATCH,
+        }
+    }
+
+    /// Returns the schema of the layout.
+    pub fn schema(&self) -> u8 {
+        match self {
+            Request::Prepare { tail, .. } => u8::from(*tail),
+            Request::Exec { params, .. }
+            | Request::Query { params, .. }
+            | Request::ExecSql { params, .. }
+            | Request::QuerySql { params, .. } => params.schema(),
+            _ => 0,
+        }
+    }
+
+    /// Reads a request.
+    pub fn decode(frame: &Frame) -> Result<Request, WireError> {
+        let (kind, schema) = (frame.header.kind, frame.header.schema);
+        let two_schemas = match kind {
+            kind::PREPARE | kind::EXEC | kind::QUERY | kind::EXEC_SQL | kind::QUERY_SQL => true,
+            kind::LEADER | kind::CLIENT | kind::OPEN => false,
+            kind::FINALIZE | kind::INTERRUPT..=kind::WEIGHT => false,
+            kind::HELLO..=kind::REPLACE => false,
+            _ => return Err(WireError::UnknownRequest(kind)),
+        };
+        if schema > u8::from(two_schemas) {
+            return Err(WireError::UnknownSchema { kind, schema, two_schemas });
+        }
+        if two_schemas { Request::decode_sql(frame) } else { Request::decode_plain(frame) }
+    }
+
+    /// Reads a request type that has two schemas.
+    fn decode_sql(frame: &Frame) -> Result<Request, WireError> {
+        let (kind, wide) = (frame.header.kind, frame.header.schema == 1);
+        let mut reader = frame.reader();
+        if let kind::EXEC | kind::QUERY = kind {
+            let database = reader.u32("a database id")?;
+            let statement = reader.u32("a statement id")?;
+            let params = Params::get(&frame.body, reader, wide)?;
+            return Ok(match kind {
+                kind::EXEC => Request::Exec { database, statement, params },
+                _ => Request::Query { database, statement, params },
+            });
+        }
+        let database = reader.u64("a database id")?;
+        let sql = Text::from(reader.text("SQL")?);
+        if kind == kind::PREPARE {
+            return Ok(Request::Prepare { database, sql, tail: wide });
+        }
+        let params = Params::get(&frame.body, reader, wide)?;
+        Ok(match kind {
+            kind::EXEC_SQL => Request::ExecSql { database, sql, params },
+            _ => Request::QuerySql { database, sql, params },
+        })
+    }
+
+    /// Reads a request type that has one schema.
+    fn decode_plain(frame: &Frame) -> Result<Request, WireError> {
+        let reader = &mut frame.reader();
+        let text = |reader: &mut Reader<'_>, field| reader.text(field).map(Text::from);
+        Ok(match frame.header.kind {
+            kind::LEADER => Request::Leader,
+            kind::DATABASES => Request::Databases,
+            kind::STATUS => Request::Status,
+            kind::SCHEMA => Request::Schema,
+            kind::SESSIONS => Request::Sessions,
+            kind::END_SESSION => Request::EndSession { id: reader.u64("a session id")? },
+            kind::REPLACE => {
+                Request::Replace { old: reader.u64("a member")?, new: reader.u64("a member")? }
+            }
+            kind::CLIENT => Request::Client { id: reader.u64("a client id")? },
+            kind::OPEN => Request::Open {
+                name: text(reader, "a database name")?,
+                flags: reader.u64("flags")?,
+                vfs: text(reader, "a VFS name")?,
+            },
+            kind::FINALIZE => Request::Finalize {
+                database: reader.u32("a database id")?,
+                statement: reader.u32("a statement id")?,
+            },
+            kind::INTERRUPT => Request::Interrupt { database: reader.u64("a database id")? },
+            kind::CONNECT => Request::Connect {
+                id: reader.u64("a node id")?,
+                address: text(reader, "an address")?,
+            },
+            kind::ADD => {
+                Request::Add { id: reader.u64("a node id")?, address: text(reader, "an address")? }
+            }
+            kind::ASSIGN => {
+                let id = reader.u64("a node id")?;
+                let role = if reader.is_empty() { None } else { Some(reader.u64("a role")?) };
+                Request::Assign { id, role }
+            }
+            kind::REMOVE => Request::Remove { id: reader.u64("a node id")? },
+            kind::DUMP => Request::Dump { name: text(reader, "a database name")? },
+            kind::CLUSTER => Request::Cluster { format: reader.u64("a format")? },
+            kind::TRANSFER => Request::Transfer { id: reader.u64("a node id")? },
+            kind::DESCRIBE => Request::Describe { format: reader.u64("a format")? },
+            kind::WEIGHT => Request::Weight { weight: reader.u64("a weight")? },
+            kind::HELLO => {
+                Request::Hello { version: reader.u64("a version")?, flags: reader.u64("flags")? }
+            }
+            kind::READ_LEVEL => Request::ReadLevel {
+                level: reader.u64("a read level")?,
+                max_staleness_ms: reader.u64("a staleness")?,
+            },
+            kind::DIGEST => Request::Digest {
+                database: text(reader, "a database name")?,
+                flags: reader.u64("flags")?,
+            },
+            kind::CHECKPOINT => Request::Checkpoint { database: text(reader, "a database name")? },
+            kind::REQUEST_ID => Request::RequestId {
+                database: reader.u64("a database id")?,
+                id: reader.array("a request id")?,
+                age_ms: reader.u64("an age")?,
+            },
+            kind::OUTCOME => Request::Outcome {
+                database: reader.u64("a database id")?,
+                outcome: frame.body.slice_ref(reader.blob("an outcome")?),
+            },
+            kind::BATCH => Request::Batch {
+                database: reader.u64("a database id")?,
+                statements: read_statements(&frame.body, reader)?,
+            },
+            kind => return Err(WireError::UnknownRequest(kind)),
+        })
+    }
+
+    /// Appends the request as a frame. On error nothing is appended.
+    pub fn encode(&self, out: &mut BytesMut) -> Result<(), WireError> {
+        let start = frame::open(out);
+        if let Err(error) = self.put(out) {
+            out.truncate(start);
+            return Err(error);
+        }
+        frame::close(out, start, self.kind(), self.schema())
+    }
+
+    fn put(&self, out: &mut BytesMut) -> Result<(), WireError> {
+        match self {
+            Request::Leader
+            | Request::Databases
+            | Request::Status
+            | Request::Schema
+            | Request::Sessions => out.put_u64_le(0),
+            Request::Client { id }
+            | Request::Remove { id }
+            | Request::Transfer { id }
+            | Request::EndSession { id }
+            | Request::Interrupt { database: id }
+            | Request::Cluster { format: id }
+            | Request::Describe { format: id }
+            | Request::Weight { weight: id } => out.put_u64_le(*id),
+            Request::Open { name, flags, vfs } => {
+                put_text(out, name.as_bytes());
+                out.put_u64_le(*flags);
+                put_text(out, vfs.as_bytes());
+            }
+            Request::Prepare { database, sql, .. } => {
+                out.put_u64_le(*database);
+                put_text(out, sql.as_bytes());
+            }
+            Request::Exec { database, statement, params }
+            | Request::Query { database, statement, params } => {
+                out.put_u32_le(*database);
+                out.put_u32_le(*statement);
+                params.put(out)?;
+            }
+            Request::Finalize { database, statement } => {
+                out.put_u32_le(*database);
+                out.put_u32_le(*statement);
+            }
+            Request::ExecSql { database, sql, params }
+            | Request::QuerySql { database, sql, params } => {
+                out.put_u64_le(*database);
+                put_text(out, sql.as_bytes());
+                params.put(out)?;
+            }
+            Request::Connect { id, address } | Request::Add { id, address } => {
+                out.put_u64_le(*id);
+                put_text(out, address.as_bytes());
+            }
+            Request::Assign { id, role } => {
+                out.put_u64_le(*id);
+                if let Some(role) = role {
+                    out.put_u64_le(*role);
+                }
+            }
+            Request::Dump { name } => put_text(out, name.as_bytes()),
+            Request::Replace { old: a, new: b }
+            | Request::Hello { version: a, flags: b }
+            | Request::ReadLevel { level: a, max_staleness_ms: b } => {
+                out.put_u64_le(*a);
+                out.put_u64_le(*b);
+            }
+            Request::Digest { database, flags } => {
+                put_text(out, database.as_bytes());
+                out.put_u64_le(*flags);
+            }
+            Request::Checkpoint { database } => put_text(out, database.as_bytes()),
+            Request::RequestId { database, id, age_ms } => {
+                out.put_u64_le(*database);
+                out.put_slice(id);
+                out.put_u64_le(*age_ms);
+            }
+            Request::Outcome { database, outcome } => {
+                out.put_u64_le(*database);
+                put_blob(out, outcome);
+            }
+            Request::Batch { database, statements } => {
+                out.put_u64_le(*database);
+                out.put_u64_le(len_u64(statements.len()));
+                for BatchStatement { sql, changes, params } in statements {
+                    put_text(out, sql.as_bytes());
+                    out.put_u64_le(changes.unwrap_or(ANY_CHANGES));
+                    params.put_sized(out)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns an upper bound of the bytes that [`Request::encode`] appends. With it a client
+    /// refuses a request that is too long before copying any byte.
+    pub fn encoded_bytes_max(&self) -> u64 {
+        const FIXED: u64 = 64;
+        let text = |text: &Text| len_u64(text.as_bytes().len());
+        FIXED.saturating_add(match self {
+            Request::Exec { params, .. } | Request::Query { params, .. } => {
+                params.encoded_bytes_max()
+            }
+            Request::ExecSql { sql, params, .. } | Request::QuerySql { sql, params, .. } => {
+                text(sql).saturating_add(params.encoded_bytes_max())
+            }
+            Request::Prepare { sql, .. } => text(sql),
+            Request::Outcome { outcome, .. } => len_u64(outcome.len()),
+            Request::Batch { statements, .. } => statements.iter().fold(0, |bytes, statement| {
+                let params = statement.params.encoded_bytes_max();
+                bytes.saturating_add(text(&statement.sql)).saturating_add(params + FIXED)
+            }),
+            Request::Open { name, vfs, .. } => text(name).saturating_add(text(vfs)),
+            Request::Add { address: name, .. }
+            | Request::Connect { address: name, .. }
+            | Request::Dump { name }
+            | Request::Digest { database: name, .. }
+            | Request::Checkpoint { database: name } => text(name),
+            _ => 0,
+        })
+    }
+}
+
+fn read_statements(
+    body: &Bytes,
+    reader: &mut Reader<'_>,
+) -> Result<Vec<BatchStatement>, WireError> {
+    let count = reader.u64("a count of statements")?;
+    let mut statements = Vec::new();
+    for _ in 0..count {
+        let sql = reader.text("SQL")?.into();
+        let changes = Some(reader.u64("a count of rows")?).filter(|rows| *rows != ANY_CHANGES);
+        let params = Reader::new(reader.blob("parameters")?);
+        statements.push(BatchStatement { sql, changes, params: Params::get(body, params, true)? });
+    }
+    Ok(statements)
+}

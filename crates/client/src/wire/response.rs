@@ -1,0 +1,557 @@
+//! Responses of servers. Types 0 to 10 are dqlite's, types from 128 on are Quire's own.
+//!
+//! Two layouts depend on the request. Node has no id after the legacy handshake. Nodes has roles
+//! only if the request asked for format 1. The reader passes the expected layouts as a [`Dialect`].
+//!
+//! *Invariant*: the body of a Failure is its code and then its text.
+
+use bytes::{BufMut, Bytes, BytesMut};
+
+use super::error::{Answer, WireError};
+use super::field::{Reader, len_u64, padding, put_blob, put_text};
+use super::files::put_file_head;
+use super::frame::{self, Frame};
+use super::schema::{self, SchemaStatus};
+use super::sessions::{self, Sessions};
+use crate::value::Text;
+
+/// Response types.
+pub mod kind {
+    /// Type of [`super::Response::Failure`].
+    pub const FAILURE: u8 = 0;
+    /// Type of [`super::Response::Node`].
+    pub const NODE: u8 = 1;
+    /// Type of [`super::Response::Welcome`].
+    pub const WELCOME: u8 = 2;
+    /// Type of [`super::Response::Nodes`].
+    pub const NODES: u8 = 3;
+    /// Type of [`super::Response::Db`].
+    pub const DB: u8 = 4;
+    /// Type of [`super::Response::Stmt`].
+    pub const STMT: u8 = 5;
+    /// Type of [`super::Response::Result`].
+    pub const RESULT: u8 = 6;
+    /// Type of [`super::Response::Rows`].
+    pub const ROWS: u8 = 7;
+    /// Type of [`super::Response::Empty`].
+    pub const EMPTY: u8 = 8;
+    /// Type of [`super::Response::Files`].
+    pub const FILES: u8 = 9;
+    /// Type of [`super::Response::Metadata`].
+    pub const METADATA: u8 = 10;
+    /// Type of [`super::Response::HelloOk`].
+    pub const HELLO_OK: u8 = 128;
+    /// Type of [`super::Response::DigestOk`].
+    pub const DIGEST_OK: u8 = 130;
+    /// Type of [`super::Response::DatabasesOk`].
+    pub const DATABASES_OK: u8 = 131;
+    /// Type of [`super::Response::StatusOk`].
+    pub const STATUS_OK: u8 = 134;
+    /// Type of [`super::Response::SchemaOk`].
+    pub const SCHEMA_OK: u8 = 136;
+    /// Type of [`super::Response::SessionsOk`].
+    pub const SESSIONS_OK: u8 = 137;
+    /// Type of [`super::Response::SessionEnded`].
+    pub const SESSION_ENDED: u8 = 138;
+    /// Type of [`super::Response::AlreadyExecuted`].
+    pub const ALREADY_EXECUTED: u8 = 133;
+}
+
+/// State of a copy in DigestOk: healthy.
+pub const DIGEST_HEALTHY: u64 = 0;
+/// State of a copy in DigestOk: damaged, so that it serves no client.
+pub const DIGEST_DAMAGED: u64 = 1;
+
+/// Layouts that the reader expects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Dialect {
+    /// True after the legacy handshake: Node then has no id.
+    pub legacy: bool,
+    /// True after Cluster with format 1: Nodes then has roles.
+    pub roles: bool,
+}
+
+impl Default for Dialect {
+    fn default() -> Dialect {
+        Dialect { legacy: false, roles: true }
+    }
+}
+
+/// Node in an answer to Cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeInfo {
+    /// Id of the node.
+    pub id: u64,
+    /// Address where the node listens.
+    pub address: Text,
+    /// Number of a [`quire_base::Role`], in format 1.
+    pub role: Option<u64>,
+}
+
+/// File in an answer to Dump.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct File {
+    /// Name of the file.
+    pub name: Text,
+    /// Bytes of the file; their number is a multiple of 8.
+    pub content: Bytes,
+}
+
+/// Digest of one member's copy of a database, in DigestOk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Digest {
+    /// Member that answers.
+    pub member: u64,
+    /// Id of the database.
+    pub database: u64,
+    /// Version to which the digest belongs.
+    pub version: u64,
+    /// Index of the last applied log entry.
+    pub log_index: u64,
+    /// Digest, low word first.
+    pub digest: [u64; 2],
+    /// Number of pages in the database.
+    pub pages: u64,
+    /// State [`DIGEST_HEALTHY`] or [`DIGEST_DAMAGED`].
+    pub state: u64,
+}
+
+/// Time since an event that never happened, in StatusOk.
+pub const NEVER_MS: u64 = u64::MAX;
+
+/// Number that the answering node does not know, in StatusOk.
+pub const UNKNOWN: u64 = u64::MAX;
+
+/// State of one member, in StatusOk.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StatusMember {
+    /// Id of the member.
+    pub id: u64,
+    /// Address of the member.
+    pub address: Text,
+    /// Number of the member's [`quire_base::Role`].
+    pub role: u64,
+    /// Milliseconds since the member last answered the reporting node. The value is 0 for that node
+    /// itself, and [`NEVER_MS`] without any answer.
+    pub answered_ms: u64,
+    /// Error of the last contact; empty if the member answered or was never asked.
+    pub last_error: Text,
+    /// Log entries that the member lacks; [`UNKNOWN`] unless the leader answers.
+    pub missing_entries: u64,
+    /// Bytes that the member's disk can still take; [`UNKNOWN`] unless the leader answers.
+    pub room_bytes: u64,
+}
+
+/// State of leader and members as one node knows it, in StatusOk.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Status {
+    /// Node that answers.
+    pub node: u64,
+    /// Current term of the node.
+    pub term: u64,
+    /// Last known leader; 0 for none.
+    pub leader: u64,
+    /// Milliseconds since the node last heard of that leader; 0 if it leads, or [`NEVER_MS`].
+    pub heard_ms: u64,
+    /// Members of the cluster.
+    pub members: Vec<StatusMember>,
+    /// Reason why there is no leader, as a sentence; empty if there is one.
+    pub why: Text,
+    /// Other reason why the node does not serve, as a sentence; or empty.
+    pub wrong: Text,
+}
+
+/// Answer of a server. Variants from [`Response::HelloOk`] on are Quire's own.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Response {
+    /// Failure of a request.
+    Failure {
+        /// Code of SQLite, or one of [`super::code`].
+        code: u64,
+        /// Text of SQLite, or one of [`super::code`].
+        message: Text,
+    },
+    /// Answer to Leader. Without a known leader the id is 0 and the address is empty.
+    Node {
+        /// Id of the leader.
+        id: u64,
+        /// Address of the leader, exactly as clients dial it.
+        address: Text,
+    },
+    /// Answer to Leader after the legacy handshake.
+    NodeLegacy {
+        /// Address of the leader.
+        address: Text,
+    },
+    /// Answer to Client.
+    Welcome {
+        /// Timeout that no server enforces; dqlite sends 15000.
+        heartbeat_timeout_ms: u64,
+    },
+    /// Answer to Cluster.
+    Nodes {
+        /// Nodes, all with a role or all without.
+        nodes: Vec<NodeInfo>,
+    },
+    /// Answer to Open.
+    Db {
+        /// Database id, always 0.
+        id: u32,
+    },
+    /// Answer to Prepare.
+    Stmt {
+        /// Id of the database.
+        database: u32,
+        /// Id of the statement on this connection.
+        statement: u32,
+        /// Highest parameter number.
+        params: u64,
+        /// Offset of the next statement, if the request asked for it (schema 1).
+        tail: Option<u64>,
+    },
+    /// Answer to Exec and ExecSql.
+    Result {
+        /// Last insert row id of the connection.
+        last_insert_id: i64,
+        /// Rows changed by the last statement that changes rows.
+        rows_affected: u64,
+    },
+    /// Encoded rows, read with [`super::RowsDecoder`] and written with [`super::RowsEncoder`].
+    Rows(Bytes),
+    /// Success without a result.
+    Empty,
+    /// Answer to Dump. Large answers are written and read piece by piece: [`super::files`].
+    Files {
+        /// Files of the database.
+        files: Vec<File>,
+    },
+    /// Answer to Describe.
+    Metadata {
+        /// Failure domain of the node.
+        failure_domain: u64,
+        /// Weight of the node.
+        weight: u64,
+    },
+    /// Answer to Hello.
+    HelloOk {
+        /// Version of Quire's own requests on this connection.
+        version: u64,
+        /// Node that answers.
+        node: u64,
+    },
+    /// Answer to Digest.
+    DigestOk(Digest),
+    /// Answer to Databases.
+    DatabasesOk {
+        /// Names of the databases.
+        names: Vec<Text>,
+    },
+    /// Answer to Status.
+    StatusOk(Status),
+    /// Answer to Schema.
+    SchemaOk(SchemaStatus),
+    /// Answer to Sessions.
+    SessionsOk(Sessions),
+    /// Answer to EndSession.
+    SessionEnded {
+        /// Result, such as [`sessions::ENDED_TRANSACTION`].
+        what: u64,
+    },
+    /// Answer to BEGIN with the request id of a committed transaction. No transaction was begun.
+    AlreadyExecuted {
+        /// Last insert row id after the earlier commit.
+        last_insert_id: i64,
+        /// Rows changed by the last statement of the transaction that changed rows.
+        rows_affected: u64,
+        /// Bytes that the client set with Outcome.
+        outcome: Bytes,
+    },
+}
+
+impl Response {
+    /// Creates a Failure.
+    pub fn failure(code: u64, message: &str) -> Response {
+        Response::Failure { code, message: message.into() }
+    }
+
+    /// Creates the Failure for an [`Answer`]; `None` if the server closes the connection instead.
+    pub fn for_answer(answer: Answer) -> Option<Response> {
+        match answer {
+            Answer::Close => None,
+            Answer::Failure { code, text } => Some(Response::failure(code, text)),
+        }
+    }
+
+    /// Returns the type on the wire.
+    pub fn kind(&self) -> u8 {
+        match self {
+            Response::Failure { .. } => kind::FAILURE,
+            Response::Node { .. } | Response::NodeLegacy { .. } => kind::NODE,
+            Response::Welcome { .. } => kind::WELCOME,
+            Response::Nodes { .. } => kind::NODES,
+            Response::Db { .. } => kind::DB,
+            Response::Stmt { .. } => kind::STMT,
+            Response::Result { .. } => kind::RESULT,
+            Response::Rows(_) => kind::ROWS,
+            Response::Empty => kind::EMPTY,
+            Response::Files { .. } => kind::FILES,
+            Response::Metadata { .. } => kind::METADATA,
+            Response::HelloOk { .. } => kind::HELLO_OK,
+            Response::DigestOk(_) => kind::DIGEST_OK,
+            Response::DatabasesOk { .. } => kind::DATABASES_OK,
+            Response::StatusOk(_) => kind::STATUS_OK,
+            Response::SchemaOk(_) => kind::SCHEMA_OK,
+            Response::SessionsOk(_) => kind::SESSIONS_OK,
+            Response::SessionEnded { .. } => kind::SESSION_ENDED,
+            Response::AlreadyExecuted { .. } => kind::ALREADY_EXECUTED,
+        }
+    }
+
+    /// Returns the schema of the layout: 1 for Stmt with a tail, else 0.
+    pub fn schema(&self) -> u8 {
+        u8::from(matches!(self, Response::Stmt { tail: Some(_), .. }))
+    }
+
+    /// Reads a response with the current layouts.
+    pub fn decode(frame: &Frame) -> Result<Response, WireError> {
+        Response::decode_as(frame, Dialect::default())
+    }
+
+    /// Reads a response with the layouts of `dialect`.
+    pub fn decode_as(frame: &Frame, dialect: Dialect) -> Result<Response, WireError> {
+        let (kind, schema) = (frame.header.kind, frame.header.schema);
+        if schema > u8::from(kind == kind::STMT) {
+            return Err(WireError::Malformed("schema of a response"));
+        }
+        let reader = &mut frame.reader();
+        Ok(match kind {
+            kind::FAILURE => Response::Failure {
+                code: reader.u64("a code")?,
+                message: reader.text("a message")?.into(),
+            },
+            kind::NODE if dialect.legacy => {
+                Response::NodeLegacy { address: reader.text("an address")?.into() }
+            }
+            kind::NODE => Response::Node {
+                id: reader.u64("a node id")?,
+                address: reader.text("an address")?.into(),
+            },
+            kind::WELCOME => Response::Welcome { heartbeat_timeout_ms: reader.u64("a timeout")? },
+            kind::NODES => Response::Nodes { nodes: read_nodes(reader, dialect.roles)? },
+            kind::DB => Response::Db { id: reader.u32("a database id")? },
+            kind::STMT => Response::Stmt {
+                database: reader.u32("a database id")?,
+                statement: reader.u32("a statement id")?,
+                params: reader.u64("a count of parameters")?,
+                tail: if schema == 1 { Some(reader.u64("a tail")?) } else { None },
+            },
+            kind::RESULT => Response::Result {
+                last_insert_id: reader.i64("a row id")?,
+                rows_affected: reader.u64("a count of rows")?,
+            },
+            kind::ROWS => Response::Rows(frame.body.clone()),
+            kind::EMPTY => Response::Empty,
+            kind::FILES => Response::Files { files: read_files(&frame.body, reader)? },
+            kind::METADATA => Response::Metadata {
+                failure_domain: reader.u64("a failure domain")?,
+                weight: reader.u64("a weight")?,
+            },
+            kind::HELLO_OK => Response::HelloOk {
+                version: reader.u64("a version")?,
+                node: reader.u64("a node id")?,
+            },
+            kind::DIGEST_OK => Response::DigestOk(read_digest(reader)?),
+            kind::DATABASES_OK => Response::DatabasesOk { names: read_names(reader)? },
+            kind::STATUS_OK => Response::StatusOk(read_status(reader)?),
+            kind::SCHEMA_OK => Response::SchemaOk(schema::read(reader)?),
+            kind::SESSIONS_OK => Response::SessionsOk(sessions::read(reader)?),
+            kind::SESSION_ENDED => Response::SessionEnded { what: reader.u64("a result")? },
+            kind::ALREADY_EXECUTED => Response::AlreadyExecuted {
+                last_insert_id: reader.i64("a row id")?,
+                rows_affected: reader.u64("a count of rows")?,
+                outcome: frame.body.slice_ref(reader.blob("an outcome")?),
+            },
+            kind => return Err(WireError::UnknownResponse(kind)),
+        })
+    }
+
+    /// Appends the response as a frame. On error nothing is appended.
+    pub fn encode(&self, out: &mut BytesMut) -> Result<(), WireError> {
+        let start = frame::open(out);
+        self.put(out);
+        frame::close(out, start, self.kind(), self.schema())
+    }
+
+    fn put(&self, out: &mut BytesMut) {
+        match self {
+            Response::Failure { code: number, message: text }
+            | Response::Node { id: number, address: text } => {
+                out.put_u64_le(*number);
+                put_text(out, text.as_bytes());
+            }
+            Response::NodeLegacy { address } => put_text(out, address.as_bytes()),
+            Response::Welcome { heartbeat_timeout_ms: number }
+            | Response::SessionEnded { what: number } => out.put_u64_le(*number),
+            Response::Nodes { nodes } => put_nodes(out, nodes),
+            Response::Db { id } => out.put_u64_le(u64::from(*id)),
+            Response::Stmt { database, statement, params, tail } => {
+                out.put_u32_le(*database);
+                out.put_u32_le(*statement);
+                out.put_u64_le(*params);
+                if let Some(tail) = tail {
+                    out.put_u64_le(*tail);
+                }
+            }
+            Response::Result { last_insert_id, rows_affected } => {
+                out.put_i64_le(*last_insert_id);
+                out.put_u64_le(*rows_affected);
+            }
+            Response::Rows(body) => out.put_slice(body),
+            Response::Empty => out.put_u64_le(0),
+            Response::Files { files } => put_files(out, files),
+            Response::Metadata { failure_domain: a, weight: b }
+            | Response::HelloOk { version: a, node: b } => {
+                out.put_u64_le(*a);
+                out.put_u64_le(*b);
+            }
+            Response::DigestOk(digest) => put_digest(out, digest),
+            Response::DatabasesOk { names } => {
+                out.put_u64_le(len_u64(names.len()));
+                names.iter().for_each(|name| put_text(out, name.as_bytes()));
+            }
+            Response::StatusOk(status) => put_status(out, status),
+            Response::SchemaOk(status) => schema::put(out, status),
+            Response::SessionsOk(told) => sessions::encode_sessions(out, told),
+            Response::AlreadyExecuted { last_insert_id, rows_affected, outcome } => {
+                out.put_i64_le(*last_insert_id);
+                out.put_u64_le(*rows_affected);
+                put_blob(out, outcome);
+            }
+        }
+    }
+}
+
+fn put_nodes(out: &mut BytesMut, nodes: &[NodeInfo]) {
+    out.put_u64_le(len_u64(nodes.len()));
+    for node in nodes {
+        out.put_u64_le(node.id);
+        put_text(out, node.address.as_bytes());
+        if let Some(role) = node.role {
+            out.put_u64_le(role);
+        }
+    }
+}
+
+fn read_nodes(reader: &mut Reader<'_>, roles: bool) -> Result<Vec<NodeInfo>, WireError> {
+    let count = reader.u64("a count of nodes")?;
+    let mut nodes = Vec::new();
+    for _ in 0..count {
+        nodes.push(NodeInfo {
+            id: reader.u64("a node id")?,
+            address: reader.text("an address")?.into(),
+            role: if roles { Some(reader.u64("a role")?) } else { None },
+        });
+    }
+    Ok(nodes)
+}
+
+fn read_names(reader: &mut Reader<'_>) -> Result<Vec<Text>, WireError> {
+    let count = reader.u64("a count of databases")?;
+    let mut names = Vec::new();
+    for _ in 0..count {
+        names.push(reader.text("a database name")?.into());
+    }
+    Ok(names)
+}
+
+fn put_status(out: &mut BytesMut, status: &Status) {
+    let Status { node, term, leader, heard_ms, members, why, wrong } = status;
+    for word in [node, term, leader, heard_ms, &len_u64(members.len())] {
+        out.put_u64_le(*word);
+    }
+    for member in members {
+        out.put_u64_le(member.id);
+        put_text(out, member.address.as_bytes());
+        out.put_u64_le(member.role);
+        out.put_u64_le(member.answered_ms);
+        put_text(out, member.last_error.as_bytes());
+    }
+    put_text(out, why.as_bytes());
+    // Earlier builds do not read beyond `why`.
+    put_text(out, wrong.as_bytes());
+    for member in members {
+        out.put_u64_le(member.missing_entries);
+        out.put_u64_le(member.room_bytes);
+    }
+}
+
+fn read_status(reader: &mut Reader<'_>) -> Result<Status, WireError> {
+    let mut status = Status {
+        node: reader.u64("a node id")?,
+        term: reader.u64("a term")?,
+        leader: reader.u64("a node id")?,
+        heard_ms: reader.u64("a time")?,
+        ..Status::default()
+    };
+    for _ in 0..reader.u64("a count of members")? {
+        status.members.push(StatusMember {
+            id: reader.u64("a node id")?,
+            address: reader.text("an address")?.into(),
+            role: reader.u64("a role")?,
+            answered_ms: reader.u64("a time")?,
+            last_error: reader.text("a text")?.into(),
+            missing_entries: UNKNOWN,
+            room_bytes: UNKNOWN,
+        });
+    }
+    status.why = reader.text("a text")?.into();
+    if reader.is_empty() {
+        return Ok(status);
+    }
+    status.wrong = reader.text("a text")?.into();
+    for member in &mut status.members {
+        member.missing_entries = reader.u64("a count of entries")?;
+        member.room_bytes = reader.u64("a count of bytes")?;
+    }
+    Ok(status)
+}
+
+fn put_files(out: &mut BytesMut, files: &[File]) {
+    out.put_u64_le(len_u64(files.len()));
+    for file in files {
+        put_file_head(out, file.name.as_bytes(), len_u64(file.content.len()));
+        out.put_slice(&file.content);
+        // Padding keeps the frame valid if the content breaks the rule of whole words.
+        out.put_bytes(0, padding(file.content.len()));
+    }
+}
+
+fn read_files(body: &Bytes, reader: &mut Reader<'_>) -> Result<Vec<File>, WireError> {
+    let count = reader.u64("a count of files")?;
+    let mut files = Vec::new();
+    for _ in 0..count {
+        let name = reader.text("a file name")?.into();
+        let content = body.slice_ref(reader.blob("a file")?);
+        files.push(File { name, content });
+    }
+    Ok(files)
+}
+
+fn put_digest(out: &mut BytesMut, digest: &Digest) {
+    let Digest { member, database, version, log_index, digest: [low, high], pages, state } = digest;
+    for word in [member, database, version, log_index, low, high, pages, state] {
+        out.put_u64_le(*word);
+    }
+}
+
+fn read_digest(reader: &mut Reader<'_>) -> Result<Digest, WireError> {
+    Ok(Digest {
+        member: reader.u64("a member id")?,
+        database: reader.u64("a database id")?,
+        version: reader.u64("a version")?,
+        log_index: reader.u64("a log index")?,
+        digest: [reader.u64("a digest")?, reader.u64("a digest")?],
+        pages: reader.u64("a count of pages")?,
+        state: reader.u64("a state")?,
+    })
+}

@@ -1,0 +1,232 @@
+//! Rows messages: the column count and names, then rows, then a marker word. The marker tells
+//! whether another message follows. A row is its type codes, four bits each, padded to whole words,
+//! and then its values.
+//!
+//! [`RowsEncoder`] writes values from SQLite's memory directly into the connection's buffer.
+//! [`RowsDecoder`] returns borrowed values. Neither allocates per value or per row. Clients rely on
+//! two things: every message repeats the names, and every message but the last has a row.
+//!
+//! *Invariant*: from [`RowsEncoder::begin`] to [`RowsEncoder::finish`] the buffer ends with an
+//! unfinished message, which only the encoder may change. [`RowsEncoder::abandon`] removes that
+//! message, so that a Failure can replace it.
+
+use bytes::{BufMut, BytesMut};
+
+use super::code;
+use super::error::{Answer, WireError};
+use super::field::{Reader, WORD, len_u64, padding, put_text};
+use super::frame;
+use super::response::kind;
+use crate::value::ValueRef;
+
+/// Marker of the last message.
+const DONE: u64 = u64::MAX;
+/// Marker of a message that another one follows.
+const PART: u64 = 0xEEEE_EEEE_EEEE_EEEE;
+
+/// End of a Rows message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum End {
+    /// The result ends here.
+    Done,
+    /// Another Rows message follows.
+    Part,
+}
+
+impl End {
+    /// Reads the end of a message's body without reading its rows.
+    pub fn of(body: &[u8]) -> Result<End, WireError> {
+        match body.last_chunk().map(|word| u64::from_le_bytes(*word)) {
+            Some(DONE) => Ok(End::Done),
+            Some(PART) => Ok(End::Part),
+            _ => Err(WireError::Malformed("end of rows")),
+        }
+    }
+}
+
+/// State of a message after a row was added.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Batch {
+    /// The message takes more rows.
+    More,
+    /// The message is full: finish it with [`End::Part`] and begin the next one.
+    Full,
+}
+
+/// Writes the Rows messages of one result.
+#[derive(Clone, Debug)]
+pub struct RowsEncoder {
+    /// Encoded column count and names.
+    head: Vec<u8>,
+    columns: usize,
+    batch_bytes: usize,
+    message_bytes_max: usize,
+    /// Offset of the unfinished message.
+    start: usize,
+    rows: usize,
+}
+
+impl RowsEncoder {
+    /// Default size in bytes at which a message is full.
+    pub const BATCH_BYTES: usize = 64 << 10;
+
+    /// Creates an encoder for a result with these columns.
+    pub fn new<'a>(names: impl IntoIterator<Item = &'a [u8]>) -> RowsEncoder {
+        let mut head = BytesMut::new();
+        head.put_u64_le(0);
+        let mut columns = 0;
+        for name in names {
+            put_text(&mut head, name);
+            columns += 1;
+        }
+        if let Some(count) = head.first_chunk_mut() {
+            *count = len_u64(columns).to_le_bytes();
+        }
+        RowsEncoder {
+            head: head.to_vec(),
+            columns,
+            batch_bytes: RowsEncoder::BATCH_BYTES,
+            message_bytes_max: quire_base::limits::FRAME_BYTES_MAX,
+            start: 0,
+            rows: 0,
+        }
+    }
+
+    /// Sets the size at which a message is full, and the size that it must never exceed. The
+    /// difference limits the size of a row.
+    pub fn with_limits(mut self, batch_bytes: usize, message_bytes_max: usize) -> RowsEncoder {
+        self.batch_bytes = batch_bytes;
+        self.message_bytes_max = message_bytes_max;
+        self
+    }
+
+    /// Returns the number of columns.
+    pub fn columns(&self) -> usize {
+        self.columns
+    }
+
+    /// Returns the number of rows in the unfinished message.
+    pub fn rows(&self) -> usize {
+        self.rows
+    }
+
+    /// Begins a message at the end of `out`.
+    pub fn begin(&mut self, out: &mut BytesMut) {
+        self.start = frame::open(out);
+        self.rows = 0;
+        out.put_slice(&self.head);
+    }
+
+    /// Appends a row with one value for each column. A large row may exceed the size at which a
+    /// message is full. [`WireError::TooLong`] refuses a row that would not fit into an almost full
+    /// message, even when it comes first. After an error the message is unchanged.
+    pub fn row(&mut self, out: &mut BytesMut, values: &[ValueRef<'_>]) -> Result<Batch, WireError> {
+        if values.len() != self.columns || self.columns == 0 {
+            return Err(WireError::Malformed("number of values in a row"));
+        }
+        let begin = out.len();
+        let codes = values.len().div_ceil(2);
+        let room = values
+            .iter()
+            .map(|value| value.put_bytes_max())
+            .fold(codes + padding(codes), usize::saturating_add);
+        let around = self.head.len().saturating_add(self.batch_bytes).saturating_add(2 * WORD);
+        let bytes = room.saturating_add(around);
+        if bytes > self.message_bytes_max {
+            let (bytes, bytes_max) = (len_u64(bytes), len_u64(self.message_bytes_max));
+            return Err(WireError::TooLong { bytes, bytes_max });
+        }
+        out.reserve(room);
+        for pair in values.chunks(2) {
+            let code = |value: Option<&ValueRef<'_>>| value.map_or(0, |value| value.code());
+            out.put_u8(code(pair.first()) | code(pair.get(1)) << 4);
+        }
+        out.put_bytes(0, padding(codes));
+        for value in values {
+            value.put(out);
+        }
+        debug_assert!(out.len() - begin <= room);
+        self.rows += 1;
+        let full = out.len().saturating_sub(self.start) >= self.batch_bytes;
+        Ok(if full { Batch::Full } else { Batch::More })
+    }
+
+    /// Ends the message. [`End::Part`] needs at least one row in the message.
+    pub fn finish(&mut self, out: &mut BytesMut, end: End) -> Result<(), WireError> {
+        if end == End::Part && self.rows == 0 {
+            return Err(WireError::Malformed("part without rows"));
+        }
+        out.put_u64_le(if end == End::Done { DONE } else { PART });
+        frame::close(out, self.start, kind::ROWS, 0)
+    }
+
+    /// Removes the unfinished message.
+    pub fn abandon(&mut self, out: &mut BytesMut) {
+        out.truncate(self.start);
+        self.rows = 0;
+    }
+
+    /// Returns the server's answer to a row that is too long.
+    pub fn too_long_answer() -> Answer {
+        Answer::Failure { code: code::TOOBIG, text: code::TOO_BIG_TEXT }
+    }
+}
+
+/// Result of [`RowsDecoder::next_row`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// A row was read.
+    Row,
+    /// The message has ended.
+    End(End),
+}
+
+/// Reads one Rows message.
+#[derive(Clone, Debug)]
+pub struct RowsDecoder<'a> {
+    names: Vec<&'a [u8]>,
+    reader: Reader<'a>,
+}
+
+impl<'a> RowsDecoder<'a> {
+    /// Reads the column names from a message's body.
+    pub fn new(body: &'a [u8]) -> Result<RowsDecoder<'a>, WireError> {
+        let mut reader = Reader::new(body);
+        let count = reader.u64("a count of columns")?;
+        let mut names = Vec::new();
+        for _ in 0..count {
+            names.push(reader.text("a column name")?);
+        }
+        Ok(RowsDecoder { names, reader })
+    }
+
+    /// Returns the column names.
+    pub fn names(&self) -> &[&'a [u8]] {
+        &self.names
+    }
+
+    /// Returns the number of unread bytes.
+    pub fn rest_bytes(&self) -> usize {
+        self.reader.rest().len()
+    }
+
+    /// Reads the next row into `row` and replaces its content.
+    pub fn next_row(&mut self, row: &mut Vec<ValueRef<'a>>) -> Result<Step, WireError> {
+        row.clear();
+        match self.reader.peek() {
+            Some(DONE) => return Ok(Step::End(End::Done)),
+            Some(PART) => return Ok(Step::End(End::Part)),
+            Some(_) if !self.names.is_empty() => {}
+            Some(_) => return Err(WireError::Malformed("row without columns")),
+            None => return Err(WireError::Truncated("a row")),
+        }
+        let columns = self.names.len();
+        let codes = self.reader.padded(columns.div_ceil(2), 0, "the types of a row")?;
+        let codes = codes.iter().flat_map(|pair| [pair & 0x0F, pair >> 4]).take(columns);
+        row.reserve(columns);
+        for code in codes {
+            row.push(ValueRef::get(code, &mut self.reader)?);
+        }
+        Ok(Step::Row)
+    }
+}

@@ -1,0 +1,323 @@
+//! Encoding of values: their type codes, and the parameters of a request ([`Params`]).
+//!
+//! A parameter is decoded when a statement asks for it. So a bad value is an error of that
+//! statement ([`BadParameter`]), not of the frame. The type codes belong to the frame, which is
+//! malformed if it cuts them short.
+//!
+//! *Invariant*: a text may be any bytes and need not be UTF-8, as in SQLite.
+
+use bytes::{BufMut, Bytes, BytesMut};
+
+use super::code;
+use super::error::{Answer, WireError};
+use super::field::{Reader, WORD, len_u64, padding, put_blob, put_text};
+use crate::value::{Value, ValueRef};
+use quire_base::Fate;
+
+pub(super) const INTEGER: u8 = 1;
+pub(super) const FLOAT: u8 = 2;
+pub(super) const TEXT: u8 = 3;
+pub(super) const BLOB: u8 = 4;
+pub(super) const NULL: u8 = 5;
+pub(super) const UNIXTIME: u8 = 9;
+pub(super) const ISO8601: u8 = 10;
+pub(super) const BOOLEAN: u8 = 11;
+/// Text with a NUL, encoded as a blob. This code is Quire's own: dqlite cuts such a text.
+pub(super) const TEXT_WITH_NUL: u8 = 12;
+
+impl<'a> ValueRef<'a> {
+    /// Returns the value for a client of dqlite: a text ends at its first NUL.
+    pub fn cut(self) -> ValueRef<'a> {
+        let cut = |text: &'a [u8]| text.split(|byte| *byte == 0).next().unwrap_or_default();
+        match self {
+            ValueRef::Text(text) if text.contains(&0) => ValueRef::Text(cut(text)),
+            ValueRef::Iso8601(text) if text.contains(&0) => ValueRef::Iso8601(cut(text)),
+            value => value,
+        }
+    }
+
+    /// Returns the type code of the value.
+    pub fn code(self) -> u8 {
+        match self {
+            ValueRef::Text(text) | ValueRef::Iso8601(text) if text.contains(&0) => TEXT_WITH_NUL,
+            ValueRef::Integer(_) => INTEGER,
+            ValueRef::Float(_) => FLOAT,
+            ValueRef::Text(_) => TEXT,
+            ValueRef::Blob(_) => BLOB,
+            ValueRef::Null => NULL,
+            ValueRef::UnixTime(_) => UNIXTIME,
+            ValueRef::Iso8601(_) => ISO8601,
+            ValueRef::Boolean(_) => BOOLEAN,
+        }
+    }
+
+    /// Appends the value without its type code.
+    pub(super) fn put(self, out: &mut BytesMut) {
+        match self {
+            ValueRef::Integer(value) | ValueRef::UnixTime(value) => out.put_i64_le(value),
+            ValueRef::Float(value) => out.put_f64_le(value),
+            ValueRef::Text(text) | ValueRef::Iso8601(text) if text.contains(&0) => {
+                put_blob(out, text);
+            }
+            ValueRef::Text(text) | ValueRef::Iso8601(text) => put_text(out, text),
+            ValueRef::Blob(blob) => put_blob(out, blob),
+            ValueRef::Null => out.put_u64_le(0),
+            ValueRef::Boolean(value) => out.put_u64_le(u64::from(value)),
+        }
+    }
+
+    /// Returns an upper bound of the bytes that [`ValueRef::put`] appends.
+    pub(super) fn put_bytes_max(self) -> usize {
+        match self {
+            ValueRef::Text(bytes) | ValueRef::Iso8601(bytes) | ValueRef::Blob(bytes) => {
+                bytes.len().saturating_add(2 * WORD)
+            }
+            _ => WORD,
+        }
+    }
+
+    pub(super) fn get(code: u8, reader: &mut Reader<'a>) -> Result<ValueRef<'a>, WireError> {
+        Ok(match code {
+            INTEGER => ValueRef::Integer(reader.i64("an integer")?),
+            FLOAT => ValueRef::Float(f64::from_bits(reader.u64("a float")?)),
+            TEXT => ValueRef::Text(reader.text("a text value")?),
+            TEXT_WITH_NUL => ValueRef::Text(reader.blob("a text value")?),
+            BLOB => ValueRef::Blob(reader.blob("a blob value")?),
+            NULL => {
+                reader.u64("a null")?;
+                ValueRef::Null
+            }
+            UNIXTIME => ValueRef::UnixTime(reader.i64("a time")?),
+            ISO8601 => ValueRef::Iso8601(reader.text("a time text")?),
+            BOOLEAN => ValueRef::Boolean(reader.u64("a boolean")? != 0),
+            _ => return Err(WireError::Malformed("type code of a value")),
+        })
+    }
+}
+
+/// Effect of a column's declared type on the values that are sent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Declared {
+    /// Values keep the type of their storage class.
+    #[default]
+    Plain,
+    /// Declared type DATETIME, DATE or TIMESTAMP.
+    Time,
+    /// Declared type BOOLEAN.
+    Boolean,
+}
+
+impl Declared {
+    /// Returns the variant for a declared type. Case is ignored; `DATETIME(6)` is plain.
+    pub fn of(declared: Option<&str>) -> Declared {
+        let Some(declared) = declared else { return Declared::Plain };
+        if ["DATETIME", "DATE", "TIMESTAMP"].iter().any(|t| t.eq_ignore_ascii_case(declared)) {
+            Declared::Time
+        } else if "BOOLEAN".eq_ignore_ascii_case(declared) {
+            Declared::Boolean
+        } else {
+            Declared::Plain
+        }
+    }
+
+    /// Converts a value of the column. A value without a code for the declared type stays as it is.
+    pub fn convert(self, value: ValueRef<'_>) -> ValueRef<'_> {
+        match (self, value) {
+            (Declared::Time, ValueRef::Integer(seconds)) => ValueRef::UnixTime(seconds),
+            (Declared::Time, ValueRef::Text(text)) => ValueRef::Iso8601(text),
+            (Declared::Boolean, ValueRef::Integer(value)) => ValueRef::Boolean(value != 0),
+            (_, value) => value,
+        }
+    }
+}
+
+/// Parameter that cannot be bound: its value is cut short, or its type is not allowed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("bind parameters")]
+pub struct BadParameter;
+
+impl BadParameter {
+    /// Returns the server's answer.
+    pub fn answer(self) -> Answer {
+        Answer::Failure { code: code::ERROR, text: code::BIND_PARAMETERS }
+    }
+
+    /// Returns [`Fate::Reject`]: the request itself is wrong.
+    pub fn fate(self) -> Fate {
+        Fate::Reject
+    }
+}
+
+/// Encoded parameters of a request. Cloning them is cheap. `Debug` shows their number only.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Params {
+    /// True for schema 1 of the request, in which the count has 32 bits.
+    wide: bool,
+    codes: Bytes,
+    values: Bytes,
+}
+
+impl std::fmt::Debug for Params {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} parameters", self.len())
+    }
+}
+
+impl Params {
+    /// Largest number of parameters in schema 0.
+    pub const NARROW_MAX: usize = 255;
+
+    /// Encodes parameters in schema 0, or in schema 1 if there are more than schema 0 can carry.
+    pub fn new<'a>(values: impl IntoIterator<Item = ValueRef<'a>>) -> Params {
+        let mut codes = BytesMut::new();
+        let mut bytes = BytesMut::new();
+        for value in values {
+            // Servers refuse UNIXTIME as a parameter.
+            let value = match value {
+                ValueRef::UnixTime(seconds) => ValueRef::Integer(seconds),
+                value => value,
+            };
+            codes.put_u8(value.code());
+            value.put(&mut bytes);
+        }
+        let wide = codes.len() > Params::NARROW_MAX;
+        Params { wide, codes: codes.freeze(), values: bytes.freeze() }
+    }
+
+    /// Converts the parameters to schema 1.
+    pub fn widened(mut self) -> Params {
+        self.wide = true;
+        self
+    }
+
+    /// Returns the number of parameters.
+    pub fn len(&self) -> usize {
+        self.codes.len()
+    }
+
+    /// True when there are no parameters.
+    pub fn is_empty(&self) -> bool {
+        self.codes.is_empty()
+    }
+
+    /// Returns the schema of a request with these parameters.
+    pub fn schema(&self) -> u8 {
+        u8::from(self.wide)
+    }
+
+    /// Decodes all values. Texts and blobs are not copied: they keep the request's frame in memory.
+    pub fn to_values(&self) -> Result<Vec<Value>, BadParameter> {
+        let share = |part: &[u8]| self.values.slice_ref(part);
+        let value = |value| match value {
+            ValueRef::Text(text) => Value::Text(share(text).into()),
+            ValueRef::Iso8601(text) => Value::Iso8601(share(text).into()),
+            ValueRef::Blob(blob) => Value::Blob(share(blob)),
+            other => other.to_value(),
+        };
+        self.iter().map(|param| param.map(value)).collect()
+    }
+
+    /// Decodes the values one by one and stops after a bad one. The statements of one ExecSQL share
+    /// one such iterator, and each takes its own parameters.
+    pub fn iter(&self) -> ParamsIter<'_> {
+        ParamsIter { codes: self.codes.iter(), reader: Reader::new(&self.values), failed: false }
+    }
+
+    /// Reads the parameters at the end of a body, if there are any.
+    pub(super) fn get(body: &Bytes, reader: Reader<'_>, wide: bool) -> Result<Params, WireError> {
+        if reader.is_empty() {
+            return Ok(Params { wide, ..Params::default() });
+        }
+        let mut reader = reader;
+        let field = "the types of the parameters";
+        let (count, before) = if wide {
+            let count = usize::try_from(reader.u32(field)?);
+            (count.map_err(|_| WireError::Truncated(field))?, 4)
+        } else {
+            let [count] = reader.array(field)?;
+            (usize::from(count), 1)
+        };
+        let codes = reader.padded(count, before, field)?;
+        if codes.is_empty() {
+            // Bytes after a count of 0 belong to no parameter.
+            return Ok(Params { wide, ..Params::default() });
+        }
+        Ok(Params { wide, codes: body.slice_ref(codes), values: body.slice_ref(reader.rest()) })
+    }
+
+    /// Appends the parameters; nothing when there are none.
+    pub(super) fn put(&self, out: &mut BytesMut) -> Result<(), WireError> {
+        if self.codes.is_empty() {
+            return Ok(());
+        }
+        let too_many = |_| WireError::Malformed("number of parameters");
+        let before = if self.wide {
+            out.put_u32_le(u32::try_from(self.codes.len()).map_err(too_many)?);
+            4
+        } else {
+            out.put_u8(u8::try_from(self.codes.len()).map_err(too_many)?);
+            1
+        };
+        out.put_slice(&self.codes);
+        out.put_bytes(0, padding(self.codes.len().saturating_add(before)));
+        out.put_slice(&self.values);
+        Ok(())
+    }
+
+    /// Appends the length in bytes, then the parameters in schema 1.
+    pub(super) fn put_sized(&self, out: &mut BytesMut) -> Result<(), WireError> {
+        let start = out.len();
+        out.put_u64_le(0);
+        self.clone().widened().put(out)?;
+        let bytes = len_u64(out.len().saturating_sub(start).saturating_sub(WORD));
+        if let Some(len) = out.get_mut(start..).and_then(<[u8]>::first_chunk_mut) {
+            *len = bytes.to_le_bytes();
+        }
+        Ok(())
+    }
+
+    /// Returns an upper bound of the bytes that the parameters add to a request.
+    pub fn encoded_bytes_max(&self) -> u64 {
+        len_u64(self.codes.len()).saturating_add(len_u64(self.values.len())).saturating_add(16)
+    }
+}
+
+impl<'a> IntoIterator for &'a Params {
+    type Item = Result<ValueRef<'a>, BadParameter>;
+    type IntoIter = ParamsIter<'a>;
+
+    fn into_iter(self) -> ParamsIter<'a> {
+        self.iter()
+    }
+}
+
+/// Iterator of [`Params::iter`].
+#[derive(Clone, Debug)]
+pub struct ParamsIter<'a> {
+    codes: std::slice::Iter<'a, u8>,
+    reader: Reader<'a>,
+    failed: bool,
+}
+
+impl ParamsIter<'_> {
+    /// Returns the number of unread parameters. After the last statement they are surplus.
+    pub fn remaining(&self) -> usize {
+        self.codes.len()
+    }
+}
+
+impl<'a> Iterator for ParamsIter<'a> {
+    type Item = Result<ValueRef<'a>, BadParameter>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.failed {
+            return None;
+        }
+        let value = match *self.codes.next()? {
+            UNIXTIME => Err(BadParameter),
+            code => ValueRef::get(code, &mut self.reader).map_err(|_| BadParameter),
+        };
+        self.failed = value.is_err();
+        Some(value)
+    }
+}

@@ -1,0 +1,127 @@
+//! Access to a node's files. A [`Disk`] is rooted at the node's data directory. Tests can replace
+//! it, and so cause power cuts, damage and full disks at each call.
+//!
+//! Paths are relative to the data directory and never come from a client's text. A power cut keeps
+//! the bytes that [`DiskFile::sync`] covered, and the names that [`Disk::sync_dir`] covered.
+//!
+//! *Invariant*: no other module opens, renames or removes a file of the data directory.
+
+pub mod real;
+mod room;
+
+use std::io;
+use std::sync::Arc;
+
+pub use real::{RealDisk, create_private_dir};
+pub use room::Room;
+
+use quire_base::planted::{Bug, planted};
+
+pub trait Disk: Send + Sync + 'static {
+    /// Creates an empty file for reading and writing. Empties an existing one.
+    fn create(&self, path: &str) -> io::Result<Arc<dyn DiskFile>>;
+
+    /// Opens an existing file for reading and writing. `NotFound` when there is none.
+    fn open(&self, path: &str) -> io::Result<Arc<dyn DiskFile>>;
+
+    /// Creates a nameless file under `tmp/`. It disappears when dropped, and is never synced.
+    fn temp(&self) -> io::Result<Arc<dyn DiskFile>>;
+
+    /// Renames a file, replacing `to`. Durable after `sync_dir` of both directories.
+    fn rename(&self, from: &str, to: &str) -> io::Result<()>;
+
+    /// Removes a file. `NotFound` when there is none. Durable after `sync_dir`.
+    fn remove(&self, path: &str) -> io::Result<()>;
+
+    /// True when a file or directory of that name exists.
+    fn exists(&self, path: &str) -> io::Result<bool>;
+
+    /// Sorted names (not paths) of the files in a directory. Empty when there is no directory.
+    fn list(&self, dir: &str) -> io::Result<Vec<String>>;
+
+    /// Creates a directory and its parents, if they are missing. "" is the data directory itself.
+    fn create_dir(&self, dir: &str) -> io::Result<()>;
+
+    /// Makes the names in a directory durable. "" is the data directory itself.
+    fn sync_dir(&self, dir: &str) -> io::Result<()>;
+
+    /// Bytes that fit on the disk before it is full.
+    fn available_bytes(&self) -> io::Result<u64>;
+
+    /// Number of files that may be open at a time.
+    fn files_max(&self) -> usize {
+        usize::MAX
+    }
+
+    /// Limits the sum of all file sizes, like a full disk. `None` removes the limit.
+    fn set_budget(&self, bytes_max: Option<u64>);
+}
+
+/// Open file. Each call names its position, so that threads can share a file.
+pub trait DiskFile: Send + Sync + 'static {
+    /// Reads into `buf` from `offset`. Returns the number of bytes, smaller only at the end.
+    fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize>;
+
+    /// Writes all of `data` at `offset`. The file grows if necessary.
+    fn write_at(&self, data: &[u8], offset: u64) -> io::Result<()>;
+
+    /// Makes the file's bytes and length durable (fdatasync).
+    fn sync(&self) -> io::Result<()>;
+
+    /// Sets the length. New bytes read as zeros.
+    fn set_len(&self, len: u64) -> io::Result<()>;
+
+    fn len(&self) -> io::Result<u64>;
+
+    fn is_empty(&self) -> io::Result<bool> {
+        Ok(self.len()? == 0)
+    }
+
+    /// Reserves space for `len` bytes, so that writing them cannot meet a full disk. A shorter file
+    /// grows; new bytes read as zeros.
+    fn allocate(&self, len: u64) -> io::Result<()>;
+
+    /// Takes SQLite's own lock bytes for a checkpoint. So a stock SQLite on the live file cannot
+    /// write and sees no torn page. `Reserved` is held all the time, `Exclusive` while pages are
+    /// copied. Never waits: `WouldBlock` when another process holds the bytes.
+    fn sqlite_lock(&self, level: SqliteLock) -> io::Result<()>;
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SqliteLock {
+    Unlocked,
+    /// RESERVED: other processes may read but not write.
+    Reserved,
+    /// EXCLUSIVE: other processes can neither read nor write.
+    Exclusive,
+}
+
+/// Reads exactly `buf.len()` bytes, or fails with `UnexpectedEof`.
+pub fn read_exact_at(file: &dyn DiskFile, buf: &mut [u8], offset: u64) -> io::Result<()> {
+    let got = file.read_at(buf, offset)?;
+    if got < buf.len() {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    Ok(())
+}
+
+pub fn read_all(disk: &dyn Disk, path: &str) -> io::Result<Vec<u8>> {
+    let file = disk.open(path)?;
+    let len = usize::try_from(file.len()?).map_err(|_| io::ErrorKind::FileTooLarge)?;
+    let mut bytes = vec![0; len];
+    read_exact_at(&*file, &mut bytes, 0)?;
+    Ok(bytes)
+}
+
+/// Replaces a small file as a whole, durably: new file, fsync, rename, fsync of the directory.
+pub fn replace(disk: &dyn Disk, path: &str, bytes: &[u8]) -> io::Result<()> {
+    let new = format!("{path}.new");
+    let file = disk.create(&new)?;
+    file.write_at(bytes, 0)?;
+    file.sync()?;
+    disk.rename(&new, path)?;
+    if planted(Bug::RenameNotSynced) {
+        return Ok(());
+    }
+    disk.sync_dir(path.rsplit_once('/').map_or("", |(dir, _)| dir))
+}

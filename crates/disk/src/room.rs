@@ -1,0 +1,44 @@
+//! Free space of a disk beyond a reserve. One task measures it now and then; many tasks read it.
+//!
+//! *Invariant*: reading the value costs no system call.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+/// Result of the last measurement.
+pub struct Room {
+    beyond_bytes: AtomicU64,
+    spent: AtomicBool,
+}
+
+impl Default for Room {
+    fn default() -> Room {
+        Room { beyond_bytes: AtomicU64::new(Room::UNKNOWN), spent: AtomicBool::new(false) }
+    }
+}
+
+impl Room {
+    /// Value before the first measurement.
+    pub const UNKNOWN: u64 = u64::MAX - 1;
+
+    /// Stores a measurement. `needed_bytes` is the part of the reserve that must stay free.
+    pub fn set(&self, available_bytes: u64, reserve_bytes: u64, needed_bytes: u64) {
+        self.spent.store(available_bytes < needed_bytes, Ordering::Relaxed);
+        let beyond = available_bytes.saturating_sub(reserve_bytes).min(Room::UNKNOWN);
+        self.beyond_bytes.store(beyond, Ordering::Relaxed);
+    }
+
+    /// Free bytes beyond the reserve.
+    pub fn beyond_bytes(&self) -> u64 {
+        self.beyond_bytes.load(Ordering::Relaxed)
+    }
+
+    /// True when the reserve is nearly used up. The log then has only its present files.
+    pub fn is_reserve_low(&self) -> bool {
+        self.spent.load(Ordering::Relaxed)
+    }
+
+    /// True when there is no free space beyond the reserve.
+    pub fn is_short(&self) -> bool {
+        self.beyond_bytes() == 0
+    }
+}

@@ -1,0 +1,45 @@
+//! Copy of the whole database before its first change: `global.bak` in the database's directory.
+//!
+//! The copy is made while the migration holds the write lock and has committed nothing. So the copy
+//! has the state before the migration.
+//!
+//! *Invariant*: `global.bak` is a whole copy, new or previous, or there is none.
+
+use std::sync::Arc;
+
+use super::database::Database;
+use super::error::Error;
+use quire_disk::{Disk, DiskFile};
+
+/// Name of the copy, in the database's directory.
+pub const FILE: &str = "global.bak";
+
+const TEMPORARY: &str = "global.bak.new";
+
+pub(super) async fn write(database: &dyn Database, disk: &Arc<dyn Disk>) -> Result<(), Error> {
+    let mut pieces = database.copy().await?;
+    let file = blocking(disk, |disk| disk.create(TEMPORARY)).await?;
+    let mut at = 0;
+    while let Some(bytes) = pieces.next().await? {
+        let (len, to) = (bytes.len() as u64, file.clone());
+        blocking(disk, move |_| to.write_at(&bytes, at)).await?;
+        at += len;
+    }
+    blocking(disk, move |disk| finish(disk, &*file)).await
+}
+
+fn finish(disk: &dyn Disk, file: &dyn DiskFile) -> std::io::Result<()> {
+    file.sync()?;
+    disk.rename(TEMPORARY, FILE)?;
+    disk.sync_dir("")
+}
+
+async fn blocking<T: Send + 'static>(
+    disk: &Arc<dyn Disk>,
+    work: impl FnOnce(&dyn Disk) -> std::io::Result<T> + Send + 'static,
+) -> Result<T, Error> {
+    let disk = disk.clone();
+    let done = tokio::task::spawn_blocking(move || work(&*disk)).await;
+    let done = done.unwrap_or_else(|error| Err(std::io::Error::other(error)));
+    done.map_err(|error| Error::File(format!("{FILE}: {error}")))
+}

@@ -1,0 +1,212 @@
+//! Builder of a [`Cluster`]. Every part has a default and can be replaced.
+//!
+//! *Invariant*: the builder opens nothing and sends no request.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use super::database::{Database, Replicated};
+use super::error::Error;
+use super::handle::{Cluster, Parts};
+use super::join::Registration;
+use super::level::{ApiExtensions, BasicApiExtensions};
+use super::retry::{RealSleeper, Sleeper};
+use super::schema::{Module, Schema};
+use super::wait::Notify;
+use quire_base::DatabaseName;
+use quire_client::{Client, Options, ServerStore};
+use quire_disk::{Disk, RealDisk};
+
+const DATABASE: &str = "db.bin";
+
+/// Access to the directory with the patch file and the copy of the database.
+pub trait FileSystem: Send + Sync + 'static {
+    /// Opens a directory, and creates it if necessary.
+    ///
+    /// # Errors
+    ///
+    /// The directory cannot be created.
+    fn open(&self, dir: &Path) -> io::Result<Arc<dyn Disk>>;
+}
+
+/// File system of this machine.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LocalFileSystem;
+
+impl FileSystem for LocalFileSystem {
+    fn open(&self, dir: &Path) -> io::Result<Arc<dyn Disk>> {
+        Ok(RealDisk::open_shared(dir)?)
+    }
+}
+
+/// Uses the root of the one disk for every directory.
+impl<D: Disk + Clone> FileSystem for D {
+    fn open(&self, _dir: &Path) -> io::Result<Arc<dyn Disk>> {
+        Ok(Arc::new(self.clone()))
+    }
+}
+
+/// Source of the schema. Each attempt reads the schema again.
+pub trait SchemaProvider: Send + Sync + 'static {
+    /// Returns the schema with its flattened text.
+    ///
+    /// # Errors
+    ///
+    /// Any error of the provider.
+    fn schema(&self) -> Result<Schema, Error>;
+}
+
+/// Quire's own updates in the module `quire`: the table `nodes` and the tables that depend on it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct StandardSchema;
+
+const STANDARD: [(&str, &str); 2] = [
+    ("0001_nodes.sql", include_str!("../../../schema/0001_nodes.sql")),
+    ("0002_services.sql", include_str!("../../../schema/0002_services.sql")),
+];
+
+/// Returns the flattened schema of Quire's own updates.
+pub fn fresh_schema() -> &'static str {
+    include_str!("../../../schema/fresh.sql")
+}
+
+/// Returns Quire's own updates as the module `quire`.
+///
+/// # Errors
+///
+/// None: a test checks the files.
+pub fn standard_module() -> Result<Module, Error> {
+    Module::files("quire", STANDARD)
+}
+
+impl SchemaProvider for StandardSchema {
+    fn schema(&self) -> Result<Schema, Error> {
+        let mut schema = Schema::of([standard_module()?])?;
+        schema.fresh(fresh_schema());
+        Ok(schema)
+    }
+}
+
+/// Opener of the shared database.
+pub trait Opener: Send + Sync + 'static {
+    /// Opens the database without any network request.
+    ///
+    /// # Errors
+    ///
+    /// The database cannot be opened.
+    fn open(
+        &self,
+        store: Arc<dyn ServerStore>,
+        options: Options,
+        name: &str,
+    ) -> Result<Arc<dyn Database>, Error>;
+}
+
+/// Opener that uses the driver.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ReplicatedOpener;
+
+impl Opener for ReplicatedOpener {
+    fn open(
+        &self,
+        store: Arc<dyn ServerStore>,
+        options: Options,
+        name: &str,
+    ) -> Result<Arc<dyn Database>, Error> {
+        DatabaseName::new(name).map_err(|error| Error::other(error.to_string()))?;
+        Ok(Arc::new(Replicated::new(Client::with_store(store, options), name)))
+    }
+}
+
+/// Builder of a [`Cluster`].
+#[must_use]
+pub struct Builder {
+    parts: Parts,
+    database: Option<Arc<dyn Database>>,
+}
+
+impl Default for Builder {
+    fn default() -> Builder {
+        let parts = Parts {
+            extensions: Arc::new(BasicApiExtensions(0)),
+            provider: Arc::new(StandardSchema),
+            modules: Vec::new(),
+            files: Arc::new(LocalFileSystem),
+            sleeper: Arc::new(RealSleeper),
+            opener: Arc::new(ReplicatedOpener),
+            name: DATABASE.to_owned(),
+            registration: None,
+            notify: None,
+        };
+        Builder { parts, database: None }
+    }
+}
+
+impl Builder {
+    /// Sets the API extensions of this program; none by default.
+    pub fn api_extensions(mut self, extensions: Arc<dyn ApiExtensions>) -> Builder {
+        self.parts.extensions = extensions;
+        self
+    }
+
+    /// Sets the source of the schema; [`StandardSchema`] by default.
+    pub fn schema_provider(mut self, provider: Arc<dyn SchemaProvider>) -> Builder {
+        self.parts.provider = provider;
+        self
+    }
+
+    /// Adds a module with an application's updates, after the provider's modules.
+    pub fn module(mut self, module: Module) -> Builder {
+        self.parts.modules.push(module);
+        self
+    }
+
+    /// Sets the file system; [`LocalFileSystem`] by default.
+    pub fn file_system(mut self, files: Arc<dyn FileSystem>) -> Builder {
+        self.parts.files = files;
+        self
+    }
+
+    /// Sets the timer for pauses; [`RealSleeper`] by default.
+    pub fn sleeper(mut self, sleeper: Arc<dyn Sleeper>) -> Builder {
+        self.parts.sleeper = sleeper;
+        self
+    }
+
+    /// Sets the opener of the shared database; [`ReplicatedOpener`] by default.
+    pub fn opener(mut self, opener: Arc<dyn Opener>) -> Builder {
+        self.parts.opener = opener;
+        self
+    }
+
+    /// Sets the name of the shared database; `db.bin` by default.
+    pub fn database_name(mut self, name: &str) -> Builder {
+        name.clone_into(&mut self.parts.name);
+        self
+    }
+
+    /// Sets a database that is already open.
+    pub fn database(mut self, database: Arc<dyn Database>) -> Builder {
+        self.database = Some(database);
+        self
+    }
+
+    /// Sets the identity of this node, so that the gate keeps the node's row. Without it the caller
+    /// writes the nodes' rows, except for the row of an unclustered node.
+    pub fn registration(mut self, registration: Registration) -> Builder {
+        self.parts.registration = Some(registration);
+        self
+    }
+
+    /// Sets the way to notify other nodes of a migration. Without it they find out by themselves.
+    pub fn notify(mut self, notify: Arc<dyn Notify>) -> Builder {
+        self.parts.notify = Some(notify);
+        self
+    }
+
+    /// Builds the handle.
+    pub fn build(self) -> Cluster {
+        Cluster::of(self.parts, self.database)
+    }
+}

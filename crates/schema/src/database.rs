@@ -1,0 +1,243 @@
+//! Database behind the schema gate: the traits [`Database`] and [`Tx`], its transaction.
+//! [`Replicated`] uses the driver, [`Local`](super::Local) an SQLite file of this machine. Tests
+//! use a scripted database.
+//!
+//! *Invariant*: a transaction holds the write lock from its beginning, so that its reads stay true
+//! until it commits. A dropped transaction is rolled back.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+
+use super::error::{DatabaseError, Error};
+use super::retry::{Retries, Sleeper};
+use quire_client::{Begin, Client, Dump, Rows, Transaction, Value};
+
+/// Future result of a database call.
+pub type Answer<'a, T> = BoxFuture<'a, Result<T, DatabaseError>>;
+
+/// Database that all nodes share, or that this node uses alone.
+pub trait Database: Send + Sync + 'static {
+    /// Checks that the database can be reached.
+    fn ping(&self) -> Answer<'_, ()>;
+
+    /// Begins a transaction that holds the write lock.
+    fn begin(&self) -> Answer<'_, Box<dyn Tx>>;
+
+    /// Copies the committed state of the database, without the changes of an open transaction.
+    fn copy(&self) -> Answer<'_, Box<dyn Pieces>>;
+}
+
+/// Transaction in which foreign keys are enforced.
+pub trait Tx: Send {
+    /// Runs one statement and returns the number of changed rows.
+    fn execute<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, u64>;
+
+    /// Runs one statement and collects its rows.
+    fn query<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, Rows>;
+
+    /// Exempts the transaction from the time limits of the database, if there are any.
+    fn exempt(&mut self) -> Answer<'_, ()> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
+    /// Sets the timeout of each later statement, if the database has timeouts.
+    fn set_statement_timeout(&mut self, limit: Duration) {
+        let _ = limit;
+    }
+
+    /// Commits the transaction.
+    fn commit(self: Box<Self>) -> Answer<'static, ()>;
+
+    /// Rolls the transaction back.
+    fn rollback(self: Box<Self>) -> Answer<'static, ()>;
+}
+
+/// Content of a database file, piece by piece.
+pub trait Pieces: Send {
+    /// Returns the next bytes; `None` at the end.
+    fn next(&mut self) -> Answer<'_, Option<Bytes>>;
+}
+
+/// Database of a cluster, used through the driver.
+pub struct Replicated {
+    client: Client,
+    name: String,
+}
+
+impl Replicated {
+    /// Creates a handle of the database with this name.
+    pub fn new(client: Client, name: &str) -> Replicated {
+        Replicated { client, name: name.to_owned() }
+    }
+}
+
+impl Database for Replicated {
+    fn ping(&self) -> Answer<'_, ()> {
+        Box::pin(async { Ok(self.client.ping().await?) })
+    }
+
+    fn begin(&self) -> Answer<'_, Box<dyn Tx>> {
+        Box::pin(async {
+            let database = self.client.database(&self.name);
+            let transaction = database.begin_with(Begin::Immediate).await?;
+            Ok(Box::new(transaction) as Box<dyn Tx>)
+        })
+    }
+
+    fn copy(&self) -> Answer<'_, Box<dyn Pieces>> {
+        Box::pin(async { Ok(Box::new(self.client.dump(&self.name).await?) as Box<dyn Pieces>) })
+    }
+}
+
+impl Tx for Transaction {
+    fn execute<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, u64> {
+        Box::pin(async move { Ok(Transaction::execute(self, sql, params).await?.rows_affected) })
+    }
+
+    fn query<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, Rows> {
+        Box::pin(async move { Ok(Transaction::query(self, sql, params).await?) })
+    }
+
+    fn exempt(&mut self) -> Answer<'_, ()> {
+        Box::pin(async move { Ok(Transaction::exempt(self).await?) })
+    }
+
+    fn set_statement_timeout(&mut self, limit: Duration) {
+        self.set_timeout(limit);
+    }
+
+    fn commit(self: Box<Self>) -> Answer<'static, ()> {
+        Box::pin(async move { Ok(Transaction::commit(*self).await?) })
+    }
+
+    fn rollback(self: Box<Self>) -> Answer<'static, ()> {
+        Box::pin(async move { Ok(Transaction::rollback(*self).await?) })
+    }
+}
+
+impl Pieces for Dump {
+    fn next(&mut self) -> Answer<'_, Option<Bytes>> {
+        Box::pin(async move { Ok(self.piece().await?) })
+    }
+}
+
+/// Place to which a closure's transaction returns.
+type Home = Arc<Mutex<Option<Box<dyn Tx>>>>;
+
+/// Transaction that a closure of [`Cluster::transaction`](super::Cluster::transaction) owns. The
+/// caller commits it or rolls it back after the closure has dropped it.
+pub struct Work {
+    tx: Box<dyn Tx>,
+    home: Home,
+}
+
+impl Work {
+    fn new(tx: Box<dyn Tx>) -> (Work, Home) {
+        let home = Home::default();
+        (Work { tx, home: Arc::clone(&home) }, home)
+    }
+}
+
+impl std::ops::Deref for Work {
+    type Target = dyn Tx;
+
+    fn deref(&self) -> &(dyn Tx + 'static) {
+        &*self.tx
+    }
+}
+
+impl std::ops::DerefMut for Work {
+    fn deref_mut(&mut self) -> &mut (dyn Tx + 'static) {
+        &mut *self.tx
+    }
+}
+
+impl Drop for Work {
+    fn drop(&mut self) {
+        let tx = std::mem::replace(&mut self.tx, Box::new(Gone));
+        *self.home.lock() = Some(tx);
+    }
+}
+
+/// Placeholder for a transaction that has ended.
+struct Gone;
+
+fn gone<T: Send + 'static>() -> Answer<'static, T> {
+    Box::pin(std::future::ready(Err(DatabaseError::refused("the transaction has ended"))))
+}
+
+impl Tx for Gone {
+    fn execute<'a>(&'a mut self, _: &'a str, _: Vec<Value>) -> Answer<'a, u64> {
+        gone()
+    }
+
+    fn query<'a>(&'a mut self, _: &'a str, _: Vec<Value>) -> Answer<'a, Rows> {
+        gone()
+    }
+
+    fn commit(self: Box<Self>) -> Answer<'static, ()> {
+        gone()
+    }
+
+    fn rollback(self: Box<Self>) -> Answer<'static, ()> {
+        gone()
+    }
+}
+
+/// Runs a closure in a transaction, without retries.
+pub(super) async fn run<T, F>(
+    database: &dyn Database,
+    work: impl FnOnce(Work) -> F,
+) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    let (given, home) = Work::new(database.begin().await?);
+    let done = work(given).await;
+    let Some(tx) = home.lock().take() else {
+        let text = "the closure kept its transaction, so nothing was committed; drop the \
+                    transaction before the closure returns";
+        return Err(done.err().unwrap_or_else(|| Error::other(text)));
+    };
+    end(tx, done).await
+}
+
+/// Runs a closure in a transaction, and retries after transient errors. A commit without an answer
+/// is not retried, because the closure may not be safe to run twice.
+pub(super) async fn run_with_retries<T, F>(
+    database: &dyn Database,
+    sleeper: &dyn Sleeper,
+    mut work: impl FnMut(Work) -> F,
+) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    let mut retries = Retries::default();
+    loop {
+        match run(database, &mut work).await {
+            Err(error) => {
+                let worth = error.is_transient();
+                retries.wait_to_retry(sleeper, error, worth).await?;
+            }
+            done => return done,
+        }
+    }
+}
+
+/// Commits after `Ok` and rolls back after `Err`.
+pub(super) async fn end<T>(tx: Box<dyn Tx>, done: Result<T, Error>) -> Result<T, Error> {
+    match done {
+        Ok(value) => {
+            tx.commit().await?;
+            Ok(value)
+        }
+        Err(error) => match tx.rollback().await {
+            Ok(()) => Err(error),
+            Err(rollback) => Err(Error::Rollback { error: Box::new(error), rollback }),
+        },
+    }
+}

@@ -1,0 +1,312 @@
+//! Errors of the schema gate and the schema engine. Operators and tests read the texts, so the
+//! texts must not change.
+//!
+//! *Invariant*: callers tell errors apart by the variant ([`Error::root`]), never by the text.
+
+use quire_base::Fate;
+use quire_client::DriverError;
+use quire_client::wire::code;
+
+/// Kind of a database error, as far as the gate needs it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DatabaseErrorKind {
+    /// Another client was in the way: the database was busy, locked or too slow.
+    Busy,
+    /// No leader was found. Nothing was executed.
+    NoLeader,
+    /// The connection or the leader was lost, and the transaction with it.
+    Lost,
+    /// The answer to a commit is missing.
+    OutcomeUnknown,
+    /// The database refused the request; a retry changes nothing.
+    Refused,
+}
+
+/// Error of a [`Database`](super::Database).
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
+pub struct DatabaseError {
+    /// Kind of the error, which decides the reaction.
+    pub kind: DatabaseErrorKind,
+    /// Message of SQLite or the driver.
+    pub text: String,
+}
+
+impl DatabaseError {
+    /// Creates an error of this kind.
+    pub fn new(kind: DatabaseErrorKind, text: impl Into<String>) -> DatabaseError {
+        DatabaseError { kind, text: text.into() }
+    }
+
+    /// Creates an error that a retry does not change.
+    pub fn refused(text: impl Into<String>) -> DatabaseError {
+        DatabaseError::new(DatabaseErrorKind::Refused, text)
+    }
+}
+
+impl From<DriverError> for DatabaseError {
+    fn from(error: DriverError) -> DatabaseError {
+        const LOCKED: u64 = 6;
+        const FULL: u64 = 13;
+        const IOERR: u64 = code::IOERR;
+        const CORRUPT: u64 = code::CORRUPT;
+        const ABORT: u64 = 4;
+        let kind = match (&error, error.fate()) {
+            (DriverError::NoLeader { .. }, _) => DatabaseErrorKind::NoLeader,
+            // Transient: a full disk, a damaged copy, an idle transaction that was rolled back.
+            (DriverError::Sqlite { code, .. }, _) => match code & 0xFF {
+                LOCKED | code::BUSY | FULL => DatabaseErrorKind::Busy,
+                IOERR | CORRUPT | ABORT => DatabaseErrorKind::Lost,
+                _ => DatabaseErrorKind::Refused,
+            },
+            (_, Fate::RetryHere) => DatabaseErrorKind::Busy,
+            (_, Fate::RetryElsewhere) => DatabaseErrorKind::Lost,
+            (_, Fate::OutcomeUnknown) => DatabaseErrorKind::OutcomeUnknown,
+            (_, Fate::Reject | Fate::Fatal) => DatabaseErrorKind::Refused,
+        };
+        DatabaseError { kind, text: error.to_string() }
+    }
+}
+
+impl From<rusqlite::Error> for DatabaseError {
+    fn from(error: rusqlite::Error) -> DatabaseError {
+        use rusqlite::ErrorCode::{DatabaseBusy, DatabaseLocked};
+        let busy = matches!(error.sqlite_error_code(), Some(DatabaseBusy | DatabaseLocked));
+        let kind = if busy { DatabaseErrorKind::Busy } else { DatabaseErrorKind::Refused };
+        DatabaseError { kind, text: error.to_string() }
+    }
+}
+
+/// Error of the schema gate or the schema engine.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// Other nodes have a lower level: see [`Cluster::start`](super::Cluster::start).
+    #[error("some nodes are behind this node's version")]
+    SomeNodesAreBehind,
+    /// Another node has a higher level.
+    #[error("this node's version is behind, please upgrade")]
+    NodeBehind,
+    /// The level of a node is neither lower nor higher nor equal.
+    #[error("nodes have inconsistent versions")]
+    Inconsistent,
+    /// The check of a schema asks to wait. Everything done before the check is committed.
+    #[error("schema check gracefully aborted")]
+    GracefulAbort {
+        /// Number of nodes with a lower level.
+        behind: usize,
+    },
+    /// The table `nodes` has more than one row of an unclustered node.
+    #[error("found more than one unclustered nodes")]
+    Unclustered,
+    /// The level belongs to this many rows instead of one.
+    #[error("updated {0} rows instead of 1")]
+    LevelRows(u64),
+    /// An operation on nodes changed this many rows instead of one.
+    #[error("query updated {0} rows instead of 1")]
+    UpdatedRows(u64),
+    /// A heartbeat changed this many rows instead of one.
+    #[error("expected to update one row and not {0}")]
+    HeartbeatRows(u64),
+    /// No node matches.
+    #[error("No such object")]
+    NoSuchObject,
+    /// Another node already has this name.
+    #[error("already exists")]
+    AlreadyDefined,
+    /// More than one node matches.
+    #[error("more than one node matches")]
+    MoreThanOneNode,
+    /// No row belongs to this node's address.
+    #[error("no node registered with address \"{0}\"")]
+    NotRegistered(String),
+    /// The local node has no row, or its row has no level.
+    #[error("inconsistency: local node not found")]
+    LocalNodeNotFound,
+    /// The versions in the table `schema` have a gap.
+    #[error("missing updates: {from} -> {to}")]
+    MissingUpdates {
+        /// Last version before the gap.
+        from: u64,
+        /// First version after the gap.
+        to: u64,
+    },
+    /// The database has updates that this program does not know.
+    #[error("schema version '{current}' is more recent than expected '{expected}'")]
+    MoreRecent {
+        /// Version of the database.
+        current: u64,
+        /// Version of this program.
+        expected: u64,
+    },
+    /// The database has newer updates of one module, although the totals may agree.
+    #[error(
+        "schema version '{current}' of module {module} is more recent than expected '{expected}'"
+    )]
+    ModuleMoreRecent {
+        /// Name of the module.
+        module: String,
+        /// Version of the module in the database.
+        current: u64,
+        /// Version of the module in this program.
+        expected: u64,
+    },
+    /// The database cannot be flattened, because its version differs from the schema's.
+    #[error("update level is {current}, expected {expected}")]
+    UpdateLevel {
+        /// Version of the database.
+        current: u64,
+        /// Version of the schema.
+        expected: u64,
+    },
+    /// A statement of a file failed.
+    #[error("{file}: statement {number} (line {line}, `{statement}`): {source}")]
+    Statement {
+        /// Name of the file.
+        file: String,
+        /// Number of the statement, from 1.
+        number: usize,
+        /// Number of the statement's first line, from 1.
+        line: usize,
+        /// Text of that line.
+        statement: String,
+        /// Error of the database.
+        source: DatabaseError,
+    },
+    /// The new node has other updates than the cluster.
+    #[error("schema version mismatch: cluster has {cluster}, expects {own}")]
+    SchemaMismatch {
+        /// Level of the cluster's nodes.
+        cluster: String,
+        /// Level of the new node.
+        own: String,
+    },
+    /// The new node has other API extensions than the cluster.
+    #[error("api version mismatch: cluster has {cluster}, expects {own}")]
+    ApiMismatch {
+        /// Number of extensions of the cluster's nodes.
+        cluster: String,
+        /// Number of extensions of the new node.
+        own: String,
+    },
+    /// The database belongs to one unclustered node.
+    #[error("clustering not enabled")]
+    NotClustered,
+    /// Another node already has this name.
+    #[error("cluster already has node with name {0}")]
+    NameTaken(String),
+    /// Another node already has this address.
+    #[error("cluster already has node with address {0}")]
+    AddressTaken(String),
+    /// The exclusive lock was not free in time.
+    #[error("timeout (20s)")]
+    ExclusiveTimeout,
+    /// No database is open: call [`Cluster::open`](super::Cluster::open) first.
+    #[error("the cluster database is not open")]
+    NotOpen,
+    /// The caller cancelled the wait.
+    #[error("the wait for other nodes was cancelled")]
+    Cancelled,
+    /// Error with the operation that failed.
+    #[error("{what}: {source}")]
+    Context {
+        /// Operation that failed.
+        what: String,
+        /// Cause of the failure.
+        source: Box<Error>,
+    },
+    /// A transaction failed, and its rollback failed too.
+    #[error("{error}; and the rollback failed: {rollback}")]
+    Rollback {
+        /// Error of the transaction.
+        error: Box<Error>,
+        /// Error of the rollback.
+        rollback: DatabaseError,
+    },
+    /// Last error after all retries.
+    #[error("{0}")]
+    Retries(Box<Error>),
+    /// Error of the database.
+    #[error("{0}")]
+    Database(#[from] DatabaseError),
+    /// Error of a file.
+    #[error("{0}")]
+    File(String),
+    /// Any other error, also of an application's updates, checks and hooks.
+    #[error("{0}")]
+    Other(String),
+}
+
+impl Error {
+    /// Creates an error from a sentence.
+    pub fn other(text: impl Into<String>) -> Error {
+        Error::Other(text.into())
+    }
+
+    /// Adds the operation that failed to the error.
+    pub fn context(self, what: impl Into<String>) -> Error {
+        Error::Context { what: what.into(), source: Box::new(self) }
+    }
+
+    /// Returns the innermost error, without the operations around it.
+    pub fn root(&self) -> &Error {
+        match self {
+            Error::Context { source: inner, .. }
+            | Error::Rollback { error: inner, .. }
+            | Error::Retries(inner) => inner.root(),
+            error => error,
+        }
+    }
+
+    fn database(&self) -> Option<&DatabaseError> {
+        match self.root() {
+            Error::Database(error) | Error::Statement { source: error, .. } => Some(error),
+            _ => None,
+        }
+    }
+
+    /// True when a retry may succeed: busy, no leader, or a lost leader or connection.
+    pub fn is_transient(&self) -> bool {
+        use DatabaseErrorKind::{Busy, Lost, NoLeader};
+        self.database().is_some_and(|error| matches!(error.kind, Busy | NoLeader | Lost))
+    }
+
+    /// True when the transaction may have been committed or not.
+    pub fn is_outcome_unknown(&self) -> bool {
+        self.database().is_some_and(|error| error.kind == DatabaseErrorKind::OutcomeUnknown)
+    }
+
+    /// True when all retries were used up.
+    pub fn is_retries(&self) -> bool {
+        match self {
+            Error::Retries(_) => true,
+            Error::Context { source: inner, .. } | Error::Rollback { error: inner, .. } => {
+                inner.is_retries()
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns the recommended reaction.
+    pub fn fate(&self) -> Fate {
+        match self.database() {
+            _ if matches!(self.root(), Error::SomeNodesAreBehind) => Fate::RetryHere,
+            Some(error) => match error.kind {
+                DatabaseErrorKind::Busy => Fate::RetryHere,
+                DatabaseErrorKind::NoLeader | DatabaseErrorKind::Lost => Fate::RetryElsewhere,
+                DatabaseErrorKind::OutcomeUnknown => Fate::OutcomeUnknown,
+                DatabaseErrorKind::Refused => Fate::Reject,
+            },
+            None => Fate::Reject,
+        }
+    }
+}
+
+pub(crate) trait Context<T> {
+    fn within(self, what: impl Into<String>) -> Result<T, Error>;
+}
+
+impl<T, E: Into<Error>> Context<T> for Result<T, E> {
+    fn within(self, what: impl Into<String>) -> Result<T, Error> {
+        self.map_err(|error| error.into().context(what))
+    }
+}

@@ -1,0 +1,432 @@
+//! [`Cluster`]: the handle that an application holds.
+//!
+//! *Invariant*: a failed `open` keeps the previous database. A transaction with an unknown outcome
+//! is never retried, except by EnsureSchema, which first reads the outcome.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::RwLock;
+use tokio::sync::{OwnedRwLockWriteGuard, watch};
+use tokio::time::{Instant, timeout};
+
+use super::builder::{Builder, FileSystem, Opener, SchemaProvider};
+use super::database::{Database, Work, run, run_with_retries};
+use super::error::{Context, DatabaseErrorKind, Error};
+use super::gate::{Own, UNCLUSTERED, attempt, initial_row};
+use super::join::Registration;
+use super::level::{ApiExtensions, Level};
+use super::nodes;
+use super::retry::{Retries, Sleeper};
+use super::schema::{Module, Schema};
+use super::status::Gate;
+use super::wait::{Notify, WaitOptions, Watch, WhenBehind, pause};
+use quire_client::{Options, ServerStore};
+
+const PING_PAUSE: Duration = Duration::from_secs(2);
+
+/// Time limit for notifying other nodes of a migration, which they also find out by themselves.
+const NOTIFY_MAX: Duration = Duration::from_secs(5);
+
+const EXCLUSIVE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// State of the gate after a check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Status {
+    /// The schema is the one that this program was built for.
+    Ready,
+    /// This many nodes have a lower level. This node's own level is published.
+    Waiting(usize),
+}
+
+pub(super) struct Parts {
+    pub(super) extensions: Arc<dyn ApiExtensions>,
+    pub(super) provider: Arc<dyn SchemaProvider>,
+    pub(super) modules: Vec<Module>,
+    pub(super) files: Arc<dyn FileSystem>,
+    pub(super) sleeper: Arc<dyn Sleeper>,
+    pub(super) opener: Arc<dyn Opener>,
+    pub(super) name: String,
+    pub(super) registration: Option<Registration>,
+    pub(super) notify: Option<Arc<dyn Notify>>,
+}
+
+/// Handle of a cluster's shared database and its schema gate. Clones share their state.
+#[derive(Clone)]
+pub struct Cluster {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    parts: Parts,
+    database: RwLock<Option<Arc<dyn Database>>>,
+    /// Id of this node, once it is known.
+    node: RwLock<Option<u64>>,
+    gate: watch::Sender<Gate>,
+    /// Transactions hold this lock shared.
+    exclusive: Arc<tokio::sync::RwLock<()>>,
+}
+
+impl Cluster {
+    /// Creates a builder with a default for everything.
+    pub fn builder() -> Builder {
+        Builder::default()
+    }
+
+    pub(super) fn of(parts: Parts, database: Option<Arc<dyn Database>>) -> Cluster {
+        let node = parts.registration.as_ref().map(|registration| registration.id);
+        Cluster {
+            inner: Arc::new(Inner {
+                parts,
+                database: RwLock::new(database),
+                node: RwLock::new(node),
+                gate: watch::Sender::new(Gate::Starting),
+                exclusive: Arc::default(),
+            }),
+        }
+    }
+
+    /// Opens the shared database and replaces the one that is open. No network request is sent.
+    ///
+    /// # Errors
+    ///
+    /// The database cannot be opened. The previous one stays open.
+    pub fn open(&self, store: Arc<dyn ServerStore>, options: Options) -> Result<(), Error> {
+        let Parts { opener, name, .. } = &self.inner.parts;
+        let opened = opener.open(store, options, name);
+        let opened = opened.within("cannot open cluster database")?;
+        *self.inner.database.write() = Some(opened);
+        Ok(())
+    }
+
+    /// Returns the open database.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NotOpen`].
+    pub fn database(&self) -> Result<Arc<dyn Database>, Error> {
+        self.inner.database.read().clone().ok_or(Error::NotOpen)
+    }
+
+    /// Returns the schema of this program with all modules.
+    ///
+    /// # Errors
+    ///
+    /// An error of the provider, or two modules with the same name.
+    pub fn schema(&self) -> Result<Schema, Error> {
+        let mut schema = self.inner.parts.provider.schema()?;
+        for module in &self.inner.parts.modules {
+            schema.add_module(module.clone())?;
+        }
+        Ok(schema)
+    }
+
+    /// Returns the number of updates in this program.
+    ///
+    /// # Errors
+    ///
+    /// See [`Cluster::schema`].
+    pub fn schema_version(&self) -> Result<u64, Error> {
+        Ok(self.schema()?.len())
+    }
+
+    /// Returns the level of this program.
+    ///
+    /// # Errors
+    ///
+    /// See [`Cluster::schema`].
+    pub fn level(&self) -> Result<Level, Error> {
+        Ok(Level::of(self.schema()?.versions(), &*self.inner.parts.extensions))
+    }
+
+    /// Returns the id of this node, once it is known.
+    pub fn node_id(&self) -> Option<u64> {
+        *self.inner.node.read()
+    }
+
+    /// Returns the state of the gate, and its later changes.
+    pub fn gate(&self) -> watch::Receiver<Gate> {
+        self.inner.gate.subscribe()
+    }
+
+    /// Publishes this node's level and updates the schema, unless other nodes must be upgraded
+    /// first. `address` is where this node listens; an unclustered node does not use it. `dir` is
+    /// for the patch file and the copy of the database.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NodeBehind`], [`Error::Inconsistent`], and errors of the join gate and the schema
+    /// engine. The database is unchanged then.
+    pub async fn ensure_schema(&self, address: &str, dir: &Path) -> Result<Status, Error> {
+        let done = self.ensure(address, dir).await;
+        let (done, migrated) = match done {
+            Ok((status, own)) => (Ok(status), own),
+            Err(error) => (Err(error), None),
+        };
+        self.inner.gate.send_modify(|gate| match &done {
+            Ok(Status::Ready) => *gate = Gate::Ready,
+            Ok(Status::Waiting(behind)) => *gate = Gate::Waiting(*behind),
+            // A transient error does not end the state `Waiting`.
+            Err(error) if error.is_transient() && matches!(gate, Gate::Waiting(_)) => {}
+            Err(error) => *gate = Gate::of_error(error),
+        });
+        if let Some(own) = migrated
+            && timeout(NOTIFY_MAX, self.notify_nodes(&own)).await.is_err()
+        {
+            tracing::warn!(
+                "notifying the other nodes of the migration timed out; they notice it later by \
+                 themselves"
+            );
+        }
+        done
+    }
+
+    /// Returns the status, and this node's data if this node migrated.
+    async fn ensure(&self, address: &str, dir: &Path) -> Result<(Status, Option<Arc<Own>>), Error> {
+        let database = self.database()?;
+        let Parts { files, sleeper, registration, .. } = &self.inner.parts;
+        let failed = |error| Error::File(format!("{}: {error}", dir.display()));
+        let disk = files.open(dir).map_err(failed)?;
+        let level = self.level()?;
+        let (address, registration) = (address.to_owned(), registration.clone());
+        let own = Arc::new(Own { level, address, dir: dir.to_owned(), registration });
+        // Set after a commit without an answer. A retry is safe, because it first reads the version
+        // and applies only missing updates.
+        let mut in_doubt = false;
+        let mut retries = Retries::default();
+        let tried = loop {
+            let error = match attempt(self.schema()?, &own, &database, &disk).await {
+                Ok(tried) => break tried,
+                Err(Error::GracefulAbort { behind }) => return Ok((Status::Waiting(behind), None)),
+                Err(error) => error,
+            };
+            in_doubt |= error.is_outcome_unknown();
+            let worth = error.is_transient() || error.is_outcome_unknown();
+            retries.wait_to_retry(&**sleeper, error, worth).await?;
+        };
+        if own.registration.is_none() && (tried.initial == 0 || tried.no_nodes || in_doubt) {
+            self.write_initial_row(&*database, &own.level).await?;
+        }
+        if tried.initial < own.level.schema || in_doubt {
+            let (from, to) = (tried.initial, own.level.schema);
+            tracing::info!(from, to, "the schema was brought up to date");
+            return Ok((Status::Ready, Some(own)));
+        }
+        Ok((Status::Ready, None))
+    }
+
+    /// Writes the first row. A retry is safe, because only an empty table gets the row.
+    async fn write_initial_row(&self, database: &dyn Database, level: &Level) -> Result<(), Error> {
+        let mut retries = Retries::default();
+        while let Err(error) = initial_row(database, level).await {
+            let worth = error.is_transient() || error.is_outcome_unknown();
+            retries.wait_to_retry(&*self.inner.parts.sleeper, error, worth).await?;
+        }
+        Ok(())
+    }
+
+    async fn notify_nodes(&self, own: &Own) {
+        let Some(notify) = &self.inner.parts.notify else { return };
+        let read = async {
+            // [`Cluster::transaction`] would wait if the migrating caller holds the exclusive lock.
+            let database = self.database()?;
+            run(&*database, |mut tx| async move { nodes::all(&mut *tx).await }).await
+        };
+        let peers = read.await.unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot notify the other nodes of the migration; they notice it \
+                                    later by themselves");
+            Vec::new()
+        });
+        let is_other = |peer: &&nodes::NodeRow| match &own.registration {
+            Some(own) => peer.id != own.id,
+            None => peer.address != own.address && peer.address != UNCLUSTERED,
+        };
+        let tell = async |peer: &nodes::NodeRow| {
+            if let Err(error) = notify.upgraded(peer).await {
+                tracing::warn!(
+                    peer = peer.address,
+                    error,
+                    "cannot notify a node of the migration; it notices it later by itself"
+                );
+            }
+        };
+        futures::future::join_all(peers.iter().filter(is_other).map(tell)).await;
+    }
+
+    /// Waits until the gate is open. Calls [`Cluster::ensure_schema`] after each change that the
+    /// watch reports, and at least every 30 s.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Cancelled`], and errors of [`Cluster::ensure_schema`] that waiting does not fix.
+    pub async fn wait_ready(
+        &self,
+        address: &str,
+        dir: &Path,
+        watch: &dyn Watch,
+        options: &WaitOptions,
+    ) -> Result<(), Error> {
+        // Last logged message, so that the log does not repeat it.
+        let mut said = String::new();
+        loop {
+            // Read before the check, so that a change during the check is seen.
+            let seen = watch.version();
+            let done = tokio::select! {
+                biased;
+                () = options.cancel.cancelled() => return Err(Error::Cancelled),
+                done = self.ensure_schema(address, dir) => done,
+            };
+            match done {
+                Ok(Status::Ready) => return Ok(()),
+                Ok(Status::Waiting(behind)) => {
+                    if said != behind.to_string() {
+                        tracing::info!(behind, "waiting for other nodes to be upgraded");
+                        said = behind.to_string();
+                    }
+                }
+                Err(error) if self.worth_waiting(&error, options) => {
+                    if said != error.to_string() {
+                        tracing::warn!(%error, "the schema check failed; retrying");
+                        said = error.to_string();
+                    }
+                }
+                Err(error) => return Err(error),
+            }
+            pause(watch, seen, &*self.inner.parts.sleeper, options).await?;
+        }
+    }
+
+    fn worth_waiting(&self, error: &Error, options: &WaitOptions) -> bool {
+        let behind = matches!(error.root(), Error::NodeBehind);
+        behind && options.when_behind == WhenBehind::Wait
+            || error.is_transient()
+            || error.is_outcome_unknown()
+    }
+
+    /// Starts a node: waits for a leader for at most `patience`, passes the gate and finds the
+    /// node's row. Returns the node's id.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::SomeNodesAreBehind`]: the gate is closed, but the database is open for heartbeats.
+    /// [`Error::NotRegistered`], and errors of [`Cluster::ensure_schema`].
+    pub async fn start(&self, address: &str, dir: &Path, timeout: Duration) -> Result<u64, Error> {
+        self.connect(timeout).await?;
+        let status = self.ensure_schema(address, dir).await.within("failed to ensure schema")?;
+        let id = match self.node_id() {
+            Some(id) => id,
+            None => {
+                self.transaction(|mut tx| async move { own_id(&mut tx, address).await }).await?
+            }
+        };
+        *self.inner.node.write() = Some(id);
+        match status {
+            Status::Ready => Ok(id),
+            Status::Waiting(_) => Err(Error::SomeNodesAreBehind),
+        }
+    }
+
+    /// Waits for a leader.
+    ///
+    /// # Errors
+    ///
+    /// There is no leader within `patience`, or the ping fails for another reason.
+    pub async fn connect(&self, timeout: Duration) -> Result<(), Error> {
+        let database = self.database()?;
+        let begun = Instant::now();
+        for attempt in 0_u64.. {
+            let error = match database.ping().await {
+                Ok(()) => return Ok(()),
+                Err(error) if error.kind == DatabaseErrorKind::NoLeader => error,
+                Err(error) => return Err(error.into()),
+            };
+            match attempt {
+                0..=5 => tracing::debug!(attempt, %error, "the cluster database does not answer"),
+                6..=15 => tracing::warn!(attempt, %error, "the cluster database does not answer"),
+                more if more.is_multiple_of(5) => {
+                    tracing::warn!(attempt, %error, "the cluster database does not answer");
+                }
+                _ => {}
+            }
+            self.inner.parts.sleeper.sleep(PING_PAUSE).await;
+            if begun.elapsed() >= timeout {
+                return Err(Error::from(error).context("failed to connect to cluster database"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs a closure in a transaction: commits after `Ok`, rolls back after `Err`. After a
+    /// transient error the closure runs again, at most ten times.
+    ///
+    /// ```no_run
+    /// # async fn example(cluster: crate::Cluster) -> Result<(), crate::Error> {
+    /// use crate::nodes;
+    ///
+    /// let node = cluster
+    ///     .transaction(|mut tx| async move { nodes::by_name(&mut *tx, "one").await })
+    ///     .await?;
+    /// # let _ = node; Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Errors of the closure and the database. After an unknown outcome
+    /// ([`Error::is_outcome_unknown`]) the closure does not run again.
+    pub async fn transaction<T, F>(&self, mut work: impl FnMut(Work) -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let database = self.database()?;
+        let _shared = self.inner.exclusive.read().await;
+        let sleeper = &*self.inner.parts.sleeper;
+        run_with_retries(&*database, sleeper, &mut work).await
+    }
+
+    /// Waits for the running transactions of this handle, and keeps new ones out.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::ExclusiveTimeout`]: they did not end within 20 s. The lock is not held then.
+    pub async fn enter_exclusive(&self) -> Result<Exclusive, Error> {
+        let lock = self.inner.exclusive.clone().write_owned();
+        let guard = timeout(EXCLUSIVE_TIMEOUT, lock).await;
+        let guard = guard.map_err(|_| Error::ExclusiveTimeout)?;
+        Ok(Exclusive { cluster: self.clone(), guard })
+    }
+}
+
+/// Exclusive lock of a [`Cluster`]. Dropping it admits other transactions.
+pub struct Exclusive {
+    cluster: Cluster,
+    guard: OwnedRwLockWriteGuard<()>,
+}
+
+impl Exclusive {
+    /// Runs a closure in a transaction, as [`Cluster::transaction`] does, and releases the lock.
+    ///
+    /// # Errors
+    ///
+    /// See [`Cluster::transaction`].
+    pub async fn exit<T, F>(self, mut work: impl FnMut(Work) -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let database = self.cluster.database()?;
+        let sleeper = &*self.cluster.inner.parts.sleeper;
+        let done = run_with_retries(&*database, sleeper, &mut work).await;
+        drop(self.guard);
+        done
+    }
+}
+
+/// Returns the id of this node's row: the unclustered one, or the one with this address.
+async fn own_id(tx: &mut Work, address: &str) -> Result<u64, Error> {
+    let all = nodes::all(&mut **tx).await?;
+    let own = match all.as_slice() {
+        [only] if only.address == UNCLUSTERED => Some(only.id),
+        all => all.iter().find(|node| node.address == address).map(|node| node.id),
+    };
+    own.ok_or_else(|| Error::NotRegistered(address.to_owned()))
+}

@@ -1,0 +1,82 @@
+//! Schema gate of an application: all nodes share one database and are upgraded one at a time. No
+//! node ever sees a schema that its program was not built for.
+//!
+//! The row of a node has its *level*: the updates and the API extensions of its program. A starting
+//! node publishes its level. The node migrates only when every other node has published the same
+//! level; until then it waits. A node with a lower level than another one gets an error. So the
+//! last node to be upgraded migrates for all, once, in one transaction.
+//!
+//! ```no_run
+//! # async fn example() -> Result<(), crate::Error> {
+//! use std::path::Path;
+//! use std::sync::Arc;
+//! use crate::{Cluster, Module, Registration, Status};
+//! use quire_client::{MemoryStore, Options, Server};
+//!
+//! let me = Registration { id: 1, name: "one".into(), address: "10.0.0.1:9001".into() };
+//! let cluster = Cluster::builder()
+//!     .module(Module::read("app", Path::new("schema"))?)
+//!     .registration(me)
+//!     .build();
+//! let servers = MemoryStore::new(vec![Server::at("10.0.0.1:9001")]);
+//! cluster.open(Arc::new(servers), Options::default())?;
+//! match cluster.ensure_schema("10.0.0.1:9001", Path::new("/var/lib/app")).await? {
+//!     Status::Ready => println!("on to work"),
+//!     Status::Waiting(behind) => println!("{behind} nodes have not been upgraded yet"),
+//! }
+//! # Ok(()) }
+//! ```
+//!
+//! | file | content |
+//! |---|---|
+//! | `builder` | the parts of a [`Cluster`] and their defaults |
+//! | `handle` | the handle of callers: open, ensure, transactions, the exclusive lock |
+//! | `gate` | EnsureSchema: publish, compare, decide, migrate |
+//! | `join` | the row of a new node |
+//! | `wait` | waiting for other nodes, and waking them |
+//! | [`nodes`] | the table `nodes` |
+//! | `status` | the state of the gate and of the nodes, for operators |
+//! | `level` | levels and their comparison |
+//! | `schema` | the engine of updates |
+//! | `database`, `local` | the database, through the driver or in an SQLite file |
+//! | `backup` | the copy before the first change |
+//! | `query`, `retry`, `error` | small queries, retries, errors |
+//!
+//! *Invariant*: a migration is committed only in a transaction that has read the same level in
+//! every node's row. Only a transaction of the database decides which node migrates.
+
+#![warn(missing_docs)]
+
+mod backup;
+mod builder;
+mod database;
+mod error;
+mod gate;
+mod handle;
+mod join;
+mod level;
+mod local;
+pub mod nodes;
+mod query;
+mod retry;
+mod schema;
+mod status;
+mod wait;
+
+pub use backup::FILE as BACKUP_FILE;
+pub use builder::{
+    Builder, FileSystem, LocalFileSystem, Opener, ReplicatedOpener, SchemaProvider, StandardSchema,
+    fresh_schema, standard_module,
+};
+pub use database::{Answer, Database, Pieces, Replicated, Tx, Work};
+pub use error::{DatabaseError, DatabaseErrorKind, Error};
+pub use gate::{PATCH_FILE, UNCLUSTERED};
+pub use handle::{Cluster, Exclusive, Status};
+pub use join::{Registration, accept};
+pub use level::{ApiExtensions, BasicApiExtensions, Detail, Extensions, Level};
+pub use local::Local;
+pub use query::{config, count, set_config};
+pub use retry::{RETRIES_MAX, RETRY_DELAY, RealSleeper, Retries, Sleeper};
+pub use schema::{Change, Check, Finish, Hook, Module, Schema, Update, script};
+pub use status::{Gate, NodeStatus};
+pub use wait::{Notify, Polling, Signal, WaitOptions, Watch, WhenBehind};

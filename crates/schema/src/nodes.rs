@@ -1,0 +1,228 @@
+//! Queries and changes of the table `nodes`, each in a transaction of the caller.
+//!
+//! Times are seconds since 1970, given by the caller.
+//!
+//! *Invariant*: a change of one row fails if it changes another number of rows.
+
+use std::cmp::Ordering;
+use std::time::Duration;
+
+use serde::Deserialize;
+
+use super::database::Tx;
+use super::error::Error;
+use super::gate::{LEVEL_COLUMNS, level_of};
+use super::level::Level;
+use super::query::{config, count, has_table, rows, update_one};
+use quire_client::Value;
+use quire_client::params;
+
+/// Time without a heartbeat after which a node is offline; the table `config` can change it.
+pub const OFFLINE_THRESHOLD: Duration = Duration::from_secs(30);
+
+/// Time without a heartbeat after which a service is offline; the table `config` can change it.
+pub const SERVICES_OFFLINE_THRESHOLD: Duration = Duration::from_secs(120);
+
+const OFFLINE_KEY: &str = "cluster.offline_threshold";
+const SERVICES_OFFLINE_KEY: &str = "discovery.offline_threshold";
+
+/// Row of the table `nodes`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeRow {
+    /// Id of the node.
+    pub id: u64,
+    /// Name of the node.
+    pub name: String,
+    /// Address where the node listens.
+    pub address: String,
+    /// Level of the node.
+    pub level: Level,
+    /// Time of the last heartbeat, in seconds since 1970.
+    pub heartbeat: i64,
+    /// True when the node does not count yet.
+    pub pending: bool,
+}
+
+impl NodeRow {
+    /// True when the last heartbeat is older than the threshold.
+    pub fn is_offline(&self, now: i64, threshold: Duration) -> bool {
+        let threshold = i64::try_from(threshold.as_secs()).unwrap_or(i64::MAX);
+        self.heartbeat < now.saturating_sub(threshold)
+    }
+}
+
+#[derive(Deserialize)]
+struct Raw {
+    id: i64,
+    name: String,
+    address: String,
+    heartbeat: Option<i64>,
+    pending: i64,
+    schema: u64,
+    api_extensions: u64,
+    modules: Option<String>,
+    extensions: Option<String>,
+}
+
+const FROM: &str = "nodes.name, nodes.address, nodes.pending, \
+    CAST(strftime('%s', nodes.heartbeat) AS INTEGER) AS heartbeat,";
+
+async fn select(
+    tx: &mut dyn Tx,
+    condition: &str,
+    params: Vec<Value>,
+) -> Result<Vec<NodeRow>, Error> {
+    let levels = if has_table(tx, "node_levels").await? {
+        LEVEL_COLUMNS
+    } else {
+        "nodes.id, nodes.schema, nodes.api_extensions, NULL AS modules, NULL AS extensions \
+         FROM nodes"
+    };
+    let sql = format!("SELECT {FROM} {levels} WHERE {condition} ORDER BY nodes.id");
+    let found: Vec<Raw> = rows(tx, &sql, params).await?;
+    let row = |raw: Raw| NodeRow {
+        id: raw.id.cast_unsigned(),
+        name: raw.name,
+        address: raw.address,
+        level: level_of((raw.id, raw.schema, raw.api_extensions, raw.modules, raw.extensions)),
+        heartbeat: raw.heartbeat.unwrap_or(0),
+        pending: raw.pending != 0,
+    };
+    Ok(found.into_iter().map(row).collect())
+}
+
+fn single(mut found: Vec<NodeRow>) -> Result<NodeRow, Error> {
+    match found.len() {
+        0 | 1 => found.pop().ok_or(Error::NoSuchObject),
+        _ => Err(Error::MoreThanOneNode),
+    }
+}
+
+/// Returns all nodes that are not pending, by id.
+pub async fn all(tx: &mut dyn Tx) -> Result<Vec<NodeRow>, Error> {
+    select(tx, "nodes.pending = 0", params![]).await
+}
+
+/// Returns the pending nodes.
+pub async fn pending(tx: &mut dyn Tx) -> Result<Vec<NodeRow>, Error> {
+    select(tx, "nodes.pending <> 0", params![]).await
+}
+
+/// Adds a node and returns its id. An existing node with this name gets the new address and level.
+pub async fn add(
+    tx: &mut dyn Tx,
+    name: &str,
+    address: &str,
+    schema: u64,
+    api_extensions: u64,
+) -> Result<u64, Error> {
+    let number = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
+    let sql = "INSERT INTO nodes(name, address, schema, api_extensions) VALUES (?, ?, ?, ?) \
+               ON CONFLICT(name) DO UPDATE SET address = excluded.address, \
+               schema = excluded.schema, api_extensions = excluded.api_extensions RETURNING id";
+    let params = params![name, address, number(schema), number(api_extensions)];
+    let ids: Vec<i64> = rows(tx, sql, params).await?;
+    ids.first().map(|id| id.cast_unsigned()).ok_or(Error::UpdatedRows(0))
+}
+
+/// Sets whether a node is pending, so that it does not count yet.
+pub async fn set_pending(tx: &mut dyn Tx, id: u64, pending: bool) -> Result<(), Error> {
+    let sql = "UPDATE nodes SET pending = ? WHERE id = ?";
+    update_one(tx, sql, params![i64::from(pending), id.cast_signed()]).await
+}
+
+/// Changes the name and the address of a node.
+pub async fn update(tx: &mut dyn Tx, id: u64, name: &str, address: &str) -> Result<(), Error> {
+    let sql = "UPDATE nodes SET name = ?, address = ? WHERE id = ?";
+    update_one(tx, sql, params![name, address, id.cast_signed()]).await
+}
+
+/// Removes a node, with its operations and tasks.
+pub async fn remove(tx: &mut dyn Tx, id: u64) -> Result<(), Error> {
+    update_one(tx, "DELETE FROM nodes WHERE id = ?", params![id.cast_signed()]).await
+}
+
+/// Returns the node with this id, pending or not.
+pub async fn by_id(tx: &mut dyn Tx, id: u64) -> Result<NodeRow, Error> {
+    single(select(tx, "nodes.id = ?", params![id.cast_signed()]).await?)
+}
+
+/// Returns the node with this name, unless it is pending.
+pub async fn by_name(tx: &mut dyn Tx, name: &str) -> Result<NodeRow, Error> {
+    single(select(tx, "nodes.name = ? AND nodes.pending = 0", params![name]).await?)
+}
+
+/// Returns the node with this address, unless it is pending.
+pub async fn by_address(tx: &mut dyn Tx, address: &str) -> Result<NodeRow, Error> {
+    single(select(tx, "nodes.address = ? AND nodes.pending = 0", params![address]).await?)
+}
+
+/// Returns the pending node with this address.
+pub async fn pending_by_address(tx: &mut dyn Tx, address: &str) -> Result<NodeRow, Error> {
+    single(select(tx, "nodes.address = ? AND nodes.pending <> 0", params![address]).await?)
+}
+
+/// Changes the name of a node.
+///
+/// # Errors
+///
+/// [`Error::AlreadyDefined`]: another node has the new name.
+pub async fn rename(tx: &mut dyn Tx, old: &str, new: &str) -> Result<(), Error> {
+    let sql = "SELECT count(*) FROM nodes WHERE name = ?";
+    if count(tx, sql, params![new]).await? > 0 {
+        return Err(Error::AlreadyDefined);
+    }
+    update_one(tx, "UPDATE nodes SET name = ? WHERE name = ?", params![new, old]).await
+}
+
+/// Returns the number of nodes that are not pending.
+pub async fn nodes_count(tx: &mut dyn Tx) -> Result<u64, Error> {
+    count(tx, "SELECT count(*) FROM nodes WHERE pending = 0", params![]).await
+}
+
+/// Returns true when another node has a higher level than the node at this address.
+///
+/// # Errors
+///
+/// [`Error::LocalNodeNotFound`]: no node has this address, or the node has no level.
+pub async fn is_outdated(tx: &mut dyn Tx, address: &str) -> Result<bool, Error> {
+    let nodes = all(tx).await?;
+    let own = nodes.iter().find(|node| node.address == address);
+    let has_level = |node: &&NodeRow| (node.level.schema, node.level.api_extensions) != (0, 0);
+    let own = own.filter(has_level).ok_or(Error::LocalNodeNotFound)?;
+    let ahead = |node: &NodeRow| own.level.compare(&node.level) == Some(Ordering::Less);
+    Ok(nodes.iter().any(ahead))
+}
+
+/// Records a heartbeat of the node at this address.
+///
+/// # Errors
+///
+/// [`Error::HeartbeatRows`]: no node has this address.
+pub async fn heartbeat(tx: &mut dyn Tx, address: &str, at: i64) -> Result<(), Error> {
+    let sql = "UPDATE nodes SET heartbeat = datetime(?, 'unixepoch') WHERE address = ?";
+    match tx.execute(sql, params![at, address]).await? {
+        1 => Ok(()),
+        n => Err(Error::HeartbeatRows(n)),
+    }
+}
+
+/// Returns the time without a heartbeat after which a node is offline.
+pub async fn offline_threshold(tx: &mut dyn Tx) -> Result<Duration, Error> {
+    threshold(tx, OFFLINE_KEY, OFFLINE_THRESHOLD).await
+}
+
+/// Returns the time without a heartbeat after which a service is offline.
+pub async fn services_offline_threshold(tx: &mut dyn Tx) -> Result<Duration, Error> {
+    threshold(tx, SERVICES_OFFLINE_KEY, SERVICES_OFFLINE_THRESHOLD).await
+}
+
+async fn threshold(tx: &mut dyn Tx, key: &str, default: Duration) -> Result<Duration, Error> {
+    match config(tx, key).await? {
+        None => Ok(default),
+        Some(text) => match text.parse() {
+            Ok(seconds) => Ok(Duration::from_secs(seconds)),
+            Err(_) => Err(Error::other(format!("{key} is \"{text}\", not a number of seconds"))),
+        },
+    }
+}

@@ -1,0 +1,82 @@
+//! Small queries of a transaction, and the table `config`.
+//!
+//! *Invariant*: a result of an unexpected form is an error, never a guess.
+
+use serde::de::DeserializeOwned;
+
+use super::database::Tx;
+use super::error::{DatabaseError, Error};
+use quire_client::Value;
+use quire_client::params;
+
+/// Returns the one number of a query such as `SELECT count(*) ..`.
+///
+/// # Errors
+///
+/// An error of the database, or a result other than one row with one number.
+pub async fn count(tx: &mut dyn Tx, sql: &str, params: Vec<Value>) -> Result<u64, Error> {
+    let rows = tx.query(sql, params).await?.rows;
+    match rows.as_slice() {
+        [] => Err(Error::other("no rows returned")),
+        [row] => match row.as_slice() {
+            [Value::Integer(count)] => {
+                u64::try_from(*count).map_err(|_| Error::other("failed to scan count column"))
+            }
+            _ => Err(Error::other("failed to scan count column")),
+        },
+        _ => Err(Error::other("more than one row returned")),
+    }
+}
+
+/// Returns the rows of a query as typed values; see [`quire_client::Row::to`].
+pub(super) async fn rows<T: DeserializeOwned>(
+    tx: &mut dyn Tx,
+    sql: &str,
+    params: Vec<Value>,
+) -> Result<Vec<T>, Error> {
+    let rows = tx.query(sql, params).await?;
+    Ok(rows.to().map_err(DatabaseError::from)?)
+}
+
+pub(super) async fn has_table(tx: &mut dyn Tx, name: &str) -> Result<bool, Error> {
+    let sql = "SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = ?";
+    Ok(count(tx, sql, params![name]).await? > 0)
+}
+
+/// Runs a statement that must change exactly one row.
+pub(super) async fn update_one(
+    tx: &mut dyn Tx,
+    sql: &str,
+    params: Vec<Value>,
+) -> Result<(), Error> {
+    match tx.execute(sql, params).await? {
+        1 => Ok(()),
+        n => Err(Error::UpdatedRows(n)),
+    }
+}
+
+/// Returns the value of a key in the table `config`, if there is one.
+///
+/// # Errors
+///
+/// An error of the database.
+pub async fn config(tx: &mut dyn Tx, key: &str) -> Result<Option<String>, Error> {
+    let sql = "SELECT value FROM config WHERE key = ? AND value IS NOT NULL";
+    Ok(rows::<String>(tx, sql, params![key]).await?.pop())
+}
+
+/// Sets a key in the table `config`; an empty value removes the key.
+///
+/// # Errors
+///
+/// An error of the database.
+pub async fn set_config(tx: &mut dyn Tx, key: &str, value: &str) -> Result<(), Error> {
+    if value.is_empty() {
+        tx.execute("DELETE FROM config WHERE key = ?", params![key]).await?;
+        return Ok(());
+    }
+    let sql = "INSERT INTO config(key, value) VALUES (?, ?) \
+               ON CONFLICT(key) DO UPDATE SET value = excluded.value";
+    tx.execute(sql, params![key, value]).await?;
+    Ok(())
+}

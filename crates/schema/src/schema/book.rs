@@ -1,0 +1,136 @@
+//! Tables of the engine, described in docs/format.md. `schema` has a row for each update,
+//! `schema_modules` the version of each module, `schema_patches` the patches that ran.
+//!
+//! *Invariant*: the versions in `schema` have no gap. The modules' versions add up to the last one.
+
+use std::collections::BTreeMap;
+
+use super::update::Module;
+use crate::database::Tx;
+use crate::error::{Context, Error};
+use crate::query::{has_table, rows};
+use quire_client::params;
+
+/// Tables of the engine and the gate, which a dump omits.
+pub(crate) const BOOKKEEPING: [&str; 4] =
+    ["schema", "schema_modules", "schema_patches", "node_levels"];
+
+const TABLES: [(&str, &str); 3] = [
+    (
+        "schema",
+        "CREATE TABLE schema(\
+         id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, \
+         version INTEGER NOT NULL, \
+         updated_at DATETIME NOT NULL, \
+         UNIQUE(version))",
+    ),
+    (
+        "schema_modules",
+        "CREATE TABLE schema_modules(module TEXT PRIMARY KEY NOT NULL, version INTEGER NOT NULL)",
+    ),
+    (
+        "schema_patches",
+        "CREATE TABLE schema_patches(digest TEXT PRIMARY KEY NOT NULL, run_at DATETIME NOT NULL)",
+    ),
+];
+
+pub(super) async fn ensure_tables(tx: &mut dyn Tx) -> Result<(), Error> {
+    for (name, sql) in TABLES {
+        let there = has_table(tx, name).await.within("failed to check if schema table is there")?;
+        if !there {
+            tx.execute(sql, params![]).await.within("failed to create schema table")?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the version of a database: the last row's, or 0 without rows.
+pub(super) async fn current(tx: &mut dyn Tx) -> Result<u64, Error> {
+    let versions: Vec<u64> =
+        rows(tx, "SELECT version FROM schema ORDER BY version", params![]).await?;
+    let holes = versions.iter().zip(versions.iter().skip(1));
+    for (from, to) in holes {
+        if *to != from + 1 {
+            return Err(Error::MissingUpdates { from: *from, to: *to });
+        }
+    }
+    Ok(versions.last().copied().unwrap_or(0))
+}
+
+/// Records that the database has reached a version.
+pub(super) async fn insert(tx: &mut dyn Tx, version: u64) -> Result<(), Error> {
+    let sql = "INSERT INTO schema(version, updated_at) VALUES (?, strftime('%s'))";
+    let version_ = i64::try_from(version).unwrap_or(i64::MAX);
+    let done = tx.execute(sql, params![version_]).await;
+    done.map(drop).within(format!("failed to insert version {version}"))
+}
+
+pub(super) struct Versions {
+    versions: BTreeMap<String, u64>,
+    /// Versions as they are in the table.
+    stored: BTreeMap<String, u64>,
+}
+
+impl Versions {
+    /// Reads the modules' versions in a database with `current` updates in all.
+    ///
+    /// Without rows the versions are derived from `current`. A `fresh` schema contains the first
+    /// updates of the modules, in their order. An older database has updates of the first module
+    /// only.
+    pub(super) async fn read(
+        tx: &mut dyn Tx,
+        modules: &[Module],
+        current: u64,
+        fresh: bool,
+    ) -> Result<Versions, Error> {
+        let stored: Vec<(String, u64)> =
+            rows(tx, "SELECT module, version FROM schema_modules", params![]).await?;
+        let stored: BTreeMap<String, u64> = stored.into_iter().collect();
+        let mut versions = stored.clone();
+        if stored.is_empty() {
+            let mut left = current;
+            for module in modules {
+                let part = if fresh { left.min(module.len()) } else { left };
+                versions.insert(module.name().to_owned(), part);
+                left -= part;
+            }
+        }
+        for (module, version) in &versions {
+            let known = modules.iter().find(|known| known.name() == module);
+            let expected = known.map_or(0, Module::len);
+            if *version > expected {
+                let (module, current) = (module.clone(), *version);
+                return Err(Error::ModuleMoreRecent { module, current, expected });
+            }
+        }
+        let sum: u64 = versions.values().sum();
+        if sum != current {
+            return Err(Error::other(format!(
+                "the tables schema ({current} updates) and schema_modules ({sum}) do not agree: \
+                 another program wrote to one of them"
+            )));
+        }
+        Ok(Versions { versions, stored })
+    }
+
+    pub(super) fn of(&self, module: &str) -> u64 {
+        self.versions.get(module).copied().unwrap_or(0)
+    }
+
+    pub(super) fn set(&mut self, module: &str, version: u64) {
+        self.versions.insert(module.to_owned(), version);
+    }
+
+    /// Writes the versions that differ from the table.
+    pub(super) async fn write(&self, tx: &mut dyn Tx) -> Result<(), Error> {
+        let sql = "INSERT INTO schema_modules(module, version) VALUES (?, ?) \
+                   ON CONFLICT(module) DO UPDATE SET version = excluded.version";
+        for (module, version) in &self.versions {
+            if self.stored.get(module) != Some(version) {
+                let version = i64::try_from(*version).unwrap_or(i64::MAX);
+                tx.execute(sql, params![module, version]).await?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,110 @@
+//! Flattened schema: one text with the definitions that all updates made. An empty database can run
+//! it instead of the updates.
+//!
+//! *Invariant*: the text has every definition, except for the tables of SQLite, the node and the
+//! engine. Formatting does not change what a definition means.
+
+use super::{BOOKKEEPING, Schema, book};
+use crate::database::{Database, Tx, end};
+use crate::error::{Context, Error};
+use crate::query::{has_table, rows};
+use quire_client::params;
+
+impl Schema {
+    /// Returns the flattened schema of a database that has all updates. The text has tables,
+    /// indices, views and triggers, each sorted by name. A last statement records the number of
+    /// updates.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::UpdateLevel`]: the database has another version. [`Error::MissingUpdates`].
+    pub async fn dump(&self, database: &dyn Database) -> Result<String, Error> {
+        let mut tx = database.begin().await.within("failed to begin")?;
+        let text = dump(&mut *tx, self.len()).await;
+        end(tx, text).await
+    }
+}
+
+async fn dump(tx: &mut dyn Tx, expected: u64) -> Result<String, Error> {
+    let current = if has_table(tx, "schema").await? { book::current(tx).await? } else { 0 };
+    if current == 0 {
+        return Err(Error::other("expected schema table to contain at least one row"));
+    }
+    if current != expected {
+        return Err(Error::UpdateLevel { current, expected });
+    }
+    // Indices without a definition (sqlite_autoindex_..) come with their table.
+    let sql = "SELECT type, name, tbl_name, sql FROM sqlite_master \
+               WHERE sql IS NOT NULL AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' \
+               AND name NOT LIKE '\\_quire\\_%' ESCAPE '\\' ORDER BY name";
+    let found: Vec<(String, String, String, String)> = rows(tx, sql, params![]).await?;
+    // A virtual table creates its shadow tables itself.
+    let shadows: Vec<String> =
+        rows(tx, "SELECT name FROM pragma_table_list WHERE type = 'shadow'", params![]).await?;
+    let mut text = String::new();
+    for kind in ["table", "index", "view", "trigger"] {
+        for (_, name, table, sql) in found.iter().filter(|(of, ..)| of == kind) {
+            if BOOKKEEPING.contains(&table.as_str()) || shadows.contains(name) {
+                continue;
+            }
+            text += &if kind == "table" { format_table(sql) } else { sql.clone() };
+            text += ";\n";
+        }
+    }
+    text +=
+        &format!("INSERT INTO schema(version, updated_at) VALUES ({current}, strftime('%s'));\n");
+    Ok(text)
+}
+
+/// Breaks lines after commas, except in lines with UNIQUE, in quotes and in comments.
+fn format_table(sql: &str) -> String {
+    let mut out = String::new();
+    let mut quote: Option<char> = None;
+    for line in sql.split_inclusive('\n') {
+        let whole = line.contains("UNIQUE");
+        let (mut rest, mut comment) = (line, false);
+        while let Some(c) = rest.chars().next() {
+            let mut len = c.len_utf8();
+            match quote {
+                Some('*') if rest.starts_with("*/") => (quote, len) = (None, 2),
+                Some(open) if open != '*' && c == open => quote = None,
+                Some(_) => {}
+                None if comment => {}
+                None if rest.starts_with("--") => comment = true,
+                None if rest.starts_with("/*") => (quote, len) = (Some('*'), 2),
+                None if "'\"`".contains(c) => quote = Some(c),
+                None if c == '[' => quote = Some(']'),
+                None if !whole && rest.starts_with(", ") => {
+                    out += ",\n    ";
+                    rest = rest.get(2..).unwrap_or_default();
+                    continue;
+                }
+                None => {}
+            }
+            let (taken, after) = rest.split_at(len);
+            out += taken;
+            rest = after;
+        }
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::format_table;
+
+    /// The original rule broke lines at every ", ", even in a default text.
+    #[test]
+    fn lines_are_broken_where_it_changes_nothing() {
+        for (sql, expected) in [
+            ("CREATE TABLE t(a, b, c)", "CREATE TABLE t(a,\n    b,\n    c)"),
+            ("CREATE TABLE t(a,\nUNIQUE (a, b))", "CREATE TABLE t(a,\nUNIQUE (a, b))"),
+            ("CREATE TABLE t(a DEFAULT 'x, y', b)", "CREATE TABLE t(a DEFAULT 'x, y',\n    b)"),
+            ("CREATE TABLE t(a, -- x, y\nb)", "CREATE TABLE t(a,\n    -- x, y\nb)"),
+            ("CREATE TABLE t(a /* x, 'y */, b)", "CREATE TABLE t(a /* x, 'y */,\n    b)"),
+            ("CREATE TABLE t([a, b], \"c, d\")", "CREATE TABLE t([a, b],\n    \"c, d\")"),
+        ] {
+            assert_eq!(format_table(sql), expected);
+        }
+    }
+}

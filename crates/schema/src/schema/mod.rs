@@ -1,0 +1,278 @@
+//! Schema engine: applies ordered updates, each once, and all missing ones in one transaction.
+//!
+//! | file | content |
+//! |---|---|
+//! | `update` | one update; a module of updates |
+//! | `files` | updates as numbered SQL files, with errors that name the place |
+//! | `book` | the tables `schema`, `schema_modules`, `schema_patches` |
+//! | `patch` | the patch file, which runs once |
+//! | `dump` | a whole schema as one text |
+//! | `exercise` | one update alone, for tests |
+//!
+//! *Invariant*: an error leaves the database unchanged, the engine's own tables included. The
+//! engine does not know nodes.
+
+mod book;
+mod dump;
+mod exercise;
+mod files;
+mod patch;
+mod update;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+
+use super::database::{Database, Tx, end};
+use super::error::{Context, Error};
+use quire_disk::Disk;
+
+pub(super) use book::BOOKKEEPING;
+pub use files::script;
+use patch::PatchFile;
+pub use update::{Module, Update};
+
+/// Timeout of a statement in or after an update. An update may build the index of a large table.
+const STATEMENT_MAX: Duration = Duration::from_secs(3600);
+
+/// Timeout of a statement before any update, which takes no time unless its answer is lost.
+const BOOKKEEPING_MAX: Duration = Duration::from_secs(10);
+
+/// Check before the first change, called with the database's version. [`Error::GracefulAbort`] ends
+/// the work and commits what was done so far. Another error rolls it back.
+pub type Check =
+    Arc<dyn for<'t> Fn(u64, &'t mut dyn Tx) -> BoxFuture<'t, Result<(), Error>> + Send + Sync>;
+
+/// Function that is called before each change.
+pub type Hook =
+    Arc<dyn for<'t> Fn(Change, &'t mut dyn Tx) -> BoxFuture<'t, Result<(), Error>> + Send + Sync>;
+
+/// Function that is called after the last change, with the version before the first one.
+pub type Finish = Check;
+
+/// Change for which a [`Hook`] is called.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// Run of the patch file.
+    Patch,
+    /// Flattened schema in an empty database.
+    Fresh,
+    /// Update that follows this version.
+    Update(u64),
+}
+
+impl std::fmt::Display for Change {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Change::Patch => f.write_str("-1"),
+            Change::Fresh => f.write_str("0"),
+            Change::Update(version) => write!(f, "{version}"),
+        }
+    }
+}
+
+/// Updates in their order, with the functions around them.
+#[derive(Clone, Default)]
+pub struct Schema {
+    modules: Vec<Module>,
+    fresh: Option<String>,
+    check: Option<Check>,
+    hook: Option<Hook>,
+    finish: Option<Finish>,
+    patch: Option<PatchFile>,
+}
+
+impl Schema {
+    /// Creates a schema without updates.
+    pub fn new() -> Schema {
+        Schema::default()
+    }
+
+    /// Creates a schema of these modules, in this order.
+    ///
+    /// # Errors
+    ///
+    /// Two modules have the same name.
+    pub fn of(modules: impl IntoIterator<Item = Module>) -> Result<Schema, Error> {
+        let mut schema = Schema::new();
+        modules.into_iter().try_for_each(|module| schema.add_module(module))?;
+        Ok(schema)
+    }
+
+    /// Adds a module after the others.
+    ///
+    /// # Errors
+    ///
+    /// Another module has the same name.
+    pub fn add_module(&mut self, module: Module) -> Result<(), Error> {
+        if self.modules.iter().any(|known| known.name() == module.name()) {
+            let text = format!("there are two modules of updates named {}", module.name());
+            return Err(Error::other(text));
+        }
+        self.modules.push(module);
+        Ok(())
+    }
+
+    /// Adds an update to the last module, or to a new module `main` if there is none.
+    pub fn add(&mut self, update: Update) {
+        match self.modules.last_mut() {
+            Some(module) => module.add(update),
+            None => {
+                let mut module = Module::new("main");
+                module.add(update);
+                self.modules.push(module);
+            }
+        }
+    }
+
+    /// Returns the number of updates in all modules.
+    pub fn len(&self) -> u64 {
+        self.modules.iter().map(Module::len).sum()
+    }
+
+    /// True when there are no updates.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Returns the number of updates in each module.
+    pub fn versions(&self) -> BTreeMap<String, u64> {
+        self.modules.iter().map(|module| (module.name().to_owned(), module.len())).collect()
+    }
+
+    /// Keeps the first `version` updates, removes the flattened text and returns the other updates.
+    pub fn trim(&mut self, version: u64) -> Vec<Update> {
+        self.fresh = None;
+        let (mut left, mut cut) = (version, Vec::new());
+        for module in &mut self.modules {
+            let kept = left.min(module.len());
+            cut.extend(module.split_off(kept));
+            left -= kept;
+        }
+        cut
+    }
+
+    /// Sets the flattened schema, which an empty database gets instead of the updates. The text may
+    /// insert the number of updates that it replaces into the table `schema`. Otherwise it replaces
+    /// all.
+    pub fn fresh(&mut self, text: impl Into<String>) {
+        self.fresh = Some(text.into());
+    }
+
+    /// Sets the patch file: `path` on `disk`, called `shown` in errors. The file runs once, before
+    /// everything else, and is then removed. A missing file is fine.
+    pub fn file(&mut self, disk: Arc<dyn Disk>, path: &str, shown: impl Into<String>) {
+        self.patch = Some(PatchFile { disk, path: path.to_owned(), shown: shown.into() });
+    }
+
+    /// Sets the [`Check`].
+    pub fn check(&mut self, check: Check) {
+        self.check = Some(check);
+    }
+
+    /// Sets the [`Hook`].
+    pub fn hook(&mut self, hook: Hook) {
+        self.hook = Some(hook);
+    }
+
+    /// Sets the [`Finish`].
+    pub fn finish(&mut self, finish: Finish) {
+        self.finish = Some(finish);
+    }
+
+    /// Brings a database up to date in one transaction. Returns the previous version.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::GracefulAbort`]: the check ended the work, and everything before it is committed.
+    /// After another error the database is unchanged, unless the outcome of the commit is unknown.
+    /// Then call this function again: it applies only missing updates.
+    pub async fn ensure(&self, database: &dyn Database) -> Result<u64, Error> {
+        let patch = match &self.patch {
+            Some(file) => file.read()?,
+            None => None,
+        };
+        let mut tx = database.begin().await.map_err(Error::from).within("failed to begin")?;
+        let done = match self.apply(&mut *tx, patch.as_ref()).await {
+            Ok(initial) => end(tx, Ok(Ok(initial))).await?,
+            Err(abort @ Error::GracefulAbort { .. }) => end(tx, Ok(Err(abort))).await?,
+            Err(error) => {
+                tx.set_statement_timeout(BOOKKEEPING_MAX);
+                end(tx, Err(error)).await?
+            }
+        };
+        // After a crash before this line, the digest shows that the file has run.
+        if let Some(patch) = patch {
+            patch.remove();
+        }
+        done
+    }
+
+    async fn apply(&self, tx: &mut dyn Tx, patch: Option<&patch::Patch>) -> Result<u64, Error> {
+        tx.set_statement_timeout(BOOKKEEPING_MAX);
+        tx.exempt().await?;
+        if let Some(patch) = patch {
+            tx.set_statement_timeout(STATEMENT_MAX);
+            patch.run(tx, self.hook.as_ref()).await?;
+        }
+        book::ensure_tables(tx).await?;
+        let initial = book::current(tx).await?;
+        if let Some(check) = &self.check {
+            check(initial, tx).await?;
+        }
+        let mut current = initial;
+        if let Some(fresh) = &self.fresh
+            && initial == 0
+        {
+            tx.set_statement_timeout(STATEMENT_MAX);
+            self.call_hook(Change::Fresh, tx).await?;
+            script(tx, "the fresh schema", fresh).await.within("cannot apply fresh schema")?;
+            current = book::current(tx).await?;
+            if current == 0 {
+                current = self.len();
+                book::insert(tx, current).await?;
+            }
+        }
+        if current > self.len() {
+            return Err(Error::MoreRecent { current, expected: self.len() });
+        }
+        let fresh = initial == 0;
+        let versions = book::Versions::read(tx, &self.modules, current, fresh).await?;
+        self.update(tx, current, versions).await?;
+        if let Some(finish) = &self.finish {
+            finish(initial, tx).await?;
+        }
+        Ok(initial)
+    }
+
+    async fn update(
+        &self,
+        tx: &mut dyn Tx,
+        mut current: u64,
+        mut versions: book::Versions,
+    ) -> Result<(), Error> {
+        for module in &self.modules {
+            let applied = versions.of(module.name());
+            for (version, update) in (1..).zip(module.updates()).skip_while(|(v, _)| *v <= applied)
+            {
+                tx.set_statement_timeout(STATEMENT_MAX);
+                self.call_hook(Change::Update(current), tx).await?;
+                let (of, name) = (module.name(), update.name());
+                tracing::info!(module = of, update = name, "an update is applied");
+                let done = update.run(tx).await;
+                done.within(format!("failed to apply update {current}"))?;
+                current += 1;
+                book::insert(tx, current).await?;
+                versions.set(module.name(), version);
+            }
+        }
+        versions.write(tx).await
+    }
+
+    async fn call_hook(&self, change: Change, tx: &mut dyn Tx) -> Result<(), Error> {
+        let Some(hook) = &self.hook else { return Ok(()) };
+        hook(change, tx).await.within(format!("failed to execute hook (version {change})"))
+    }
+}

@@ -1,0 +1,119 @@
+//! Patch file: SQL that an operator puts into a database's directory. The file runs once, before
+//! everything else at the next start.
+//!
+//! The transaction also stores the digest of the file, which is removed after the commit. So the
+//! file runs once even after a crash, or when two nodes have it. To run the same text again, change
+//! a comment in it.
+//!
+//! *Invariant*: a file is removed only after its content was committed.
+
+use std::io;
+use std::sync::Arc;
+
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::files::script;
+use super::{Change, Hook, book};
+use crate::database::Tx;
+use crate::error::{Context, Error};
+use crate::query::{count, has_table};
+use quire_client::params;
+use quire_disk::{self, Disk};
+
+/// Place of a patch file, which may be missing.
+#[derive(Clone)]
+pub(super) struct PatchFile {
+    pub(super) disk: Arc<dyn Disk>,
+    pub(super) path: String,
+    pub(super) shown: String,
+}
+
+/// Patch file that exists.
+pub(super) struct Patch {
+    file: PatchFile,
+    text: String,
+    digest: String,
+}
+
+fn digest(bytes: &[u8]) -> String {
+    format!("{:032x}", xxh3_128(bytes))
+}
+
+impl PatchFile {
+    pub(super) fn read(&self) -> Result<Option<Patch>, Error> {
+        let failed = |what: &str, cause: String| {
+            Error::File(format!("{what}: {cause}")).context(self.around())
+        };
+        if self.path.is_empty() {
+            return Ok(None);
+        }
+        let open = |error: io::Error| failed("failed to open file", error.to_string());
+        if !self.disk.exists(&self.path).map_err(open)? {
+            return Ok(None);
+        }
+        let bytes = quire_disk::read_all(&*self.disk, &self.path)
+            .map_err(|error| failed("failed to read file", error.to_string()))?;
+        let digest = digest(&bytes);
+        let text = String::from_utf8(bytes)
+            .map_err(|error| failed("failed to read file", error.to_string()))?;
+        Ok(Some(Patch { file: self.clone(), text, digest }))
+    }
+
+    fn around(&self) -> String {
+        format!("failed to execute queries from \"{}\"", self.shown)
+    }
+}
+
+impl Patch {
+    /// Runs the patch, unless it ran before.
+    pub(super) async fn run(&self, tx: &mut dyn Tx, hook: Option<&Hook>) -> Result<(), Error> {
+        self.run_once(tx, hook).await.within(self.file.around())
+    }
+
+    async fn run_once(&self, tx: &mut dyn Tx, hook: Option<&Hook>) -> Result<(), Error> {
+        if self.ran(tx).await? {
+            tracing::info!(
+                path = self.file.shown,
+                digest = self.digest,
+                "the patch file was run before: it is not run again"
+            );
+            return Ok(());
+        }
+        if let Some(hook) = hook {
+            hook(Change::Patch, tx).await.within("failed to execute hook")?;
+        }
+        script(tx, &self.file.path, &self.text).await?;
+        book::ensure_tables(tx).await?;
+        let sql = "INSERT INTO schema_patches(digest, run_at) VALUES (?, strftime('%s'))";
+        tx.execute(sql, params![&self.digest]).await?;
+        Ok(())
+    }
+
+    async fn ran(&self, tx: &mut dyn Tx) -> Result<bool, Error> {
+        if !has_table(tx, "schema_patches").await? {
+            return Ok(false);
+        }
+        let sql = "SELECT count(*) FROM schema_patches WHERE digest = ?";
+        Ok(count(tx, sql, params![&self.digest]).await? > 0)
+    }
+
+    /// Removes the file. After an error the next start removes it without running it again.
+    pub(super) fn remove(&self) {
+        let PatchFile { disk, path, shown } = &self.file;
+        let removed = match quire_disk::read_all(&**disk, path) {
+            // The operator has put another file there.
+            Ok(bytes) if digest(&bytes) != self.digest => return,
+            Ok(_) => disk.remove(path),
+            Err(error) => Err(error),
+        };
+        let dir = path.rsplit_once('/').map_or("", |(dir, _)| dir);
+        match removed.and_then(|()| disk.sync_dir(dir)) {
+            Ok(()) => tracing::info!(path = shown, "the patch file has run and is removed"),
+            Err(error) => tracing::warn!(
+                path = shown,
+                %error,
+                "failed to remove file: it was run and will not be again"
+            ),
+        }
+    }
+}

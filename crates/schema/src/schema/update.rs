@@ -1,0 +1,167 @@
+//! Updates, and modules of updates.
+//!
+//! *Invariant*: a module's updates are numbered from 1 without a gap. The numbers never change.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+
+use super::files::{parse_name, script};
+use crate::database::Tx;
+use crate::error::Error;
+
+type Function =
+    Arc<dyn for<'t> Fn(&'t mut dyn Tx) -> BoxFuture<'t, Result<(), Error>> + Send + Sync>;
+
+/// Step from one version to the next.
+#[derive(Clone)]
+pub struct Update {
+    name: String,
+    work: Work,
+}
+
+#[derive(Clone)]
+enum Work {
+    Sql(Arc<str>),
+    Function(Function),
+}
+
+impl Update {
+    /// Creates an update in SQL. Errors show the name, which is mostly a file's.
+    pub fn sql(name: &str, text: &str) -> Update {
+        Update { name: name.to_owned(), work: Work::Sql(text.into()) }
+    }
+
+    /// Creates an update in Rust:
+    ///
+    /// ```
+    /// use crate::Update;
+    ///
+    /// Update::function("fill", |tx| {
+    ///     Box::pin(async move {
+    ///         tx.execute("UPDATE item SET price = 0 WHERE price IS NULL", vec![]).await?;
+    ///         Ok(())
+    ///     })
+    /// });
+    /// ```
+    ///
+    /// The function may run more than once, each time in another transaction, of which one is
+    /// committed. So its effects outside of the transaction must be repeatable. The function has no
+    /// time limit, and other writers wait for it.
+    pub fn function(
+        name: &str,
+        work: impl for<'t> Fn(&'t mut dyn Tx) -> BoxFuture<'t, Result<(), Error>>
+        + Send
+        + Sync
+        + 'static,
+    ) -> Update {
+        Update { name: name.to_owned(), work: Work::Function(Arc::new(work)) }
+    }
+
+    /// Returns the name of the update.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub(super) async fn run(&self, tx: &mut dyn Tx) -> Result<(), Error> {
+        match &self.work {
+            Work::Sql(text) => script(tx, &self.name, text).await,
+            Work::Function(work) => work(tx).await,
+        }
+    }
+}
+
+impl std::fmt::Debug for Update {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Update").field(&self.name).finish()
+    }
+}
+
+/// Updates that belong together, such as Quire's own or an application's.
+#[derive(Clone, Debug)]
+pub struct Module {
+    name: String,
+    updates: Vec<Update>,
+}
+
+impl Module {
+    /// Creates a module without updates.
+    pub fn new(name: &str) -> Module {
+        Module { name: name.to_owned(), updates: Vec::new() }
+    }
+
+    /// Creates a module of SQL files in any order: `NNNN_WORDS.sql`, numbered from 1 without a gap.
+    ///
+    /// # Errors
+    ///
+    /// A name has another form, or a number is missing or used twice. The error names the file.
+    pub fn files<N: AsRef<str>, T: AsRef<str>>(
+        name: &str,
+        files: impl IntoIterator<Item = (N, T)>,
+    ) -> Result<Module, Error> {
+        let mut numbered = Vec::new();
+        for (file, text) in files {
+            let file = file.as_ref();
+            numbered.push((parse_name(file)?, Update::sql(file, text.as_ref())));
+        }
+        Module::numbered(name, numbered)
+    }
+
+    /// Creates a module of numbered updates, in any order.
+    ///
+    /// # Errors
+    ///
+    /// A number is missing or used twice.
+    pub fn numbered(
+        name: &str,
+        updates: impl IntoIterator<Item = (u64, Update)>,
+    ) -> Result<Module, Error> {
+        let mut updates: Vec<(u64, Update)> = updates.into_iter().collect();
+        updates.sort_by_key(|(number, _)| *number);
+        let mut module = Module::new(name);
+        for (number, update) in updates {
+            let (next, file) = (module.len() + 1, update.name());
+            let before = || module.updates.last().map_or("?", Update::name);
+            if number > next {
+                let text = format!("updates map misses version {next}: {file} is number {number}");
+                return Err(Error::other(text));
+            }
+            if number < next {
+                let text = format!("{} and {file} both have the number {number}", before());
+                return Err(Error::other(text));
+            }
+            module.add(update);
+        }
+        Ok(module)
+    }
+
+    /// Returns the name of the module.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Adds an update after the last one.
+    pub fn add(&mut self, update: Update) {
+        self.updates.push(update);
+    }
+
+    /// Returns the number of updates.
+    pub fn len(&self) -> u64 {
+        self.updates.len() as u64
+    }
+
+    /// True when there are no updates.
+    pub fn is_empty(&self) -> bool {
+        self.updates.is_empty()
+    }
+
+    /// Returns the updates in order.
+    pub fn updates(&self) -> &[Update] {
+        &self.updates
+    }
+
+    pub(super) fn split_off(&mut self, kept: u64) -> Vec<Update> {
+        let kept = usize::try_from(kept).unwrap_or(usize::MAX).min(self.updates.len());
+        self.updates.split_off(kept)
+    }
+}

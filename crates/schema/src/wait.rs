@@ -1,0 +1,173 @@
+//! Waiting for other nodes to be upgraded, and waking the nodes that wait.
+//!
+//! A [`Watch`] counts the changes of the nodes' rows. A node waits until the count differs from the
+//! count before its last check. So a change during the check ends the wait at once. A check also
+//! runs every 30 s, in case the watch misses a change.
+//!
+//! *Invariant*: two checks are at least [`PAUSE_MIN`] apart.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::database::{Database, run};
+use super::error::Error;
+use super::nodes::NodeRow;
+use super::query::rows;
+use super::retry::Sleeper;
+use quire_client::params;
+
+/// Longest time between two checks.
+pub const RECHECK_MAX: Duration = Duration::from_secs(30);
+
+/// Shortest time between two checks.
+pub const PAUSE_MIN: Duration = Duration::from_millis(250);
+
+/// Counter that grows whenever the nodes' rows may have changed.
+pub trait Watch: Send + Sync {
+    /// Returns the current count.
+    fn version(&self) -> u64;
+
+    /// Waits until the count is above `seen`. Dropping the future ends the wait.
+    fn changed(&self, seen: u64) -> BoxFuture<'_, ()>;
+}
+
+/// Watch for notifications, such as from a node's apply path or a peer's message.
+#[derive(Debug)]
+pub struct Signal(watch::Sender<u64>);
+
+impl Default for Signal {
+    fn default() -> Signal {
+        Signal(watch::Sender::new(0))
+    }
+}
+
+impl Signal {
+    /// Reports that the nodes' rows may have changed.
+    pub fn notify(&self) {
+        self.0.send_modify(|count| *count += 1);
+    }
+}
+
+impl Watch for Signal {
+    fn version(&self) -> u64 {
+        *self.0.borrow()
+    }
+
+    fn changed(&self, seen: u64) -> BoxFuture<'_, ()> {
+        let mut receiver = self.0.subscribe();
+        Box::pin(async move {
+            // The sender lives as long as this borrow, so that the wait cannot fail.
+            let _ = receiver.wait_for(|count| *count > seen).await;
+        })
+    }
+}
+
+/// Watch that reads the database itself, for programs without notifications.
+pub struct Polling {
+    database: Arc<dyn Database>,
+    sleeper: Arc<dyn Sleeper>,
+    every: Duration,
+    /// Count, and hash of the rows when they were last read.
+    last: Mutex<(u64, Option<u64>)>,
+}
+
+impl Polling {
+    /// Creates a watch that reads the database at this interval.
+    pub fn new(database: Arc<dyn Database>, sleeper: Arc<dyn Sleeper>, every: Duration) -> Polling {
+        Polling { database, sleeper, every, last: Mutex::new((0, None)) }
+    }
+
+    async fn fingerprint(&self) -> Result<u64, Error> {
+        run(&*self.database, |mut tx| async move {
+            let sql = "SELECT id, schema, api_extensions, pending FROM nodes ORDER BY id";
+            let rows: Vec<(i64, i64, i64, i64)> = rows(&mut *tx, sql, params![]).await?;
+            Ok(xxh3_64(format!("{rows:?}").as_bytes()))
+        })
+        .await
+    }
+}
+
+impl Watch for Polling {
+    fn version(&self) -> u64 {
+        self.last.lock().0
+    }
+
+    fn changed(&self, seen: u64) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            // The rows before the first read are unknown, so the first read counts as a change.
+            while self.version() <= seen {
+                self.sleeper.sleep(self.every).await;
+                match self.fingerprint().await {
+                    Ok(found) => {
+                        let mut last = self.last.lock();
+                        if last.1 != Some(found) {
+                            *last = (last.0 + 1, Some(found));
+                        }
+                    }
+                    Err(error) => tracing::debug!(%error, "the nodes' rows could not be read"),
+                }
+            }
+        })
+    }
+}
+
+/// Way to notify other nodes of a finished migration.
+pub trait Notify: Send + Sync + 'static {
+    /// Notifies one node. An error is only logged, because the node also finds out by itself.
+    fn upgraded<'a>(&'a self, peer: &'a NodeRow) -> BoxFuture<'a, Result<(), String>>;
+}
+
+/// Reaction of a node with a lower level than another one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum WhenBehind {
+    /// Fail, because the operator must upgrade the node.
+    #[default]
+    Exit,
+    /// Wait until this node is upgraded or the other one is downgraded.
+    Wait,
+}
+
+/// Options of [`Cluster::wait_ready`](super::Cluster::wait_ready).
+#[derive(Clone, Debug, Default)]
+pub struct WaitOptions {
+    /// Reaction when this node is behind.
+    pub when_behind: WhenBehind,
+    /// Longest wait for a change before the next check; by default, and at most, 30 s.
+    pub recheck: Option<Duration>,
+    /// Token that cancels the wait.
+    pub cancel: CancellationToken,
+}
+
+impl WaitOptions {
+    pub(super) fn recheck(&self) -> Duration {
+        self.recheck.unwrap_or(RECHECK_MAX).clamp(PAUSE_MIN, RECHECK_MAX)
+    }
+}
+
+/// Waits for a change since `seen`, or until the next check is due.
+pub(super) async fn pause(
+    watch: &dyn Watch,
+    seen: u64,
+    sleeper: &dyn Sleeper,
+    options: &WaitOptions,
+) -> Result<(), Error> {
+    let next_look = async {
+        sleeper.sleep(PAUSE_MIN).await;
+        tokio::select! {
+            biased;
+            () = watch.changed(seen) => {}
+            () = sleeper.sleep(options.recheck() - PAUSE_MIN) => {}
+        }
+    };
+    tokio::select! {
+        biased;
+        () = options.cancel.cancelled() => Err(Error::Cancelled),
+        () = next_look => Ok(()),
+    }
+}

@@ -1,0 +1,59 @@
+//! File `log.end`: number and length of the newest segment of the log. Without this file, a segment
+//! that was shortened or removed would go unnoticed.
+//!
+//! The file is written after the segment's header is durable, and before anything in the segment is
+//! acknowledged.
+//!
+//! *Invariant*: the file never names a segment without a durable header.
+
+use std::io;
+
+use super::entry::LogError;
+use quire_disk::{self, Disk};
+
+pub(super) const PATH: &str = "log.end";
+
+/// Writes the file. If that fails, the log still works. The old content stays true, but does not
+/// reveal every loss.
+pub(super) fn note(disk: &dyn Disk, segment: u64, bytes: u64) {
+    let mut content = [segment.to_le_bytes(), bytes.to_le_bytes()].concat();
+    content.extend(crc32c::crc32c(&content).to_le_bytes());
+    if let Err(error) = quire_disk::replace(disk, PATH, &content) {
+        tracing::warn!(%error, "cannot record the end of the Raft log");
+    }
+}
+
+/// Fails when the newest segment `(number, bytes)` is older or shorter than the file says.
+pub(super) fn check(disk: &dyn Disk, newest: Option<(u64, u64)>) -> Result<(), LogError> {
+    let Some((segment, bytes)) = read(disk)? else { return Ok(()) };
+    let found = match newest {
+        Some((number, _)) if number > segment => return Ok(()),
+        Some((number, found)) if number == segment => found,
+        _ => 0,
+    };
+    if found >= bytes { Ok(()) } else { Err(LogError::EndLost { segment, found, bytes }) }
+}
+
+/// Removes the file, so that the log may end earlier. Called when an operator accepts the loss.
+pub fn forget_end(disk: &dyn Disk) -> io::Result<()> {
+    if disk.exists(PATH)? {
+        disk.remove(PATH)?;
+        disk.sync_dir("")?;
+    }
+    Ok(())
+}
+
+/// Reads the file. `None` when it is missing (earlier versions) or damaged.
+fn read(disk: &dyn Disk) -> io::Result<Option<(u64, u64)>> {
+    if !disk.exists(PATH)? {
+        return Ok(None);
+    }
+    let content = quire_disk::read_all(disk, PATH)?;
+    let number = |at: usize| {
+        let bytes = content.get(at..at + 8).and_then(|bytes| bytes.try_into().ok());
+        bytes.map(u64::from_le_bytes)
+    };
+    let sum = content.get(..16).map(|numbers| crc32c::crc32c(numbers).to_le_bytes());
+    let is_whole = content.get(16..) == sum.as_ref().map(|sum| &sum[..]);
+    Ok(number(0).zip(number(8)).filter(|_| is_whole))
+}

@@ -1,0 +1,275 @@
+//! State that callers share with the lane, under one lock that is held briefly. Contains the queue,
+//! the newest entries, and the positions of older ones. The state includes all calls made so far.
+//!
+//! *Invariant*: an entry that is not yet written is in the cache.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::sync::Arc;
+
+use super::entry::{Done, Entry, LogId, LogState, Vote, index_of};
+use super::index::{Index, Place};
+use quire_disk::DiskFile;
+
+/// Memory of a cached entry in addition to its payload.
+const CACHED_ENTRY_BYTES: usize = 96;
+
+pub(super) enum Request {
+    Append(Vec<Entry>),
+    Vote(Vote),
+    TruncateAfter(Option<LogId>),
+    Purge(LogId),
+}
+
+pub(super) struct Call {
+    pub ask: Request,
+    pub done: Done,
+    pub number: u64,
+}
+
+#[derive(Clone)]
+pub(super) struct Ended {
+    kind: io::ErrorKind,
+    text: String,
+}
+
+impl Ended {
+    pub(super) fn failed(error: &io::Error) -> Ended {
+        let text = format!(
+            "the Raft log is closed, because a write to it failed: {error}. Check the disk, then \
+             restart this node"
+        );
+        Ended { kind: error.kind(), text }
+    }
+
+    fn stopped() -> Ended {
+        Ended { kind: io::ErrorKind::BrokenPipe, text: "the Raft log is stopped".to_owned() }
+    }
+
+    pub(super) fn error(&self) -> io::Error {
+        io::Error::new(self.kind, self.text.clone())
+    }
+}
+
+struct Cached {
+    entry: Entry,
+    /// Number of the call that appended the entry.
+    call: u64,
+}
+
+/// Entries of a read: positions of the older ones, then the newer ones from memory.
+#[derive(Default)]
+pub(super) struct Found {
+    pub places: Vec<(u64, Place, Arc<dyn DiskFile>)>,
+    pub cached: Vec<Entry>,
+}
+
+pub(super) struct Front {
+    pub state: LogState,
+    pub queue: Vec<Call>,
+    /// True when the lane does not yet know `state.committed`.
+    pub committed_is_new: bool,
+    pub failed: Option<Ended>,
+    pub stopped: bool,
+    pub purge_limit: Option<u64>,
+    pub index: Index,
+    pub segments: BTreeMap<u64, Arc<dyn DiskFile>>,
+    calls: u64,
+    /// Last call that is written and synced.
+    calls_written: u64,
+    cache: VecDeque<Cached>,
+    cache_bytes: usize,
+    cache_bytes_max: usize,
+}
+
+impl Front {
+    pub(super) fn new(
+        state: LogState,
+        index: Index,
+        segments: BTreeMap<u64, Arc<dyn DiskFile>>,
+        cache_bytes_max: usize,
+    ) -> Front {
+        Front {
+            state,
+            queue: Vec::new(),
+            committed_is_new: false,
+            failed: None,
+            stopped: false,
+            purge_limit: None,
+            index,
+            segments,
+            calls: 0,
+            calls_written: 0,
+            cache: VecDeque::new(),
+            cache_bytes: 0,
+            cache_bytes_max,
+        }
+    }
+
+    pub(super) fn ended(&self) -> Option<Ended> {
+        self.failed.clone().or_else(|| self.stopped.then(Ended::stopped))
+    }
+
+    /// Checks a call and queues it. Returns `done` and the reason when the call is invalid.
+    pub(super) fn call(&mut self, ask: Request, done: Done) -> Result<(), (Done, io::Error)> {
+        if let Some(ended) = self.ended() {
+            return Err((done, ended.error()));
+        }
+        if let Err(refusal) = self.check(&ask) {
+            return Err((done, io::Error::new(io::ErrorKind::InvalidInput, refusal)));
+        }
+        self.calls += 1;
+        match &ask {
+            Request::Append(entries) => {
+                self.cache.reserve(entries.len());
+                for entry in entries {
+                    self.cache_bytes += cached_bytes(entry);
+                    self.cache.push_back(Cached { entry: entry.clone(), call: self.calls });
+                }
+                if let Some(last) = entries.last() {
+                    self.state.last = Some(last.id);
+                }
+            }
+            Request::Vote(vote) => self.state.vote = Some(*vote),
+            Request::TruncateAfter(last_kept) => {
+                self.state.apply(&super::record::Record::TruncateAfter(*last_kept));
+                let keep = index_of(*last_kept);
+                while let Some(last) = self.cache.back()
+                    && Some(last.entry.id.index) > keep
+                {
+                    self.cache_bytes -= cached_bytes(&last.entry);
+                    self.cache.pop_back();
+                }
+            }
+            Request::Purge(upto) => {
+                self.state.apply(&super::record::Record::Purge(*upto));
+                while let Some(first) = self.cache.front()
+                    && first.entry.id.index <= upto.index
+                {
+                    self.cache_bytes -= cached_bytes(&first.entry);
+                    self.cache.pop_front();
+                }
+            }
+        }
+        self.queue.push(Call { ask, done, number: self.calls });
+        Ok(())
+    }
+
+    fn check(&self, ask: &Request) -> Result<(), String> {
+        match ask {
+            Request::Append(entries) => {
+                let mut next = self.state.next_index();
+                for entry in entries {
+                    if entry.id.index >= super::record::COUNT_END {
+                        return Err(format!("entry {}: the index is too large", entry.id.index));
+                    }
+                    if next.is_some_and(|next| next != entry.id.index) {
+                        let (got, next) = (entry.id.index, next.unwrap_or(0));
+                        return Err(format!(
+                            "entry {got} does not follow the log: expected entry {next}"
+                        ));
+                    }
+                    if entry.payload.len() > super::record::PAYLOAD_BYTES_MAX {
+                        return Err(format!("entry {} is too large", entry.id.index));
+                    }
+                    next = Some(entry.id.index + 1);
+                }
+                Ok(())
+            }
+            Request::Vote(_) => Ok(()),
+            Request::TruncateAfter(last_kept) => {
+                let kept = index_of(*last_kept);
+                if kept < index_of(self.state.purged) {
+                    return Err(format!(
+                        "cannot truncate the log after {last_kept:?}: later entries are purged"
+                    ));
+                }
+                if kept > index_of(self.state.last) {
+                    return Err(format!(
+                        "cannot truncate the log after {last_kept:?}: the log ends earlier"
+                    ));
+                }
+                Ok(())
+            }
+            Request::Purge(upto) if Some(upto.index) <= index_of(self.state.purged) => Ok(()),
+            Request::Purge(upto) if Some(upto.index) > self.purge_limit => Err(format!(
+                "entry {} cannot be purged: the durable checkpoint covers {}",
+                upto.index,
+                self.purge_limit
+                    .map_or("no entry".to_owned(), |max| format!("entries up to {max}"))
+            )),
+            Request::Purge(upto) if upto.index >= super::record::COUNT_END => {
+                Err(format!("cannot purge up to entry {}: the index is too large", upto.index))
+            }
+            Request::Purge(_) => Ok(()),
+        }
+    }
+
+    /// Last entry that is written and synced.
+    pub(super) fn durable_last(&self) -> Option<LogId> {
+        if self.calls_written == self.calls {
+            return self.state.last;
+        }
+        let mut newest_first = self.cache.iter().rev();
+        let written = newest_first.find(|cached| cached.call <= self.calls_written);
+        written.map(|cached| cached.entry.id)
+    }
+
+    /// Called when the lane has written and synced all calls up to `call`.
+    pub(super) fn written(&mut self, call: u64) {
+        self.calls_written = self.calls_written.max(call);
+        while self.cache_bytes > self.cache_bytes_max
+            && let Some(oldest) = self.cache.front()
+            && oldest.call <= self.calls_written
+        {
+            self.cache_bytes -= cached_bytes(&oldest.entry);
+            self.cache.pop_front();
+        }
+    }
+
+    /// Finds the entries from `from` on, of about `bytes_max` bytes, but at least one if it exists.
+    pub(super) fn find(&self, from: u64, to_exclusive: u64, bytes_max: usize) -> Found {
+        let mut found = Found::default();
+        let purged = index_of(self.state.purged);
+        let to = self.state.next_index().unwrap_or(0).min(to_exclusive);
+        if Some(from) <= purged || from >= to {
+            return found;
+        }
+        let cached_from = self.cache.front().map_or(to, |oldest| oldest.entry.id.index);
+        let mut bytes = 0_usize;
+        for index in from..to.min(cached_from) {
+            let Some(place) = self.index.get(index) else { return found };
+            let Some(file) = self.segments.get(&place.segment) else { return found };
+            bytes = bytes.saturating_add(usize::try_from(place.bytes).unwrap_or(usize::MAX));
+            if bytes > bytes_max && !found.places.is_empty() {
+                return found;
+            }
+            found.places.push((index, place, file.clone()));
+        }
+        let skip = usize::try_from(from.saturating_sub(cached_from)).unwrap_or(usize::MAX);
+        for Cached { entry, .. } in self.cache.iter().skip(skip) {
+            bytes = bytes.saturating_add(super::record::record_bytes(entry.payload.len()));
+            let some = !found.places.is_empty() || !found.cached.is_empty();
+            if entry.id.index >= to || (bytes > bytes_max && some) {
+                break;
+            }
+            found.cached.push(entry.clone());
+        }
+        found
+    }
+
+    /// Bytes of the records from entry `index` on.
+    pub(super) fn bytes_since(&self, index: u64) -> u64 {
+        // Few entries are still on their way to the disk.
+        let on_their_way = self.cache.iter().rev();
+        let on_their_way = on_their_way
+            .take_while(|cached| cached.call > self.calls_written && cached.entry.id.index >= index)
+            .filter(|cached| self.index.get(cached.entry.id.index).is_none())
+            .map(|cached| super::record::record_bytes(cached.entry.payload.len()) as u64);
+        self.index.bytes_since(index) + on_their_way.sum::<u64>()
+    }
+}
+
+fn cached_bytes(entry: &Entry) -> usize {
+    entry.payload.len() + CACHED_ENTRY_BYTES
+}

@@ -1,0 +1,70 @@
+//! Reads a log without opening it. Shows the same content as an opening would.
+//!
+//! *Invariant*: changes nothing on the disk.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::entry::{Entry, LogError, LogId, LogState};
+use super::index::Index;
+use super::record::{Record, SEGMENT_HEADER_BYTES, decode, seal};
+use super::recover::{Recovered, recover};
+use quire_disk::{Disk, DiskFile, read_exact_at};
+
+pub struct ReadOnlyLog {
+    state: LogState,
+    index: Index,
+    segments: BTreeMap<u64, Arc<dyn DiskFile>>,
+    /// Records that an opening would copy into the new segment `fresh`.
+    last_group: Vec<u8>,
+    fresh: u64,
+}
+
+impl ReadOnlyLog {
+    /// Reads a log. Entries up to `covered` are not needed. Fails when opening the log would fail.
+    pub fn at(disk: &dyn Disk, covered: Option<LogId>) -> Result<ReadOnlyLog, LogError> {
+        let mut recovered = recover(disk, covered)?;
+        let (fresh, start) = (recovered.next_segment, SEGMENT_HEADER_BYTES as u64);
+        seal(&mut recovered.last_group, recovered.group, fresh, start);
+        recovered.apply_last_group(fresh, start)?;
+        let Recovered { state, index, segments, last_group, .. } = recovered;
+        Ok(ReadOnlyLog {
+            state,
+            index,
+            segments: segments.into_iter().collect(),
+            last_group,
+            fresh,
+        })
+    }
+
+    pub fn state(&self) -> LogState {
+        self.state
+    }
+
+    /// Indices of the first and the last entry.
+    pub fn indices(&self) -> Option<(u64, u64)> {
+        Some((self.index.first()?, self.state.last?.index))
+    }
+
+    /// Reads the entry of this index. `None` when it is missing.
+    pub fn entry(&self, index: u64) -> io::Result<Option<Entry>> {
+        let Some(place) = self.index.get(index) else { return Ok(None) };
+        let len = usize::try_from(place.bytes).map_err(|_| io::ErrorKind::FileTooLarge)?;
+        let mut bytes = vec![0; len];
+        if place.segment == self.fresh {
+            let at = usize::try_from(place.offset).unwrap_or(usize::MAX) - SEGMENT_HEADER_BYTES;
+            bytes.copy_from_slice(&self.last_group[at..at + len]);
+        } else if let Some(file) = self.segments.get(&place.segment) {
+            read_exact_at(&**file, &mut bytes, place.offset)?;
+        }
+        match decode(&bytes, place.segment, place.offset).map(|decoded| decoded.record) {
+            Some(Record::Entry { id, kind, payload }) => {
+                Ok(Some(Entry { id, kind, payload: Bytes::copy_from_slice(payload) }))
+            }
+            _ => Err(io::ErrorKind::InvalidData.into()),
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Raft log on disk: one append-only stream of records in preallocated segments.
+//!
+//! This log is the only write-ahead log of the node. Its records are entries, votes, truncations,
+//! purges and the committed index. Calls are queued. One lane writes all queued records at once,
+//! syncs them once (a *sync group*), and then calls back. A [`Done`] with `Ok` means: this record
+//! *and every record before it* are durable.
+//!
+//! Written bytes are never overwritten. After a power cut the last group may be incomplete (a "torn
+//! tail"). It is cut off, because nothing in it was acknowledged. A bad record before later groups
+//! is damage: [`Log::open`] refuses it, and [`repair`] repairs it where the content can be proved.
+//! After an error of a write or a sync, every later call fails, because the state of the disk is
+//! unknown.
+//!
+//! The log does not know Raft or the meaning of entries, and does not decide when to purge.
+//! `docs/format.md` describes the files byte by byte.
+//!
+//! *Invariant*: group n+1 is written only after group n is synced. No `Done` gets `Ok` before the
+//! sync of its group.
+
+mod end;
+mod entry;
+mod front;
+mod index;
+mod look;
+mod record;
+mod recover;
+pub mod repair;
+mod store;
+mod writer;
+
+#[cfg(test)]
+mod tests;
+
+pub use end::forget_end;
+pub use entry::{Done, Entry, EntryKind, LogError, LogId, LogState, Vote};
+pub use look::ReadOnlyLog;
+pub use recover::newer_format;
+pub use store::{Log, LogMetrics, LogOptions};

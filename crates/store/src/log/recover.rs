@@ -1,0 +1,449 @@
+//! Reads the log at start: finds the valid segments, their content, and the torn tail.
+//!
+//! The *head* is the segment with the highest number and a valid header. Each header names the
+//! segment before it and the number of valid bytes there. All records before the head were
+//! acknowledged, so a bad one there is damage.
+//!
+//! In the head, the first bad record is a torn tail, unless a later group exists. A later group can
+//! show itself in three places: further on in the head, in a later segment with a bad header, or in
+//! the head's own header.
+//!
+//! The last group may only be in the page cache, because the earlier process may have died before
+//! its sync. Earlier groups are durable: each was synced before the next was written. So the caller
+//! copies the last group into a new segment and syncs it. The header of the new segment says where
+//! the old one ends.
+//!
+//! *Invariant*: changes nothing on the disk. The same bytes give the same result.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::entry::{LogError, LogId, LogState, index_of};
+use super::index::{Change, Index, Place};
+use super::record::{
+    BadHeader, Decoded, Record, SEGMENT_HEADER_BYTES, SegmentHeader, decode, find_later,
+};
+use quire_base::planted::{Bug, planted};
+use quire_disk::{Disk, DiskFile};
+
+pub(super) const DIR: &str = "log";
+
+pub(super) fn segment_path(number: u64) -> String {
+    format!("{DIR}/{number:016x}.seg")
+}
+
+pub(super) fn segment_number(name: &str) -> Option<u64> {
+    let digits = name.strip_suffix(".seg").filter(|digits| digits.len() == 16)?;
+    // Segments are counted by ones, so a file with a higher number is not part of the log.
+    u64::from_str_radix(digits, 16).ok().filter(|number| *number < u64::from(u32::MAX))
+}
+
+/// Result of the recovery. `state`, `index` and `chain` are those before the last group.
+#[derive(Default)]
+pub(super) struct Recovered {
+    pub state: LogState,
+    pub index: Index,
+    pub chain: u64,
+    /// Valid segments, oldest first.
+    pub segments: Vec<(u64, Arc<dyn DiskFile>)>,
+    /// Values for the header of the new segment.
+    pub previous: u64,
+    pub previous_end: u64,
+    /// Records of the last group, to be copied.
+    pub last_group: Vec<u8>,
+    /// Group number of the copy.
+    pub group: u64,
+    /// Number of the new segment: higher than any existing one.
+    pub next_segment: u64,
+    /// True when the log was empty before the oldest segment.
+    pub from_the_start: bool,
+    /// Last entry that is not needed any more.
+    covered: Option<LogId>,
+    /// Last missing entry that is not needed and was never purged. The caller purges up to it.
+    pub purge_covered_to: Option<LogId>,
+    /// Segments that were never valid. They can be removed at once.
+    pub unused: Vec<u64>,
+    /// Segments that are not needed after the new one's header is durable.
+    pub superseded: Vec<u64>,
+    /// Valid files, each with the number of bytes that stay needed.
+    pub needed: Vec<(Arc<dyn DiskFile>, u64)>,
+    /// Number and length of the newest segment.
+    pub newest: Option<(u64, u64)>,
+    /// File of the newest segment, and the number of filled bytes.
+    pub filled: Option<(Arc<dyn DiskFile>, u64)>,
+}
+
+struct Segment {
+    header: SegmentHeader,
+    file: Arc<dyn DiskFile>,
+    bytes: Vec<u8>,
+}
+
+/// True when no entry before the segment with this header is newer than `covered`.
+fn is_covered(next: &SegmentHeader, covered: Option<LogId>) -> bool {
+    next.state.last.is_some() && index_of(next.state.last) <= index_of(covered)
+}
+
+/// Reads the log's directory. Entries up to `covered` are not needed.
+pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recovered, LogError> {
+    let numbers: BTreeSet<u64> =
+        disk.list(DIR)?.iter().filter_map(|name| segment_number(name)).collect();
+    let mut recovered = Recovered {
+        next_segment: numbers.last().map_or(1, |last| last + 1),
+        ..Recovered::default()
+    };
+    let mut head = None;
+    for number in numbers.iter().rev() {
+        let file = disk.open(&segment_path(*number))?;
+        if let Some(header) = read_header(&*file, *number)? {
+            head = Some(Segment { header, bytes: read(&*file, None)?, file });
+            break;
+        }
+        recovered.unused.push(*number);
+    }
+    let Some(head) = head else {
+        no_later_group(disk, &recovered.unused, 0, 0, None)?;
+        recovered.from_the_start = true;
+        return Ok(recovered);
+    };
+    recovered.newest = Some((head.header.segment, head.bytes.len() as u64));
+    let before = segments_before(disk, &numbers, &head, covered)?;
+    let mut replay = Replay::default();
+    let oldest = before.first().map_or(&head.header, |(header, ..)| header);
+    recovered.from_the_start = oldest.state.last.is_none();
+    recovered.covered = covered;
+    replay.state = oldest.state;
+    replay.chain = oldest.chain;
+    for (i, (header, file, end)) in before.iter().enumerate() {
+        let next = before.get(i + 1).map_or(&head.header, |(next, ..)| next);
+        let bytes = read(&**file, Some(*end))?;
+        let whole = replay.whole_segment(header, &bytes, *end, next);
+        if whole.is_err() && is_covered(next, covered) {
+            replay = Replay { state: next.state, chain: next.chain, index: Index::default() };
+            recovered.from_the_start = false;
+            recovered.segments.clear();
+            recovered.needed.clear();
+            continue;
+        }
+        whole?;
+        recovered.segments.push((header.segment, file.clone()));
+        recovered.needed.push((file.clone(), *end));
+    }
+    read_head(disk, head, &mut replay, &mut recovered)?;
+    let counted: BTreeSet<u64> = recovered.segments.iter().map(|(number, _)| *number).collect();
+    recovered.superseded.extend(
+        numbers.iter().filter(|n| !counted.contains(n) && !recovered.unused.contains(n)).copied(),
+    );
+    let Replay { state, index, chain } = replay;
+    Ok(Recovered { state, index, chain, ..recovered })
+}
+
+impl Recovered {
+    /// Applies the last group, now at `offset` of `segment`. Checks that no unpurged entry is lost.
+    pub(super) fn apply_last_group(&mut self, segment: u64, offset: u64) -> Result<(), LogError> {
+        let mut replay =
+            Replay { state: self.state, index: std::mem::take(&mut self.index), chain: self.chain };
+        let mut at = 0;
+        while at < self.last_group.len() {
+            let place = offset + at as u64;
+            let decoded = decode(&self.last_group[at..], segment, place)
+                .filter(|decoded| replay.apply(decoded, segment, place))
+                .ok_or_else(|| damaged(segment, place, replay.state, None))?;
+            at += decoded.bytes;
+        }
+        Replay { state: self.state, index: self.index, chain: self.chain } = replay;
+        let first_needed = index_of(self.state.purged).map_or(0, |purged| purged + 1);
+        let (last, covered) = (index_of(self.state.last), index_of(self.covered));
+        match self.index.first() {
+            Some(first) if first <= first_needed => Ok(()),
+            // The first entry of a log may have any index.
+            Some(_) if self.from_the_start && self.state.purged.is_none() => Ok(()),
+            None if last < Some(first_needed) => Ok(()),
+            // A log that ends before `covered` has also lost its end. That must be reported.
+            first
+                if last >= covered
+                    && first.or(last.map(|last| last + 1)) <= covered.map(|of| of + 1) =>
+            {
+                self.purge_covered_to = self.covered;
+                Ok(())
+            }
+            first => Err(LogError::Damaged {
+                first_index: first_needed,
+                last_index: first.map_or(last.unwrap_or(0), |first| first - 1),
+                segment,
+                offset: 0,
+            }),
+        }
+    }
+}
+
+/// Existing segments before the head, oldest first, each with its number of valid bytes.
+#[allow(clippy::type_complexity)]
+fn segments_before(
+    disk: &dyn Disk,
+    numbers: &BTreeSet<u64>,
+    head: &Segment,
+    covered: Option<LogId>,
+) -> Result<Vec<(SegmentHeader, Arc<dyn DiskFile>, u64)>, LogError> {
+    let mut before = Vec::new();
+    let mut next = head.header;
+    // A missing segment was purged. Recovered::apply_last_group checks that.
+    while numbers.contains(&next.previous) && next.previous < next.segment {
+        let file = disk.open(&segment_path(next.previous))?;
+        let Some(header) = read_header(&*file, next.previous)? else {
+            if is_covered(&next, covered) {
+                break;
+            }
+            return Err(LogError::Damaged {
+                first_index: next.state.purged.map_or(0, |purged| purged.index + 1),
+                last_index: index_of(next.state.last).unwrap_or(0),
+                segment: next.previous,
+                offset: 0,
+            });
+        };
+        before.push((header, file, next.previous_end));
+        next = header;
+    }
+    before.reverse();
+    Ok(before)
+}
+
+/// Reads the head. The last group goes to `recovered.last_group`, everything before it to `replay`.
+fn read_head(
+    disk: &dyn Disk,
+    head: Segment,
+    replay: &mut Replay,
+    recovered: &mut Recovered,
+) -> Result<(), LogError> {
+    let Segment { header, file, bytes } = head;
+    replay.check_header(&header)?;
+    let tail = scan(&header, &bytes, &mut |_, _| true)?;
+    let kept_end = tail.last_group_start;
+    let mut bad = None;
+    scan(&header, &bytes[..kept_end], &mut |at, decoded| {
+        let fits = replay.apply(decoded, header.segment, at as u64);
+        if !fits {
+            bad = Some(at as u64);
+        }
+        fits
+    })?;
+    if let Some(at) = bad {
+        return Err(damaged(header.segment, at, replay.state, None));
+    }
+    let later = find_later(&bytes, header.segment, tail.end, tail.group);
+    let damage = later.is_some() || header.group > tail.group;
+    if damage && !planted(Bug::DamageAsTornTail) {
+        return Err(damaged(header.segment, tail.end as u64, tail.state, later));
+    }
+    let at = Some((header.segment, tail.end as u64));
+    no_later_group(disk, &recovered.unused, tail.group, next_index(tail.state), at)?;
+    recovered.last_group = bytes[kept_end..tail.end].to_vec();
+    recovered.group = tail.group;
+    recovered.filled = Some((file.clone(), tail.end as u64));
+    if kept_end == SEGMENT_HEADER_BYTES {
+        // Nothing of the head is needed, and its header may only be in the page cache.
+        recovered.previous = header.previous;
+        recovered.previous_end = header.previous_end;
+    } else {
+        recovered.previous = header.segment;
+        recovered.previous_end = kept_end as u64;
+        // Includes the last group, because its copy may get lost.
+        recovered.needed.push((file.clone(), tail.end as u64));
+        recovered.segments.push((header.segment, file));
+    }
+    Ok(())
+}
+
+/// Fails if one of these segments with bad headers contains a record of a later group.
+fn no_later_group(
+    disk: &dyn Disk,
+    segments: &[u64],
+    group: u64,
+    first_index: u64,
+    bad: Option<(u64, u64)>,
+) -> Result<(), LogError> {
+    for number in segments.iter().rev() {
+        let bytes = read(&*disk.open(&segment_path(*number))?, None)?;
+        if let Some(later) = find_later(&bytes, *number, SEGMENT_HEADER_BYTES, group) {
+            let (segment, offset) = bad.unwrap_or((*number, 0));
+            let last_index = last_lost(&later).unwrap_or(first_index).max(first_index);
+            return Err(LogError::Damaged { first_index, last_index, segment, offset });
+        }
+    }
+    Ok(())
+}
+
+/// Finds a segment that a newer version wrote. Returns its name and format. Only reads.
+pub fn newer_format(disk: &dyn Disk) -> std::io::Result<Option<String>> {
+    for number in disk.list(DIR)?.iter().filter_map(|name| segment_number(name)) {
+        let file = disk.open(&segment_path(number))?;
+        match read_header(&*file, number) {
+            Err(LogError::Format { segment, found }) => {
+                return Ok(Some(format!("{} has format {found}", segment_path(segment))));
+            }
+            Err(LogError::Io(error)) => return Err(error),
+            Ok(_) | Err(LogError::Damaged { .. } | LogError::EndLost { .. }) => {}
+        }
+    }
+    Ok(None)
+}
+
+pub(super) fn read_header(
+    file: &dyn DiskFile,
+    number: u64,
+) -> Result<Option<SegmentHeader>, LogError> {
+    let mut bytes = [0; SEGMENT_HEADER_BYTES];
+    let got = file.read_at(&mut bytes, 0)?;
+    match SegmentHeader::decode(&bytes[..got]) {
+        Ok(header) => Ok((header.segment == number).then_some(header)),
+        Err(BadHeader::Invalid) => Ok(None),
+        Err(BadHeader::Format(found)) => Err(LogError::Format { segment: number, found }),
+    }
+}
+
+/// Reads up to `len` bytes from the start of a file, or the whole file.
+pub(super) fn read(file: &dyn DiskFile, len: Option<u64>) -> Result<Vec<u8>, LogError> {
+    let have = file.len()?;
+    let len = usize::try_from(len.map_or(have, |len| len.min(have)))
+        .map_err(|_| std::io::Error::from(std::io::ErrorKind::FileTooLarge))?;
+    let mut bytes = vec![0; len];
+    let got = file.read_at(&mut bytes, 0)?;
+    bytes.truncate(got);
+    Ok(bytes)
+}
+
+fn next_index(state: LogState) -> u64 {
+    state.next_index().unwrap_or(0)
+}
+
+fn last_lost(later: &Decoded<'_>) -> Option<u64> {
+    match later.record {
+        Record::Entry { id, .. } => Some(id.index.saturating_sub(1)),
+        _ => None,
+    }
+}
+
+fn damaged(segment: u64, offset: u64, state: LogState, later: Option<Decoded<'_>>) -> LogError {
+    let first_index = next_index(state);
+    let last_index = later.as_ref().and_then(last_lost).unwrap_or(first_index).max(first_index);
+    LogError::Damaged { first_index, last_index, segment, offset }
+}
+
+pub(super) struct Tail {
+    /// Position of the first byte after the valid records.
+    pub(super) end: usize,
+    /// Start of the last group; `end` if there is none.
+    last_group_start: usize,
+    /// Group that a record at `end` would have.
+    pub(super) group: u64,
+    pub(super) state: LogState,
+}
+
+/// Visits the valid records of a segment until `visit` returns `false`. A valid record that does
+/// not continue the one before it is damage.
+pub(super) fn scan(
+    header: &SegmentHeader,
+    bytes: &[u8],
+    visit: &mut dyn FnMut(usize, &Decoded<'_>) -> bool,
+) -> Result<Tail, LogError> {
+    let mut tail = Tail {
+        end: SEGMENT_HEADER_BYTES,
+        last_group_start: SEGMENT_HEADER_BYTES,
+        group: header.first_group,
+        state: header.state,
+    };
+    let mut chain = header.chain;
+    let mut begins = true;
+    while let Some(decoded) =
+        bytes.get(tail.end..).and_then(|rest| decode(rest, header.segment, tail.end as u64))
+    {
+        chain = super::record::chain_after(&bytes[tail.end..], chain);
+        if decoded.chain != chain || decoded.group != tail.group {
+            let at = tail.end as u64;
+            return Err(damaged(header.segment, at, tail.state, Some(decoded)));
+        }
+        if begins {
+            tail.last_group_start = tail.end;
+        }
+        if !visit(tail.end, &decoded) {
+            break;
+        }
+        tail.end += decoded.bytes;
+        tail.state.apply(&decoded.record);
+        begins = decoded.last_of_group;
+        if begins {
+            tail.group = tail.group.max(header.group) + 1;
+        }
+    }
+    Ok(tail)
+}
+
+#[derive(Default)]
+struct Replay {
+    state: LogState,
+    index: Index,
+    chain: u64,
+}
+
+impl Replay {
+    /// Applies one record. `false` if it does not fit the records before it.
+    fn apply(&mut self, decoded: &Decoded<'_>, segment: u64, offset: u64) -> bool {
+        match decoded.record {
+            Record::Entry { id, .. } => {
+                if self.state.next_index().is_some_and(|next| next != id.index) {
+                    return false;
+                }
+                let place = Place { segment, offset, bytes: decoded.bytes as u64 };
+                self.index.change(Change::Entry { index: id.index, place });
+            }
+            Record::TruncateAfter(last_kept) => {
+                let kept = index_of(last_kept);
+                if kept < index_of(self.state.purged) || kept > index_of(self.state.last) {
+                    return false;
+                }
+                let from = index_of(last_kept).map_or(0, |index| index + 1);
+                self.index.change(Change::TruncateFrom(from));
+            }
+            Record::Purge(upto) => self.index.change(Change::PurgeTo(upto.index)),
+            Record::Vote(_) | Record::Committed(_) => {}
+        }
+        self.state.apply(&decoded.record);
+        self.chain = decoded.chain;
+        true
+    }
+
+    /// Checks that a header repeats the state and the chain of the records before it.
+    fn check_header(&self, header: &SegmentHeader) -> Result<(), LogError> {
+        if header.state == self.state && header.chain == self.chain {
+            Ok(())
+        } else {
+            Err(damaged(header.segment, 0, self.state, None))
+        }
+    }
+
+    /// Reads a segment before the head. It must be valid up to `end`, which the header `next` says.
+    fn whole_segment(
+        &mut self,
+        header: &SegmentHeader,
+        bytes: &[u8],
+        end: u64,
+        next: &SegmentHeader,
+    ) -> Result<(), LogError> {
+        self.check_header(header)?;
+        let tail =
+            scan(header, bytes, &mut |at, decoded| self.apply(decoded, header.segment, at as u64))?;
+        if tail.end as u64 == end {
+            return Ok(());
+        }
+        let later = find_later(bytes, header.segment, tail.end, tail.group);
+        let first_index = next_index(self.state);
+        let last_index = later
+            .as_ref()
+            .and_then(last_lost)
+            .or(index_of(next.state.last))
+            .unwrap_or(first_index)
+            .max(first_index);
+        let (segment, offset) = (header.segment, tail.end as u64);
+        Err(LogError::Damaged { first_index, last_index, segment, offset })
+    }
+}

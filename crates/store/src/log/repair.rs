@@ -1,0 +1,546 @@
+//! Repairs a damaged log where its original content can be proved.
+//!
+//! A *gap* is the lost part of a segment, between a good record and the next good record or segment
+//! header. The hash chain covers every record, and the good part after the gap shows the value that
+//! the chain must reach. So records that fill the gap exactly *and* continue the chain are the
+//! original ones. The source of the records does not matter:
+//!
+//! - a peer sends entries;
+//! - a search finds a single changed byte, a vote, or a record of the committed index.
+//!
+//! A search hashes at most [`SEARCH_BYTES_MAX`], so that a false match of 64 bits is very unlikely.
+//!
+//! Content without a proof is not repaired, because a forgotten vote must not be given twice. See
+//! docs/decisions/0011-a-damaged-log-is-repaired-by-proof.md.
+//!
+//! A copy of the damaged segment is kept under [`KEPT_DIR`].
+//!
+//! *Invariant*: a segment is replaced as a whole, by one rename. The chain of the new one fits the
+//! good records on both sides of the gap.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use super::entry::{Entry, EntryKind, LogError, LogId, LogState, Vote, index_of};
+use super::record::{
+    ALIGN_BYTES, Decoded, RECORD_HEADER_BYTES, Record, SEGMENT_HEADER_BYTES, SegmentHeader,
+    chain_after, decode, find, push, record_bytes, seal, seal_one,
+};
+use super::recover::{DIR, read, read_header, scan, segment_number, segment_path};
+use quire_disk::{self, Disk};
+
+/// Directory for copies of damaged segments.
+pub const KEPT_DIR: &str = "log/damaged";
+
+/// Number of kept copies. Beyond it the oldest is removed.
+const KEPT_MAX: usize = 8;
+
+/// Longest gap that is searched for a single changed byte.
+const PATCH_BYTES_MAX: usize = SEGMENT_HEADER_BYTES;
+
+/// Approximate number of bytes that a search for the content of a gap may hash.
+const SEARCH_BYTES_MAX: u64 = 256 << 20;
+
+/// Greatest number of records without payload that a search tries. No peer has such records.
+const SHORT_RECORDS_MAX: usize = 4;
+
+pub enum Examined {
+    /// The log is repaired and can be opened again.
+    Done(Repaired),
+    /// Entries from a peer may repair the log.
+    Needs(Box<Gap>),
+    /// The original content cannot be proved.
+    Unprovable,
+}
+
+#[derive(Debug)]
+pub struct Repaired {
+    /// Description of the restored records, for the operator.
+    pub what: String,
+    /// Path of the copy of the damaged segment.
+    pub kept: String,
+}
+
+/// Lost part of a segment, with the known values on both sides.
+pub struct Gap {
+    segment: u64,
+    bytes: Vec<u8>,
+    lost: Range<usize>,
+    header: SegmentHeader,
+    /// State of the log before the gap. `group` is the group of the first lost record.
+    state: LogState,
+    chain: u64,
+    group: u64,
+    /// Entries before the gap that a lost record may have marked as committed.
+    uncommitted: Vec<LogId>,
+    behind: Behind,
+    /// Index of the first entry after the gap, if known.
+    next_entry: Option<u64>,
+    /// Votes that are known from both sides.
+    votes: Vec<Vote>,
+}
+
+enum Behind {
+    Record { group: u64, chain: u64 },
+    Segment(SegmentHeader),
+}
+
+/// Examines damage that [`super::Log::open`] reported, and repairs it if no peer is needed.
+pub fn examine(disk: &dyn Disk, segment: u64, offset: u64) -> Result<Examined, LogError> {
+    if let Some(mended) = repair_header(disk)? {
+        return Ok(Examined::Done(mended));
+    }
+    let gap = find_gap(disk, segment, offset)?;
+    if let Some(gap) = &gap {
+        if let Some(bytes) = gap.patched() {
+            let mended = replace(disk, segment, &bytes, "one changed byte")?;
+            return Ok(Examined::Done(mended));
+        }
+        if let Some(repaired) = gap.repair(disk, &[])? {
+            return Ok(Examined::Done(repaired));
+        }
+    }
+    if let Some(bytes) = copied_again(disk, segment)? {
+        let mended = replace(disk, segment, &bytes, "the first group, from the previous segment")?;
+        return Ok(Examined::Done(mended));
+    }
+    match gap.filter(|gap| !gap.needs().is_empty()) {
+        Some(gap) => Ok(Examined::Needs(Box::new(gap))),
+        None => Ok(Examined::Unprovable),
+    }
+}
+
+/// Newest readable membership entry. It says where peers may be found.
+pub fn newest_membership(disk: &dyn Disk) -> Result<Option<Entry>, LogError> {
+    let mut newest: Option<Entry> = None;
+    for number in segments(disk)? {
+        let bytes = read(&*disk.open(&segment_path(number))?, None)?;
+        let mut at = SEGMENT_HEADER_BYTES;
+        while let Some((place, decoded)) = find(&bytes, number, at, |_| true) {
+            if let Record::Entry { id, kind: EntryKind::Membership, payload } = decoded.record
+                && newest.as_ref().is_none_or(|newest| newest.id < id)
+            {
+                let payload = Bytes::copy_from_slice(payload);
+                newest = Some(Entry { id, kind: EntryKind::Membership, payload });
+            }
+            at = place + decoded.bytes;
+        }
+    }
+    Ok(newest)
+}
+
+/// Reads consecutive entries from a log with damage elsewhere, starting with the first wanted one.
+/// Returns about `bytes_max` bytes. The entries may have been truncated later, so the receiver must
+/// prove that they fit.
+pub fn readable(
+    disk: &dyn Disk,
+    mut wanted: Range<u64>,
+    bytes_max: usize,
+) -> Result<Vec<Entry>, LogError> {
+    let mut found = BTreeMap::new();
+    for number in segments(disk)? {
+        let bytes = read(&*disk.open(&segment_path(number))?, None)?;
+        let mut at = SEGMENT_HEADER_BYTES;
+        while let Some((place, decoded)) = find(&bytes, number, at, |_| true) {
+            if let Record::Entry { id, kind, payload } = decoded.record
+                && wanted.contains(&id.index)
+            {
+                let payload = Bytes::copy_from_slice(payload);
+                found.insert(id.index, Entry { id, kind, payload });
+            }
+            at = place + decoded.bytes;
+        }
+    }
+    let mut bytes = 0;
+    let consecutive = std::iter::from_fn(|| found.remove(&wanted.next()?));
+    let fits = |entry: &Entry| {
+        let before = bytes;
+        bytes += entry.payload.len();
+        before == 0 || bytes <= bytes_max
+    };
+    Ok(consecutive.take_while(fits).collect())
+}
+
+fn segments(disk: &dyn Disk) -> Result<Vec<u64>, LogError> {
+    Ok(disk.list(DIR)?.iter().filter_map(|name| segment_number(name)).collect())
+}
+
+/// Repairs a segment header with a single changed byte, if there is one.
+fn repair_header(disk: &dyn Disk) -> Result<Option<Repaired>, LogError> {
+    for number in segments(disk)? {
+        let file = disk.open(&segment_path(number))?;
+        if read_header(&*file, number)?.is_some() {
+            continue;
+        }
+        let mut bytes = read(&*file, None)?;
+        if let Some(header) = patched_header(&bytes, number) {
+            bytes[..SEGMENT_HEADER_BYTES].copy_from_slice(&header);
+            let what = "one changed byte of a segment's header";
+            return Ok(Some(replace(disk, number, &bytes, what)?));
+        }
+    }
+    Ok(None)
+}
+
+/// Finds the only header that differs in one byte and fits the first record.
+fn patched_header(bytes: &[u8], number: u64) -> Option<[u8; SEGMENT_HEADER_BYTES]> {
+    let first = bytes.get(SEGMENT_HEADER_BYTES..)?;
+    let decoded = decode(first, number, SEGMENT_HEADER_BYTES as u64)?;
+    let mut fits = each_patch(&bytes[..SEGMENT_HEADER_BYTES], |patched| {
+        SegmentHeader::decode(patched).is_ok_and(|header| {
+            header.segment == number
+                && header.first_group == decoded.group
+                && chain_after(first, header.chain) == decoded.chain
+        })
+    });
+    match (fits.pop(), fits.is_empty()) {
+        (Some(header), true) => header.try_into().ok(),
+        _ => None,
+    }
+}
+
+/// All variants of `bytes` with one changed byte that are `good`.
+fn each_patch(bytes: &[u8], good: impl Fn(&[u8]) -> bool) -> Vec<Vec<u8>> {
+    let mut work = bytes.to_vec();
+    let mut found = Vec::new();
+    for at in 0..work.len() {
+        for change in 1..=u8::MAX {
+            work[at] ^= change;
+            if good(&work) {
+                found.push(work.clone());
+            }
+            work[at] ^= change;
+        }
+    }
+    found
+}
+
+/// Copies the last group of the previous segment into this one again. A start makes this copy. If
+/// the copy is lost and nothing was written since, the original is still in the previous segment.
+fn copied_again(disk: &dyn Disk, segment: u64) -> Result<Option<Vec<u8>>, LogError> {
+    if !disk.exists(&segment_path(segment))? {
+        return Ok(None);
+    }
+    let file = disk.open(&segment_path(segment))?;
+    let Some(header) = read_header(&*file, segment)? else { return Ok(None) };
+    let path = segment_path(header.previous);
+    if header.group <= header.first_group || !disk.exists(&path)? {
+        return Ok(None);
+    }
+    let mut bytes = read(&*file, None)?;
+    let before = read(&*disk.open(&path)?, None)?;
+    let mut at = usize::try_from(header.previous_end).unwrap_or(usize::MAX);
+    let (mut group, mut chain) = (Vec::new(), header.chain);
+    loop {
+        let decoded = before.get(at..).and_then(|rest| decode(rest, header.previous, at as u64));
+        let Some(decoded) = decoded else { return Ok(None) };
+        chain = push(&mut group, &decoded.record, chain);
+        if chain != decoded.chain {
+            return Ok(None);
+        }
+        at += decoded.bytes;
+        if decoded.last_of_group {
+            break;
+        }
+    }
+    seal(&mut group, header.first_group, segment, SEGMENT_HEADER_BYTES as u64);
+    let end = SEGMENT_HEADER_BYTES + group.len();
+    if bytes.get(end..).is_none_or(|rest| rest.iter().any(|byte| *byte != 0)) {
+        return Ok(None);
+    }
+    bytes[SEGMENT_HEADER_BYTES..end].copy_from_slice(&group);
+    Ok(Some(bytes))
+}
+
+/// Finds the gap at `offset` of `segment`. `None` when the damage is of another kind.
+fn find_gap(disk: &dyn Disk, segment: u64, offset: u64) -> Result<Option<Gap>, LogError> {
+    let numbers = segments(disk)?;
+    if !numbers.contains(&segment) {
+        return Ok(None);
+    }
+    let file = disk.open(&segment_path(segment))?;
+    let Some(header) = read_header(&*file, segment)? else { return Ok(None) };
+    let bytes = read(&*file, None)?;
+    let mut next = None;
+    for number in numbers.into_iter().filter(|number| *number > segment) {
+        let header = read_header(&*disk.open(&segment_path(number))?, number)?;
+        next = header.filter(|header| header.previous == segment).or(next);
+    }
+    let limit = next.map_or(u64::MAX, |next| next.previous_end);
+    let limit = usize::try_from(limit).unwrap_or(usize::MAX).min(bytes.len());
+    let (mut chain, mut ids) = (header.chain, Vec::from_iter(header.state.last));
+    let scanned = scan(&header, &bytes[..limit], &mut |_, decoded| {
+        chain = decoded.chain;
+        match decoded.record {
+            Record::Entry { id, .. } => ids.push(id),
+            Record::TruncateAfter(kept) => ids.retain(|id| Some(id.index) <= index_of(kept)),
+            _ => {}
+        }
+        true
+    });
+    let Ok(tail) = scanned else { return Ok(None) };
+    if tail.end as u64 != offset {
+        return Ok(None);
+    }
+    let (end, behind) = match find(&bytes[..limit], segment, tail.end + ALIGN_BYTES, |_| true) {
+        Some((at, Decoded { group, chain, .. })) => (at, Behind::Record { group, chain }),
+        None => match next {
+            Some(next) if limit > tail.end => (limit, Behind::Segment(next)),
+            _ => return Ok(None),
+        },
+    };
+    let (next_entry, votes) = look_behind(&bytes[..limit], segment, end, next.as_ref());
+    ids.retain(|id| Some(id.index) > index_of(tail.state.committed));
+    Ok(Some(Gap {
+        segment,
+        lost: tail.end..end,
+        header,
+        state: tail.state,
+        chain,
+        group: tail.group,
+        uncommitted: ids,
+        behind,
+        next_entry,
+        votes: votes.into_iter().chain(tail.state.vote).collect(),
+        bytes,
+    }))
+}
+
+/// Reads the good records from `at` on. Returns the first entry's index and the votes before it.
+fn look_behind(
+    bytes: &[u8],
+    segment: u64,
+    mut at: usize,
+    next: Option<&SegmentHeader>,
+) -> (Option<u64>, Vec<Vote>) {
+    let mut votes = Vec::from_iter(next.and_then(|next| next.state.vote));
+    while let Some(decoded) = bytes.get(at..).and_then(|rest| decode(rest, segment, at as u64)) {
+        match decoded.record {
+            Record::Entry { id, .. } => return (Some(id.index), votes),
+            Record::TruncateAfter(_) => return (None, votes),
+            Record::Vote(vote) => votes.push(vote),
+            Record::Purge(_) | Record::Committed(_) => {}
+        }
+        at += decoded.bytes;
+    }
+    let at_the_end = at == bytes.len();
+    (next.filter(|_| at_the_end).map(|next| next.state.next_index().unwrap_or(0)), votes)
+}
+
+impl Gap {
+    /// Indices of the entries that may be lost.
+    pub fn needs(&self) -> Range<u64> {
+        let first = self.state.next_index().unwrap_or(0);
+        let most = first + (self.lost.len() / RECORD_HEADER_BYTES) as u64;
+        first..self.next_entry.unwrap_or(u64::MAX).min(most)
+    }
+
+    /// Size of the gap. More bytes of entries are not needed.
+    pub fn bytes_lost(&self) -> usize {
+        self.lost.len()
+    }
+
+    /// Repairs the log if these entries fill the gap. They begin at the start of [`Gap::needs`].
+    pub fn repair(&self, disk: &dyn Disk, entries: &[Entry]) -> io::Result<Option<Repaired>> {
+        let Some(records) = self.search(entries) else { return Ok(None) };
+        let (count, others) = records.iter().fold((0, 0), |(entries, others), record| {
+            let entry = usize::from(matches!(record, Record::Entry { .. }));
+            (entries + entry, others + 1 - entry)
+        });
+        let Some(bytes) = self.filled(&records) else { return Ok(None) };
+        let what = format!("entries: {count}, other records: {others}");
+        replace(disk, self.segment, &bytes, &what).map(Some)
+    }
+
+    fn patched(&self) -> Option<Vec<u8>> {
+        let Range { start, end } = self.lost;
+        if self.lost.len() > PATCH_BYTES_MAX {
+            return None;
+        }
+        let mut fits = each_patch(&self.bytes[start..end], |patched| {
+            let Some(decoded) = decode(patched, self.segment, start as u64) else { return false };
+            let mut state = self.state;
+            state.apply(&decoded.record);
+            decoded.bytes == patched.len()
+                && chain_after(patched, self.chain) == decoded.chain
+                && self.leads_on(decoded.chain, state)
+        });
+        let (Some(record), true) = (fits.pop(), fits.is_empty()) else { return None };
+        Some([&self.bytes[..start], &record, &self.bytes[end..]].concat())
+    }
+
+    /// True when the part after the gap continues this chain and state.
+    fn leads_on(&self, chain: u64, state: LogState) -> bool {
+        match &self.behind {
+            Behind::Record { chain: after, .. } => {
+                chain_after(&self.bytes[self.lost.end..], chain) == *after
+            }
+            Behind::Segment(next) => next.chain == chain && next.state == state,
+        }
+    }
+
+    /// Finds the records that fill the gap: these entries, and records without payload.
+    fn search<'a>(&'a self, entries: &'a [Entry]) -> Option<Vec<Record<'a>>> {
+        let first = self.needs().start;
+        if entries.iter().zip(first..).any(|(entry, index)| entry.id.index != index) {
+            return None;
+        }
+        let mut search = Search {
+            gap: self,
+            entries: &[],
+            bytes_left: SEARCH_BYTES_MAX,
+            path: Vec::new(),
+            scratch: Vec::new(),
+        };
+        let all = self.next_entry.map(|next| next.saturating_sub(first));
+        let mut room = self.lost.len();
+        for used in 0..=entries.len() {
+            let exact = all.is_none_or(|all| all == used as u64);
+            let short = room / RECORD_HEADER_BYTES;
+            if exact && room.is_multiple_of(RECORD_HEADER_BYTES) && short <= SHORT_RECORDS_MAX {
+                search.entries = &entries[..used];
+                if search.run(0, self.chain, self.state, short) {
+                    return Some(search.path);
+                }
+            }
+            let Some(entry) = entries.get(used) else { break };
+            room = room.checked_sub(record_bytes(entry.payload.len()))?;
+        }
+        None
+    }
+
+    fn filled(&self, records: &[Record<'_>]) -> Option<Vec<u8>> {
+        let mut bytes = self.bytes.clone();
+        let (mut at, mut chain, mut group) = (self.lost.start, self.chain, self.group);
+        // The number of groups in the gap is known. Their borders do not matter: all was synced.
+        let next_group = |group: u64| group.max(self.header.group) + 1;
+        let mut ends = match self.behind {
+            Behind::Segment(_) => 1,
+            Behind::Record { group: behind, .. } => {
+                let mut ends = 0;
+                let mut reached = group;
+                while reached < behind {
+                    reached = next_group(reached);
+                    ends += 1;
+                }
+                (reached == behind).then_some(ends)?
+            }
+        };
+        for (i, record) in records.iter().enumerate() {
+            let mut buf = Vec::new();
+            chain = push(&mut buf, record, chain);
+            let last = records.len() - i <= ends;
+            seal_one(&mut buf, group, last, self.segment, at as u64);
+            bytes[at..at + buf.len()].copy_from_slice(&buf);
+            at += buf.len();
+            if last {
+                group = next_group(group);
+                ends -= 1;
+            }
+        }
+        (ends == 0 && at == self.lost.end).then_some(bytes)
+    }
+}
+
+/// Search for records that continue the chain through a gap.
+struct Search<'a> {
+    gap: &'a Gap,
+    /// Entries that must all be used.
+    entries: &'a [Entry],
+    bytes_left: u64,
+    path: Vec<Record<'a>>,
+    scratch: Vec<u8>,
+}
+
+impl<'a> Search<'a> {
+    /// Continues after `next` entries. `short` records without payload are still to be placed.
+    fn run(&mut self, mut next: usize, mut chain: u64, mut state: LogState, short: usize) -> bool {
+        let start = self.path.len();
+        loop {
+            if short > 0 {
+                for record in self.candidates(next, state) {
+                    let Some(after) = self.step(&record, chain) else { return false };
+                    let mut then = state;
+                    then.apply(&record);
+                    self.path.push(record);
+                    if self.run(next, after, then, short - 1) {
+                        return true;
+                    }
+                    self.path.pop();
+                }
+            }
+            let Some(Entry { id, kind, payload }) = self.entries.get(next) else { break };
+            let record = Record::Entry { id: *id, kind: *kind, payload };
+            let Some(after) = self.step(&record, chain) else { return false };
+            chain = after;
+            state.apply(&record);
+            self.path.push(record);
+            next += 1;
+        }
+        if short == 0 && self.gap.leads_on(chain, state) {
+            return true;
+        }
+        self.path.truncate(start);
+        false
+    }
+
+    /// Hash chain after one more record. `None` when the search limit is reached.
+    fn step(&mut self, record: &Record<'_>, chain: u64) -> Option<u64> {
+        self.scratch.clear();
+        let chain = push(&mut self.scratch, record, chain);
+        self.bytes_left = self.bytes_left.checked_sub(self.scratch.len() as u64)?;
+        Some(chain)
+    }
+
+    /// Records without payload that may follow after `next` entries.
+    fn candidates(&self, next: usize, state: LogState) -> Vec<Record<'a>> {
+        let lost = self.entries[..next].iter().map(|entry| entry.id);
+        let committed = lost.rev().chain(self.gap.uncommitted.iter().rev().copied());
+        let committed = committed
+            .filter(|id| Some(id.index) > index_of(state.committed))
+            .map(|id| Record::Committed(Some(id)));
+        let votes = self.gap.votes.iter().flat_map(|vote| {
+            [false, true].map(|committed| Record::Vote(Vote { committed, ..*vote }))
+        });
+        votes.chain(committed).collect()
+    }
+}
+
+/// Keeps a copy of the segment, then replaces its content with `bytes`.
+fn replace(disk: &dyn Disk, segment: u64, bytes: &[u8], what: &str) -> io::Result<Repaired> {
+    let path = segment_path(segment);
+    let kept = keep_aside(disk, segment, &quire_disk::read_all(disk, &path)?)?;
+    quire_disk::replace(disk, &path, bytes)?;
+    Ok(Repaired { what: what.to_owned(), kept })
+}
+
+/// Moves the whole log to [`KEPT_DIR`]. Without the lost part, the rest cannot be trusted.
+pub fn set_aside(disk: &dyn Disk) -> io::Result<()> {
+    disk.create_dir(KEPT_DIR)?;
+    for name in disk.list(DIR)?.iter().filter(|name| segment_number(name).is_some()) {
+        disk.rename(&format!("{DIR}/{name}"), &format!("{KEPT_DIR}/{name}"))?;
+    }
+    disk.sync_dir(KEPT_DIR)?;
+    disk.sync_dir(DIR)?;
+    super::end::forget_end(disk)
+}
+
+fn keep_aside(disk: &dyn Disk, segment: u64, bytes: &[u8]) -> io::Result<String> {
+    disk.create_dir(KEPT_DIR)?;
+    disk.sync_dir(DIR)?;
+    let names = disk.list(KEPT_DIR)?;
+    let gone = (names.len() + 1).saturating_sub(KEPT_MAX);
+    for name in &names[..gone] {
+        tracing::warn!(file = %format!("{KEPT_DIR}/{name}"),
+            "removed the oldest copy of a damaged segment");
+        disk.remove(&format!("{KEPT_DIR}/{name}"))?;
+    }
+    let name = (0..).map(|n: u32| format!("{segment:016x}-{n:08}"));
+    let name = name.into_iter().find(|name| !names.contains(name)).unwrap_or_default();
+    let path = format!("{KEPT_DIR}/{name}");
+    quire_disk::replace(disk, &path, bytes)?;
+    Ok(path)
+}

@@ -1,0 +1,242 @@
+//! Interface of the log. Calls return at once, and the lane makes them durable.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use super::entry::{Done, Entry, LogError, LogId, LogState, Vote};
+use super::front::{Found, Front, Request};
+use super::index::Place;
+use super::record::{Record, decode};
+use super::writer::start;
+use quire_base::{Executor, Lane, limits};
+use quire_disk::{Disk, DiskFile};
+
+/// Records with at most this gap between them are read together.
+const READ_GAP_BYTES_MAX: u64 = 16 << 10;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogOptions {
+    /// Size at which a segment is preallocated. A larger record gets a larger segment.
+    pub segment_bytes: u64,
+    /// Newest entries kept in memory, in bytes, in addition to those not yet written.
+    pub cache_bytes_max: usize,
+    /// Last entry that is durable in the databases' files. Damage in older segments is ignored.
+    pub covered: Option<LogId>,
+}
+
+impl Default for LogOptions {
+    fn default() -> LogOptions {
+        LogOptions {
+            segment_bytes: limits::LOG_SEGMENT_BYTES,
+            cache_bytes_max: limits::LOG_CACHE_BYTES_MAX,
+            covered: None,
+        }
+    }
+}
+
+/// Counters since the log was opened.
+#[derive(Debug, Default)]
+pub struct LogMetrics {
+    /// Sync groups. Each is one write and one sync.
+    pub groups: AtomicU64,
+    pub records: AtomicU64,
+    pub bytes: AtomicU64,
+    /// Number of records in the largest group.
+    pub group_records_max: AtomicU64,
+    /// Number of failures to create the next segment early.
+    pub spare_failures: AtomicU64,
+    /// True while the next segment is due but cannot be created. Only the present one is left.
+    pub lacks_spare: AtomicBool,
+}
+
+/// Raft log of one node. Clones share it. It stops with the last clone or by [`Log::stop`].
+#[derive(Clone)]
+pub struct Log {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    front: Arc<Mutex<Front>>,
+    lane: Lane,
+    metrics: Arc<LogMetrics>,
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+impl Inner {
+    fn stop(&self) {
+        self.front.lock().stopped = true;
+        // Lets the lane write the queue. Nothing new is queued.
+        self.lane.poke();
+        self.lane.stop();
+    }
+}
+
+impl Log {
+    /// Opens the log of a data directory, or creates an empty one. All its content is then durable.
+    pub fn open(
+        disk: Arc<dyn Disk>,
+        executor: Executor,
+        options: LogOptions,
+    ) -> Result<Log, LogError> {
+        let metrics = Arc::new(LogMetrics::default());
+        let (front, mut writer) = start(disk, options, metrics.clone())?;
+        let lane = executor.lane("quire-log", move || writer.run_or_fail())?;
+        Ok(Log { inner: Arc::new(Inner { front, lane, metrics }) })
+    }
+
+    /// State of the log, including calls that are not yet durable.
+    pub fn state(&self) -> LogState {
+        self.inner.front.lock().state
+    }
+
+    /// Last entry that is on the disk; `None` when it is unknown at the moment.
+    pub fn durable_last(&self) -> Option<LogId> {
+        self.inner.front.lock().durable_last()
+    }
+
+    /// Error that every call gets, when the log takes no more calls.
+    pub fn ended(&self) -> Option<io::Error> {
+        self.inner.front.lock().ended().map(|ended| ended.error())
+    }
+
+    /// Appends entries with consecutive indices after the last one. They can be read at once.
+    /// `done` is called when they and all earlier calls are durable.
+    pub fn append(&self, entries: Vec<Entry>, done: Done) {
+        self.call(Request::Append(entries), done);
+    }
+
+    pub fn save_vote(&self, vote: Vote, done: Done) {
+        self.call(Request::Vote(vote), done);
+    }
+
+    /// Drops all entries after `last_kept`; all entries if `None`.
+    pub fn truncate_after(&self, last_kept: Option<LogId>, done: Done) {
+        self.call(Request::TruncateAfter(last_kept), done);
+    }
+
+    /// Drops all entries up to `upto`. When `upto` is beyond the last entry, the log continues
+    /// after `upto`. Refused above the purge limit.
+    pub fn purge(&self, upto: LogId, done: Done) {
+        self.call(Request::Purge(upto), done);
+    }
+
+    /// Stores the committed index. Ignores one beyond the last entry. It becomes durable with a
+    /// later call, or when the log is stopped.
+    pub fn save_committed(&self, committed: Option<LogId>) {
+        let mut front = self.inner.front.lock();
+        let before = front.state.committed;
+        front.state.apply(&Record::Committed(committed));
+        front.committed_is_new |= front.state.committed != before;
+    }
+
+    /// Reads consecutive entries from `from`, before `to_exclusive`, of about `bytes_max` bytes.
+    /// Returns at least one if entry `from` exists. Blocks when the entries are not in memory.
+    pub fn read(&self, from: u64, to_exclusive: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
+        let Found { places, cached } = self.inner.front.lock().find(from, to_exclusive, bytes_max);
+        if places.is_empty() {
+            return Ok(cached);
+        }
+        let mut entries = Vec::with_capacity(places.len() + cached.len());
+        let mut rest = &places[..];
+        while let Some(n) = adjacent_count(rest) {
+            let (run, after) = rest.split_at(n);
+            read_run(run, &mut entries)?;
+            rest = after;
+        }
+        entries.extend(cached);
+        Ok(entries)
+    }
+
+    /// Reads as [`Log::read`] does, but only from memory. `None` when the disk is needed.
+    pub fn read_cached(
+        &self,
+        from: u64,
+        to_exclusive: u64,
+        bytes_max: usize,
+    ) -> Option<Vec<Entry>> {
+        let Found { places, cached } = self.inner.front.lock().find(from, to_exclusive, bytes_max);
+        places.is_empty().then_some(cached)
+    }
+
+    /// Sets the highest index that may be purged: that of the durable checkpoint record. Before the
+    /// first call, nothing may be purged.
+    pub fn set_purge_limit(&self, index_max: Option<u64>) {
+        self.inner.front.lock().purge_limit = index_max;
+    }
+
+    /// Bytes on disk of the entries from `index` to the end.
+    pub fn bytes_since(&self, index: u64) -> u64 {
+        self.inner.front.lock().bytes_since(index)
+    }
+
+    pub fn metrics(&self) -> &LogMetrics {
+        &self.inner.metrics
+    }
+
+    /// Makes all earlier calls durable, then ends the log. Every later call fails.
+    pub fn stop(&self) {
+        self.inner.stop();
+    }
+
+    fn call(&self, ask: Request, done: Done) {
+        let taken = self.inner.front.lock().call(ask, done);
+        match taken {
+            Ok(()) => {
+                self.inner.lane.poke();
+            }
+            Err((done, error)) => done(Err(error)),
+        }
+    }
+}
+
+/// Number of the first positions that are read together.
+fn adjacent_count(places: &[(u64, Place, Arc<dyn DiskFile>)]) -> Option<usize> {
+    places.first()?;
+    let near = |pair: &[(u64, Place, _)]| {
+        let (before, after) = (pair[0].1, pair[1].1);
+        let end = before.offset + before.bytes;
+        before.segment == after.segment && (end..=end + READ_GAP_BYTES_MAX).contains(&after.offset)
+    };
+    Some(1 + places.windows(2).take_while(|pair| near(pair)).count())
+}
+
+fn read_run(run: &[(u64, Place, Arc<dyn DiskFile>)], out: &mut Vec<Entry>) -> io::Result<()> {
+    let (Some((_, first, file)), Some((_, last, _))) = (run.first(), run.last()) else {
+        return Ok(());
+    };
+    let bytes = usize::try_from(last.offset + last.bytes - first.offset)
+        .map_err(|_| io::Error::from(io::ErrorKind::FileTooLarge))?;
+    let mut buf = vec![0; bytes];
+    let got = file.read_at(&mut buf, first.offset)?;
+    buf.truncate(got);
+    // The payloads share this buffer, so a run needs one allocation.
+    let buf = Bytes::from(buf);
+    for (index, place, _) in run {
+        let at = usize::try_from(place.offset - first.offset).unwrap_or(usize::MAX);
+        let decoded = buf.get(at..).and_then(|rest| decode(rest, place.segment, place.offset));
+        match decoded.map(|decoded| decoded.record) {
+            Some(Record::Entry { id, kind, payload }) if id.index == *index => {
+                out.push(Entry { id, kind, payload: buf.slice_ref(payload) });
+            }
+            _ => {
+                let (segment, offset) = (place.segment, place.offset);
+                return Err(io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    format!(
+                        "entry {index} of the Raft log is damaged: segment {segment}, byte {offset}"
+                    ),
+                ));
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,453 @@
+//! Lane that takes queued calls, writes them in sync groups, and calls back.
+//!
+//! A group never crosses a segment. When it does not fit, it begins the next one: one write and one
+//! sync cover the segment's header and the group. The next segment is created early, so that groups
+//! do not wait for it and a full disk is noticed early.
+//!
+//! *Invariant*: after [`start`], only this module writes segment files.
+
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use parking_lot::Mutex;
+
+use super::end;
+use super::entry::{Done, Entry, LogError, LogId, LogState, index_of};
+use super::front::{Call, Ended, Front, Request};
+use super::index::{Change, Place};
+use super::record::{Record, SEGMENT_HEADER_BYTES, SegmentHeader, push, record_bytes, seal};
+use super::recover::{DIR, Recovered, recover, segment_path};
+use super::store::{LogMetrics, LogOptions};
+use quire_base::planted::{Bug, planted};
+use quire_disk::{Disk, DiskFile};
+
+/// A group ends when it fills this part of a segment (1/4), even if more is queued.
+const SEGMENT_PART_PER_GROUP: u64 = 4;
+
+/// Part of a segment (1/256) that a start on a full disk uses. Mostly votes are written there.
+const SEGMENT_PART_OF_FULL_DISK: u64 = 256;
+
+struct Segment {
+    number: u64,
+    file: Arc<dyn DiskFile>,
+    bytes: u64,
+}
+
+pub(super) struct Writer {
+    disk: Arc<dyn Disk>,
+    options: LogOptions,
+    front: Arc<Mutex<Front>>,
+    metrics: Arc<LogMetrics>,
+    segment: Segment,
+    /// Position of the next group.
+    offset: u64,
+    spare: Option<Segment>,
+    /// Number of the segment for which a failure was already logged.
+    spare_failed_for: u64,
+    group: u64,
+    /// State and hash chain after all written groups. The next segment header repeats them.
+    state: LogState,
+    chain: u64,
+    building: Group,
+    calls: Vec<Call>,
+}
+
+struct Group {
+    /// Space for a segment header, then the records.
+    buf: Vec<u8>,
+    state: LogState,
+    chain: u64,
+    /// Changes of the index. Offsets count from the group's start.
+    changes: Vec<Change>,
+    done: Vec<Done>,
+    /// Last call that is completely in the group.
+    call: u64,
+    purges: bool,
+}
+
+/// Recovers the log and begins a new segment. All content is then durable.
+pub(super) fn start(
+    disk: Arc<dyn Disk>,
+    options: LogOptions,
+    metrics: Arc<LogMetrics>,
+) -> Result<(Arc<Mutex<Front>>, Writer), LogError> {
+    if !disk.exists(DIR)? {
+        disk.create_dir(DIR)?;
+    }
+    disk.sync_dir("")?;
+    let mut recovered = recover(&*disk, options.covered)?;
+    end::check(&*disk, recovered.newest)?;
+    for number in &recovered.unused {
+        disk.remove(&segment_path(*number))?;
+    }
+    let (segment, offset) = begin_fresh(&*disk, options, &mut recovered)?;
+    end::note(&*disk, segment.number, segment.bytes);
+    for number in &recovered.superseded {
+        disk.remove(&segment_path(*number))?;
+    }
+    for (file, bytes) in &recovered.needed {
+        // Frees unused space: a start leaves its segment mostly empty.
+        if file.len()? > *bytes {
+            file.set_len(*bytes)?;
+        }
+    }
+    let Recovered { state, index, chain, group, segments, purge_covered_to: passed_over, .. } =
+        recovered;
+    let mut segments: std::collections::BTreeMap<_, _> = segments.into_iter().collect();
+    segments.insert(segment.number, segment.file.clone());
+    let front = Front::new(state, index, segments, options.cache_bytes_max);
+    let front = Arc::new(Mutex::new(front));
+    let mut writer = Writer {
+        disk,
+        options,
+        front: front.clone(),
+        metrics,
+        segment,
+        offset,
+        spare: None,
+        spare_failed_for: 0,
+        // One number for the copied last group, one for the header.
+        group: group + 2,
+        state,
+        chain,
+        building: Group::new(state, chain),
+        calls: Vec::new(),
+    };
+    if let Some(upto) = passed_over {
+        tracing::warn!(
+            upto = upto.index,
+            "old entries of the Raft log are damaged or missing; no data is lost, because the \
+             checkpoint contains their changes"
+        );
+        writer.building.purge(upto);
+        writer.end_group();
+        writer.front.lock().state = writer.state;
+    }
+    writer.unlink_purged();
+    Ok((front, writer))
+}
+
+/// Copies the last group to the start of a new segment. The header is written only when the copy is
+/// durable. Until then the old group is valid, afterwards the copy.
+fn begin_fresh(
+    disk: &dyn Disk,
+    options: LogOptions,
+    recovered: &mut Recovered,
+) -> Result<(Segment, u64), LogError> {
+    let start = SEGMENT_HEADER_BYTES as u64;
+    let number = recovered.next_segment;
+    let header = SegmentHeader {
+        segment: number,
+        previous: recovered.previous,
+        previous_end: recovered.previous_end,
+        group: recovered.group + 1,
+        first_group: recovered.group + if recovered.last_group.is_empty() { 2 } else { 0 },
+        chain: recovered.chain,
+        state: recovered.state,
+    };
+    seal(&mut recovered.last_group, recovered.group, number, start);
+    recovered.apply_last_group(number, start)?;
+    let end = start + recovered.last_group.len() as u64;
+    let segment =
+        create_segment(disk, number, options.segment_bytes.max(end)).or_else(|error| {
+            let full = error.kind() == io::ErrorKind::StorageFull;
+            let (file, filled) = recovered.filled.as_ref().filter(|_| full).ok_or(error)?;
+            // The unused part of the last start's segment makes space for this one.
+            end::forget_end(disk)?;
+            file.set_len(*filled)?;
+            disk.sync_dir(DIR)?;
+            create_segment(disk, number, end + options.segment_bytes / SEGMENT_PART_OF_FULL_DISK)
+        })?;
+    if !recovered.last_group.is_empty() {
+        segment.file.write_at(&recovered.last_group, start)?;
+        if !planted(Bug::LastGroupUnsynced) {
+            segment.file.sync()?;
+        }
+    }
+    segment.file.write_at(&header.encode(), 0)?;
+    segment.file.sync()?;
+    Ok((segment, end))
+}
+
+/// Creates a segment of zeros, durable with its name.
+fn create_segment(disk: &dyn Disk, number: u64, bytes: u64) -> io::Result<Segment> {
+    let path = segment_path(number);
+    let file = disk.create(&path)?;
+    let made = file.allocate(bytes).and_then(|()| file.sync()).and_then(|()| disk.sync_dir(DIR));
+    if let Err(error) = made {
+        // Frees space on a full disk. Otherwise the next start would remove the file.
+        if let Err(error) = disk.remove(&path) {
+            tracing::warn!(%error, path, "cannot remove an unfinished segment");
+        }
+        return Err(error);
+    }
+    Ok(Segment { number, file, bytes })
+}
+
+impl Group {
+    fn new(state: LogState, chain: u64) -> Group {
+        Group {
+            buf: vec![0; SEGMENT_HEADER_BYTES],
+            state,
+            chain,
+            changes: Vec::new(),
+            done: Vec::new(),
+            call: 0,
+            purges: false,
+        }
+    }
+
+    fn bytes(&self) -> u64 {
+        (self.buf.len() - SEGMENT_HEADER_BYTES) as u64
+    }
+
+    fn push(&mut self, record: &Record<'_>) {
+        self.chain = push(&mut self.buf, record, self.chain);
+        self.state.apply(record);
+    }
+
+    fn entry(&mut self, entry: &Entry) {
+        let place = Place {
+            segment: 0,
+            offset: self.bytes(),
+            bytes: record_bytes(entry.payload.len()) as u64,
+        };
+        self.changes.push(Change::Entry { index: entry.id.index, place });
+        self.push(&Record::Entry { id: entry.id, kind: entry.kind, payload: &entry.payload });
+    }
+
+    fn truncate_after(&mut self, last_kept: Option<LogId>) {
+        let from = index_of(last_kept).map_or(0, |index| index + 1);
+        self.changes.push(Change::TruncateFrom(from));
+        self.push(&Record::TruncateAfter(last_kept));
+    }
+
+    fn purge(&mut self, upto: LogId) {
+        self.changes.push(Change::PurgeTo(upto.index));
+        self.push(&Record::Purge(upto));
+        self.purges = true;
+    }
+}
+
+impl Writer {
+    /// Runs as [`Writer::run`] does. After a panic, every call gets an error.
+    pub(super) fn run_or_fail(&mut self) {
+        if catch_unwind(AssertUnwindSafe(|| self.run())).is_ok() {
+            return;
+        }
+        let ended = Ended::failed(&io::Error::other("its thread panicked, which is a bug"));
+        tracing::error!("the writer of the Raft log panicked: this is a bug");
+        self.front.lock().failed = Some(ended.clone());
+        self.building.done.drain(..).for_each(|done| done(Err(ended.error())));
+        self.run();
+    }
+
+    fn run(&mut self) {
+        loop {
+            let mut calls = std::mem::take(&mut self.calls);
+            let (committed, failed) = {
+                let mut front = self.front.lock();
+                std::mem::swap(&mut calls, &mut front.queue);
+                // The committed index alone is not worth a sync, except when the log stops.
+                let ride = !calls.is_empty() || front.stopped;
+                let committed = (ride && front.committed_is_new).then_some(front.state.committed);
+                front.committed_is_new &= committed.is_none();
+                (committed, front.failed.clone())
+            };
+            if calls.is_empty() && committed.is_none() {
+                self.calls = calls;
+                return;
+            }
+            if let Some(failed) = failed {
+                calls.drain(..).for_each(|call| (call.done)(Err(failed.error())));
+            } else {
+                self.write(&mut calls, committed);
+            }
+            self.calls = calls;
+        }
+    }
+
+    /// Writes the calls from the queue in one group, or in several when they are too large.
+    fn write(&mut self, calls: &mut Vec<Call>, committed: Option<Option<LogId>>) {
+        if planted(Bug::VoteBeforeEntries) {
+            calls.sort_by_key(|call| !matches!(call.ask, Request::Vote(_)));
+        }
+        for Call { ask, done, number } in calls.drain(..) {
+            match ask {
+                Request::Append(entries) => {
+                    for entry in &entries {
+                        self.make_room(record_bytes(entry.payload.len()) as u64);
+                        self.building.entry(entry);
+                    }
+                }
+                Request::Vote(vote) => self.building.push(&Record::Vote(vote)),
+                Request::TruncateAfter(last_kept) => self.building.truncate_after(last_kept),
+                Request::Purge(upto) => self.building.purge(upto),
+            }
+            self.building.done.push(done);
+            self.building.call = number;
+            if planted(Bug::VoteBeforeEntries) {
+                self.end_group();
+            }
+        }
+        if let Some(committed) = committed {
+            self.building.push(&Record::Committed(committed));
+        }
+        self.end_group();
+    }
+
+    /// Ends the group if a record of `bytes` would make it too large.
+    fn make_room(&mut self, bytes: u64) {
+        let bytes_max = self.options.segment_bytes / SEGMENT_PART_PER_GROUP;
+        let have = self.building.bytes();
+        if have > 0 && have + bytes > bytes_max {
+            self.end_group();
+        }
+    }
+
+    /// Writes and syncs the group, then calls back. After a failure, only calls back.
+    fn end_group(&mut self) {
+        let mut ended = self.front.lock().failed.clone();
+        if ended.is_none()
+            && let Err(error) = self.write_group()
+        {
+            tracing::error!(%error, "the Raft log cannot be written");
+            ended = Some(Ended::failed(&error));
+            self.front.lock().failed.clone_from(&ended);
+        }
+        let purges = std::mem::take(&mut self.building.purges);
+        self.building.buf.truncate(SEGMENT_HEADER_BYTES);
+        self.building.changes.clear();
+        for done in self.building.done.drain(..) {
+            match &ended {
+                None => done(Ok(())),
+                Some(ended) => done(Err(ended.error())),
+            }
+        }
+        if ended.is_none() {
+            if purges {
+                self.unlink_purged();
+            }
+            self.make_spare();
+        }
+    }
+
+    fn write_group(&mut self) -> io::Result<()> {
+        let bytes = self.building.bytes();
+        if bytes > 0 {
+            if self.offset + bytes > self.segment.bytes {
+                self.begin_segment(bytes)?;
+            } else {
+                let buf = &mut self.building.buf[SEGMENT_HEADER_BYTES..];
+                let records = seal(buf, self.group, self.segment.number, self.offset);
+                self.segment.file.write_at(buf, self.offset)?;
+                self.sync_group(records)?;
+            }
+        }
+        let Group { state, chain, .. } = self.building;
+        (self.state, self.chain) = (state, chain);
+        let mut front = self.front.lock();
+        for mut change in self.building.changes.drain(..) {
+            if let Change::Entry { place, .. } = &mut change {
+                place.segment = self.segment.number;
+                place.offset += self.offset;
+            }
+            front.index.change(change);
+        }
+        front.written(self.building.call);
+        self.offset += bytes;
+        Ok(())
+    }
+
+    /// Continues in the next segment: writes its header and the group behind it.
+    fn begin_segment(&mut self, group_bytes: u64) -> io::Result<()> {
+        let start = SEGMENT_HEADER_BYTES as u64;
+        let bytes = self.options.segment_bytes.max(start + group_bytes);
+        let mut next = match self.spare.take() {
+            Some(spare) => spare,
+            None => create_segment(&*self.disk, self.segment.number + 1, bytes)?,
+        };
+        if next.bytes < bytes {
+            next.file.allocate(bytes)?;
+            next.bytes = bytes;
+        }
+        let header = SegmentHeader {
+            segment: next.number,
+            previous: self.segment.number,
+            previous_end: self.offset,
+            group: self.group,
+            first_group: self.group,
+            chain: self.chain,
+            state: self.state,
+        };
+        self.building.buf[..SEGMENT_HEADER_BYTES].copy_from_slice(&header.encode());
+        let buf = &mut self.building.buf[SEGMENT_HEADER_BYTES..];
+        let records = seal(buf, self.group, next.number, start);
+        next.file.write_at(&self.building.buf, 0)?;
+        self.front.lock().segments.insert(next.number, next.file.clone());
+        self.segment = next;
+        self.offset = start;
+        self.sync_group(records)?;
+        end::note(&*self.disk, self.segment.number, self.segment.bytes);
+        Ok(())
+    }
+
+    fn sync_group(&mut self, records: u64) -> io::Result<()> {
+        let unsynced = planted(Bug::AckBeforeSync)
+            || planted(Bug::VoteNotSynced) && self.building.changes.is_empty();
+        if !unsynced
+            && let Err(error) = self.segment.file.sync()
+            && !planted(Bug::SyncErrorIgnored)
+        {
+            return Err(error);
+        }
+        self.group += 1;
+        let metrics = &self.metrics;
+        metrics.groups.fetch_add(1, Ordering::Relaxed);
+        metrics.records.fetch_add(records, Ordering::Relaxed);
+        metrics.bytes.fetch_add(self.building.bytes(), Ordering::Relaxed);
+        metrics.group_records_max.fetch_max(records, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Creates the next segment when a quarter of the present one is full. On a full disk this is
+    /// retried with each group, until the segment is needed.
+    fn make_spare(&mut self) {
+        // A group may take a quarter, so this happens before half of the segment is full.
+        if self.spare.is_some() || self.offset < self.segment.bytes / SEGMENT_PART_PER_GROUP {
+            return;
+        }
+        let number = self.segment.number + 1;
+        let made = create_segment(&*self.disk, number, self.options.segment_bytes);
+        self.metrics.lacks_spare.store(made.is_err(), Ordering::Relaxed);
+        match made {
+            Ok(spare) => self.spare = Some(spare),
+            Err(error) => {
+                self.metrics.spare_failures.fetch_add(1, Ordering::Relaxed);
+                if self.spare_failed_for != number {
+                    tracing::warn!(%error,
+                        "cannot create the next segment of the Raft log; it will be tried again");
+                    self.spare_failed_for = number;
+                }
+            }
+        }
+    }
+
+    /// Removes the segments before the first kept entry. The purge is already durable.
+    fn unlink_purged(&mut self) {
+        let mut front = self.front.lock();
+        let first = front.index.first().and_then(|index| front.index.get(index));
+        let needed = first.map_or(self.segment.number, |place| place.segment);
+        let kept = front.segments.split_off(&needed);
+        let gone = std::mem::replace(&mut front.segments, kept);
+        drop(front);
+        for number in gone.keys() {
+            if let Err(error) = self.disk.remove(&segment_path(*number)) {
+                // The next start tries again.
+                tracing::warn!(%error, segment = number, "cannot remove a purged segment");
+            }
+        }
+    }
+}

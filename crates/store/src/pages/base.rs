@@ -1,0 +1,147 @@
+//! The base file of a database, open only while it is used. A node may have more databases than its
+//! process may open files.
+//!
+//! An open base holds SQLite's RESERVED lock, so other programs can read the file but not write it.
+//! A closed base has no lock. If another program writes a page then, the page does not match its
+//! hash in `NAME.sum`. The next read finds the damage, and the copy is repaired from another
+//! member.
+//!
+//! *Invariant*: a base is not closed while a caller uses it. A replaced base is never opened again.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use parking_lot::RwLock;
+
+use quire_disk::SqliteLock;
+
+use super::base_file::BaseFile;
+use super::error::PagesError;
+use super::node_wide::NodeWide;
+
+/// Pause between two checks for running reads.
+const READ_PAUSE: Duration = Duration::from_millis(1);
+
+pub(super) struct Base {
+    slot: Arc<Slot>,
+    node: Arc<NodeWide>,
+}
+
+/// Entry of a base in the node's list of open bases.
+pub(super) struct Slot {
+    dir: &'static str,
+    /// Paths of the pages and of their hashes.
+    paths: [String; 2],
+    page_size: usize,
+    state: RwLock<State>,
+    /// True when the base was used since the last check by [`NodeWide::close_bases`].
+    used: AtomicBool,
+}
+
+struct State {
+    open: Option<Arc<BaseFile>>,
+    /// True when the files were created. A missing file is then an error.
+    is_made: bool,
+    /// True when another copy has taken the name.
+    is_replaced: bool,
+}
+
+impl Base {
+    /// Creates a closed base in `dir`. `is_made` is false if the files may have to be created.
+    pub(super) fn new(
+        node: &Arc<NodeWide>,
+        dir: &'static str,
+        paths: [String; 2],
+        page_size: usize,
+        is_made: bool,
+    ) -> Base {
+        let state = RwLock::new(State { open: None, is_made, is_replaced: false });
+        let slot = Slot { dir, paths, page_size, state, used: AtomicBool::new(false) };
+        Base { slot: Arc::new(slot), node: node.clone() }
+    }
+
+    /// Returns the files, and opens closed ones. They stay open while the caller uses them.
+    pub(super) fn open(&self) -> Result<Arc<BaseFile>, PagesError> {
+        let slot = &self.slot;
+        slot.used.store(true, Ordering::Relaxed);
+        if let Some(file) = &slot.state.read().open {
+            return Ok(file.clone());
+        }
+        self.node.close_bases(self.node.bases_open_max.saturating_sub(1));
+        let mut state = slot.state.write();
+        if let Some(file) = &state.open {
+            return Ok(file.clone());
+        }
+        if state.is_replaced {
+            return Err(PagesError::SnapshotTooOld);
+        }
+        let file = self.open_files(state.is_made)?;
+        state.is_made = true;
+        state.open = Some(file.clone());
+        drop(state);
+        self.node.open_bases.lock().push_back(Arc::downgrade(slot));
+        Ok(file)
+    }
+
+    fn open_files(&self, is_made: bool) -> io::Result<Arc<BaseFile>> {
+        let Slot { dir, paths, page_size, .. } = &*self.slot;
+        let disk = &*self.node.disk;
+        let open = || BaseFile::open_at(disk, dir, paths, *page_size, !is_made);
+        let file = open().or_else(|error| match error.kind() {
+            io::ErrorKind::NotFound => Err(error),
+            _ => {
+                // The process may have no file descriptor left.
+                self.node.close_bases(0);
+                open()
+            }
+        })?;
+        file.lock(SqliteLock::Reserved)?;
+        Ok(Arc::new(file))
+    }
+
+    /// Notes that another copy takes the name. Files that are open still serve their readers.
+    pub(super) fn replace(&self) {
+        self.slot.state.write().is_replaced = true;
+    }
+
+    /// Closes the files for good after the running reads have ended. Blocks.
+    pub(super) fn end(&self) {
+        self.replace();
+        let open = self.slot.state.write().open.take();
+        while open.as_ref().is_some_and(|file| Arc::strong_count(file) > 1) {
+            std::thread::sleep(READ_PAUSE);
+        }
+    }
+}
+
+impl Slot {
+    /// Closes the files unless a caller uses them. Returns true if they are closed.
+    fn close(&self) -> bool {
+        let Some(mut state) = self.state.try_write() else { return false };
+        let is_free = state.open.as_ref().is_none_or(|file| Arc::strong_count(file) == 1);
+        if is_free {
+            state.open = None;
+        }
+        is_free
+    }
+}
+
+impl NodeWide {
+    /// Closes bases that no caller uses, least recently used first, until at most `max` are open.
+    pub(super) fn close_bases(&self, max: usize) {
+        let mut open = self.open_bases.lock();
+        // Two rounds, because the first one only clears the `used` flags.
+        for _ in 0..2 * open.len() {
+            if open.len() <= max {
+                return;
+            }
+            let Some(slot) = open.pop_front() else { return };
+            let is_closed = |slot: &Slot| !slot.used.swap(false, Ordering::Relaxed) && slot.close();
+            if slot.upgrade().is_some_and(|slot| !is_closed(&slot)) {
+                open.push_back(slot);
+            }
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! The base: a database's ordinary SQLite file on disk, and the hash of each page in `NAME.sum`. A
+//! hash has 16 bytes, little-endian, and the hashes are in the order of the pages.
+//!
+//! *Invariant*: a page is served only if it matches its hash.
+
+use std::io;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use quire_base::planted::{Bug, planted};
+use quire_disk::{Disk, DiskFile, SqliteLock, read_exact_at};
+
+use super::page::{PageNo, page_hash};
+
+const HASH_BYTES: u64 = 16;
+
+/// Offset in SQLite's header of the two versions of the file format, for writing and for reading.
+const VERSIONS_AT: usize = 18;
+
+/// Two versions that SQLite does not know, so that it refuses the file.
+const UNKNOWN: [u8; 2] = [0xFF; 2];
+
+/// The files of one copy of a database: its pages and their hashes.
+pub struct BaseFile {
+    pages: Arc<dyn DiskFile>,
+    sums: Arc<dyn DiskFile>,
+    page_size: usize,
+}
+
+/// Copies pages of another version into a base, in ascending order. SQLite must refuse the file
+/// until all are copied. A mark in the first page achieves this: every transaction changes that
+/// page. After a crash the mark may stay until the next start.
+pub struct Copying<'base> {
+    base: &'base BaseFile,
+    /// Original content of the marked bytes in the first page.
+    versions: Option<[u8; 2]>,
+}
+
+/// Result of reading a page from the base.
+#[derive(Debug, PartialEq, Eq)]
+pub enum BaseRead {
+    /// The page matches this hash.
+    Good(u128),
+    /// The page is incomplete or does not match its hash.
+    Mismatch,
+}
+
+pub fn pages_path(name: &str) -> String {
+    format!("databases/{name}.db")
+}
+
+pub fn sums_path(name: &str) -> String {
+    format!("databases/{name}.sum")
+}
+
+impl BaseFile {
+    /// Opens the files of database `name`, and creates missing ones.
+    pub fn open(disk: &dyn Disk, name: &str, page_size: usize) -> io::Result<BaseFile> {
+        BaseFile::open_at(disk, "databases", &[pages_path(name), sums_path(name)], page_size, true)
+    }
+
+    /// Opens the files of pages and hashes, both in `dir`. If `creates`, creates missing files.
+    pub fn open_at(
+        disk: &dyn Disk,
+        dir: &str,
+        [pages, sums]: &[String; 2],
+        page_size: usize,
+        creates: bool,
+    ) -> io::Result<BaseFile> {
+        let open = |path: &str| match disk.open(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound && creates => {
+                let file = disk.create(path)?;
+                disk.sync_dir(dir)?;
+                Ok(file)
+            }
+            other => other,
+        };
+        let (pages, sums) = (open(pages)?, open(sums)?);
+        Ok(BaseFile { pages, sums, page_size })
+    }
+
+    fn offset(&self, page: PageNo) -> u64 {
+        // usize is at most 64 bits, and a page size at most 65,536.
+        (u64::from(page) - 1) * self.page_size as u64
+    }
+
+    /// Reads a whole page into `out` and compares it with its hash.
+    pub fn read(&self, page: PageNo, out: &mut [u8]) -> io::Result<BaseRead> {
+        assert!(page > 0 && out.len() == self.page_size, "one whole page");
+        let got = self.pages.read_at(out, self.offset(page))?;
+        if got < out.len() {
+            return Ok(BaseRead::Mismatch);
+        }
+        let stored = self.hash(page)?;
+        let hash = page_hash(page, out);
+        let good = stored == Some(hash) || planted(Bug::PageHashIgnored);
+        Ok(if good { BaseRead::Good(hash) } else { BaseRead::Mismatch })
+    }
+
+    /// Returns the hash of a page from `NAME.sum`.
+    pub fn hash(&self, page: PageNo) -> io::Result<Option<u128>> {
+        let mut bytes = [0; HASH_BYTES as usize];
+        match read_exact_at(&*self.sums, &mut bytes, (u64::from(page) - 1) * HASH_BYTES) {
+            Ok(()) => Ok(Some(u128::from_le_bytes(bytes))),
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the digest of the pages from their stored hashes, or `None` if a hash is missing.
+    pub fn digest_of(&self, pages: RangeInclusive<PageNo>) -> io::Result<Option<u128>> {
+        let mut digest = 0;
+        for page in pages {
+            let Some(hash) = self.hash(page)? else { return Ok(None) };
+            digest ^= hash;
+        }
+        Ok(Some(digest))
+    }
+
+    /// Computes the hashes again from the pages. Writes them if they differ from the stored ones
+    /// and their digest is `digest`. Returns true if it wrote them.
+    pub fn remake_hashes(&self, page_count: u32, digest: u128) -> io::Result<bool> {
+        let (mut found, mut differs) = (0, false);
+        let mut hashes = Vec::new();
+        let mut content = vec![0; self.page_size];
+        for page in 1..=page_count {
+            if self.pages.read_at(&mut content, self.offset(page))? < content.len() {
+                return Ok(false);
+            }
+            let hash = page_hash(page, &content);
+            found ^= hash;
+            differs |= self.hash(page)? != Some(hash);
+            hashes.extend_from_slice(&hash.to_le_bytes());
+        }
+        if found != digest || !differs {
+            return Ok(false);
+        }
+        self.sums.write_at(&hashes, 0)?;
+        self.sums.sync()?;
+        Ok(true)
+    }
+
+    /// Reserves space for `page_count` pages, so that copying cannot fill the disk. Never shrinks.
+    pub fn allocate(&self, page_count: u32) -> io::Result<()> {
+        let pages = u64::from(page_count);
+        if self.pages.len()? < pages * self.page_size as u64 {
+            self.pages.allocate(pages * self.page_size as u64)?;
+        }
+        if self.sums.len()? < pages * HASH_BYTES {
+            self.sums.allocate(pages * HASH_BYTES)?;
+        }
+        Ok(())
+    }
+
+    /// Writes a page and its hash without a sync.
+    pub fn write(&self, page: PageNo, bytes: &[u8], hash: u128) -> io::Result<()> {
+        assert!(page > 0 && bytes.len() == self.page_size, "one whole page");
+        self.pages.write_at(bytes, self.offset(page))?;
+        self.sums.write_at(&hash.to_le_bytes(), (u64::from(page) - 1) * HASH_BYTES)
+    }
+
+    pub fn copying(&self) -> Copying<'_> {
+        Copying { base: self, versions: None }
+    }
+
+    /// Sets the length to `page_count` pages and syncs both files.
+    pub fn finish(&self, page_count: u32) -> io::Result<()> {
+        self.pages.set_len(u64::from(page_count) * self.page_size as u64)?;
+        self.sums.set_len(u64::from(page_count) * HASH_BYTES)?;
+        self.pages.sync()?;
+        self.sums.sync()
+    }
+
+    /// Changes SQLite's own lock on the file to `level`.
+    pub fn lock(&self, level: SqliteLock) -> io::Result<()> {
+        self.pages.sqlite_lock(level)
+    }
+}
+
+impl Copying<'_> {
+    /// Writes a page and its hash. Marks the first page, so that SQLite refuses the file.
+    pub fn write(&mut self, page: PageNo, bytes: &[u8], hash: u128) -> io::Result<()> {
+        if page != 1 {
+            return self.base.write(page, bytes, hash);
+        }
+        let file = &self.base.pages;
+        file.write_at(&UNKNOWN, VERSIONS_AT as u64)?;
+        file.sync()?;
+        let mut refused = bytes.to_vec();
+        let versions = &mut refused[VERSIONS_AT..][..2];
+        self.versions = Some([versions[0], versions[1]]);
+        versions.copy_from_slice(&UNKNOWN);
+        self.base.write(page, &refused, hash)
+    }
+
+    /// Syncs both files, then removes the mark, so that SQLite can read the file again.
+    pub fn finish(self, page_count: u32) -> io::Result<()> {
+        self.base.finish(page_count)?;
+        let Some(versions) = self.versions else { return Ok(()) };
+        self.base.pages.write_at(&versions, VERSIONS_AT as u64)?;
+        self.base.pages.sync()
+    }
+}

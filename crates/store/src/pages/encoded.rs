@@ -1,0 +1,168 @@
+//! An encoded delta on its way to Raft. A delta that is too large for one log entry is split into
+//! parts, which are kept in a file.
+//!
+//! Parts end between pages, so that each can be applied separately. The first part begins with the
+//! delta's header.
+//!
+//! *Invariant*: the parts in their order are the bytes of the whole delta. No part is larger than
+//! [`limits::PART_BYTES_MAX`].
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use quire_base::limits;
+
+use super::delta::DeltaHeader;
+use super::spill::{SpillFile, SpillSpace};
+
+/// Largest size of a changed page: 65,536 bytes of content and the fields before them.
+const CHANGED_PAGE_BYTES_MAX: usize = 65_536 + 16;
+
+/// Size at which a part ends.
+const PART_BYTES: usize = limits::PART_BYTES_MAX - CHANGED_PAGE_BYTES_MAX - DeltaHeader::BYTES;
+
+#[derive(Clone)]
+pub enum Encoded {
+    /// Fits into one log entry.
+    Whole(Bytes),
+    Parts(Arc<Parts>),
+}
+
+impl Encoded {
+    pub fn bytes(&self) -> usize {
+        match self {
+            Encoded::Whole(bytes) => bytes.len(),
+            Encoded::Parts(parts) => usize::try_from(parts.file.bytes()).unwrap_or(usize::MAX),
+        }
+    }
+}
+
+pub struct Parts {
+    header: Vec<u8>,
+    file: Arc<SpillFile>,
+    /// End of each part in the file. The file does not contain the header.
+    ends: Vec<u64>,
+}
+
+impl Parts {
+    pub fn count(&self) -> u32 {
+        // A delta of 4 billion parts does not fit any disk.
+        u32::try_from(self.ends.len()).unwrap_or(u32::MAX)
+    }
+
+    /// Returns the encoded header, which is the beginning of the first part.
+    pub fn header(&self) -> &[u8] {
+        &self.header
+    }
+
+    /// Returns the bytes of part `number`, counted from 0.
+    pub fn read(&self, number: u32) -> io::Result<Vec<u8>> {
+        let at = usize::try_from(number).unwrap_or(usize::MAX);
+        let end = self.ends.get(at).copied().ok_or(io::ErrorKind::NotFound)?;
+        let start = at.checked_sub(1).and_then(|before| self.ends.get(before)).copied();
+        let start = start.unwrap_or(0);
+        let mut bytes = if number == 0 { self.header.clone() } else { Vec::new() };
+        let from = bytes.len();
+        bytes.resize(from + usize::try_from(end - start).unwrap_or(usize::MAX), 0);
+        self.file.read(&mut bytes[from..], start)?;
+        Ok(bytes)
+    }
+}
+
+/// Collects the changed pages of a delta. [`Ended::stamp`] adds the header at the end.
+pub struct Writer {
+    space: Arc<SpillSpace>,
+    /// Space for the header, then all pages. With a file: only the pages after the last part.
+    pending: Vec<u8>,
+    /// End of each part, in bytes of pages.
+    ends: Vec<u64>,
+    /// End of the last part.
+    ended: u64,
+    file: Option<Arc<SpillFile>>,
+}
+
+impl Writer {
+    pub fn new(space: &Arc<SpillSpace>) -> Writer {
+        let pending = vec![0; DeltaHeader::BYTES];
+        Writer { space: space.clone(), pending, ends: Vec::new(), ended: 0, file: None }
+    }
+
+    /// Returns the buffer for the next changed page. [`Writer::page_done`] must follow.
+    pub fn page(&mut self) -> &mut Vec<u8> {
+        &mut self.pending
+    }
+
+    /// Ends the part if it is large enough. Moves a delta that is too large for an entry to a file.
+    pub fn page_done(&mut self) -> io::Result<()> {
+        let written = match &self.file {
+            None => (self.pending.len() - DeltaHeader::BYTES) as u64,
+            Some(_) => self.ended + self.pending.len() as u64,
+        };
+        if written - self.ended < PART_BYTES as u64 {
+            return Ok(());
+        }
+        (self.ended, _) = (written, self.ends.push(written));
+        match &self.file {
+            Some(file) => {
+                file.append(&self.pending)?;
+                self.pending.clear();
+            }
+            None if self.pending.len() > limits::ENTRY_BYTES_MAX => {
+                let file = SpillFile::new(&self.space)?;
+                file.append(&self.pending[DeltaHeader::BYTES..])?;
+                self.pending = Vec::with_capacity(limits::PART_BYTES_MAX);
+                self.file = Some(file);
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Writes the remaining pages. After that only the header is missing.
+    pub fn end(mut self) -> io::Result<Ended> {
+        if self.file.is_none() && self.pending.len() > limits::ENTRY_BYTES_MAX {
+            let file = SpillFile::new(&self.space)?;
+            file.append(&self.pending[DeltaHeader::BYTES..])?;
+            self.pending.clear();
+            self.file = Some(file);
+        }
+        let Some(file) = self.file else { return Ok(Ended::Whole(self.pending)) };
+        if !self.pending.is_empty() {
+            file.append(&self.pending)?;
+        }
+        if self.ends.last() != Some(&file.bytes()) {
+            self.ends.push(file.bytes());
+        }
+        Ok(Ended::Parts { file, ends: self.ends })
+    }
+}
+
+/// The pages of a delta, still without a header.
+pub enum Ended {
+    /// Begins with empty space for the header.
+    Whole(Vec<u8>),
+    Parts {
+        file: Arc<SpillFile>,
+        /// End of each part in the file.
+        ends: Vec<u64>,
+    },
+}
+
+impl Ended {
+    /// Puts the header before the pages.
+    pub fn stamp(self, header: &DeltaHeader) -> Encoded {
+        let mut encoded = Vec::with_capacity(DeltaHeader::BYTES);
+        header.encode(&mut encoded);
+        match self {
+            Ended::Whole(mut bytes) => {
+                bytes[..DeltaHeader::BYTES].copy_from_slice(&encoded);
+                Encoded::Whole(bytes.into())
+            }
+            Ended::Parts { file, ends } => {
+                Encoded::Parts(Arc::new(Parts { header: encoded, file, ends }))
+            }
+        }
+    }
+}

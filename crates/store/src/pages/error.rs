@@ -1,0 +1,50 @@
+//! Error of the page store.
+
+use std::io;
+
+use quire_base::Fate;
+
+#[derive(Debug, thiserror::Error)]
+pub enum PagesError {
+    #[error("the disk failed: {0}")]
+    Io(#[from] io::Error),
+    /// Bytes do not match their hash, digest or format.
+    #[error("database {database} is damaged on this member: {what}")]
+    Damaged {
+        database: String,
+        /// Description of the damage.
+        what: String,
+    },
+    /// The checkpoint record or the install record is damaged. No node can start on this directory.
+    #[error("the data directory is damaged: {0}")]
+    Directory(String),
+    /// A snapshot was open for too long, and its pages were dropped.
+    #[error("this snapshot is too old; begin a new transaction")]
+    SnapshotTooOld,
+    /// A rewind dropped the snapshot's version when this node lost leadership.
+    #[error("leadership lost")]
+    Rewound,
+    /// This node does not lead, so it must not publish.
+    #[error("not leader")]
+    NotLeader,
+    /// The node ended in the middle of a commit.
+    #[error("this node stopped during the commit: check whether the transaction was committed")]
+    Ended,
+    /// The request is not allowed: for example, a transaction changes the page size.
+    #[error("{0}")]
+    Refused(&'static str),
+}
+
+impl PagesError {
+    /// Says how the caller should handle the error.
+    pub fn fate(&self) -> Fate {
+        match self {
+            PagesError::Io(_) | PagesError::Damaged { .. } => Fate::RetryElsewhere,
+            PagesError::Directory(_) => Fate::Fatal,
+            PagesError::SnapshotTooOld => Fate::RetryHere,
+            PagesError::Rewound | PagesError::NotLeader => Fate::RetryElsewhere,
+            PagesError::Ended => Fate::OutcomeUnknown,
+            PagesError::Refused(_) => Fate::Reject,
+        }
+    }
+}

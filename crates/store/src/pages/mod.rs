@@ -1,0 +1,53 @@
+//! The versioned page store. Each database is an ordinary SQLite file on disk (the base), and an
+//! overlay of newer page images in memory. A delta turns one version into the next. ARCHITECTURE.md
+//! defines these words.
+//!
+//! - `page`, `delta`, `encoded`: a page, a transaction's changes, and their form for Raft.
+//! - `position`: the version of a database and its place in the log.
+//! - `base_file`, `base`: the database file with its page hashes, open only while it is used.
+//! - `overlay`, `spill`: page images in memory, and those that do not fit there.
+//! - `store`: one database. `freeze` makes a delta, `apply` applies it, `fold` is the checkpoint.
+//! - `catalog`, `node_wide`: all databases, the node's checkpoint record, and shared resources.
+//! - `view`, `incoming`, `install`: a copy that a member sends, receives and puts in place.
+//!
+//! The page store depends neither on SQLite's calls nor on Raft.
+//!
+//! *Invariant*: only applied pages reach the base file. A page of the base file is served only if
+//! it matches its hash. `applied` moves only over a delta with matching database, base version,
+//! parent and digests.
+
+mod apply;
+mod base;
+mod base_file;
+mod catalog;
+#[cfg(test)]
+mod copies;
+mod delta;
+mod encoded;
+mod error;
+mod fold;
+mod formats;
+mod freeze;
+mod incoming;
+mod install;
+mod node_wide;
+mod overlay;
+mod page;
+mod position;
+mod spill;
+mod store;
+mod view;
+
+pub use apply::Part;
+pub use catalog::{Catalog, PAGE_SIZE};
+pub use delta::{ChangedPage, DeltaHeader, encode_changed, encode_whole};
+pub use encoded::Parts;
+pub use error::PagesError;
+pub use formats::newer_format;
+pub use freeze::{Freeze, Frozen};
+pub use incoming::{Incoming, Ready, Scope};
+pub use page::{PageNo, is_page_size, lock_byte_page, page_hash};
+pub use position::{Applied, DatabaseDescription, Folded, Place, Point};
+pub use store::snapshot::Snapshot;
+pub use store::{ApplyOutcome, Outgoing, Resolution, Store, Waiting};
+pub use view::{View, ViewedDatabase};

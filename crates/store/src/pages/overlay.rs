@@ -1,0 +1,355 @@
+//! The overlay: page images above the base, and older images that readers still need.
+//!
+//! Each page has a chain of entries in ascending order of their versions. A reader uses the newest
+//! entry at or below its version. If there is none, the reader uses the base. One entry may be a
+//! mark: from its version on, the base has the page. Without a mark, the base's content is older
+//! than the whole chain. Marks prevent that an image for an old reader hides the folded page from
+//! newer readers.
+//!
+//! *Invariant*: versions ascend in a chain. A chain has at most one mark, which is never the first
+//! entry. An image that a snapshot still uses is never dropped.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasherDefault, Hasher};
+
+use super::page::{Image, PageNo};
+
+/// Hasher for page numbers. They are small and dense, so one multiplication spreads them well.
+#[derive(Default)]
+pub struct PageNoHasher(u64);
+
+impl Hasher for PageNoHasher {
+    fn finish(&self) -> u64 {
+        self.0
+    }
+
+    fn write(&mut self, bytes: &[u8]) {
+        for byte in bytes {
+            self.write_u32(u32::from(*byte));
+        }
+    }
+
+    fn write_u32(&mut self, number: u32) {
+        self.0 = (self.0 ^ u64::from(number)).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+    }
+}
+
+pub type PageMap<T> = HashMap<PageNo, T, BuildHasherDefault<PageNoHasher>>;
+
+/// Entries of a page by version: an image, or `None` as the mark.
+type Chain = Vec<(u64, Option<Image>)>;
+
+pub struct Overlay {
+    chains: PageMap<Chain>,
+    base_version: u64,
+    held: Held,
+    /// Number of images at or below the base, counted when the base last moved.
+    below_base: usize,
+}
+
+/// Number of images in memory and in files.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Held {
+    pub heap: usize,
+    pub spilled: usize,
+}
+
+impl Held {
+    fn of(entries: &[(u64, Option<Image>)]) -> Held {
+        let mut held = Held::default();
+        entries.iter().filter_map(|(_, image)| image.as_ref()).for_each(|image| held.add(image));
+        held
+    }
+
+    fn add(&mut self, image: &Image) {
+        if image.body.is_spilled() {
+            self.spilled += 1;
+        } else {
+            self.heap += 1;
+        }
+    }
+
+    fn sum(&mut self, more: Held) {
+        self.heap += more.heap;
+        self.spilled += more.spilled;
+    }
+
+    fn sub(&mut self, less: Held) {
+        self.heap -= less.heap;
+        self.spilled -= less.spilled;
+    }
+
+    pub fn total(self) -> usize {
+        self.heap + self.spilled
+    }
+}
+
+impl Overlay {
+    /// Creates an empty overlay above a base at `base_version`.
+    pub fn new(base_version: u64) -> Overlay {
+        Overlay { chains: PageMap::default(), base_version, held: Held::default(), below_base: 0 }
+    }
+
+    pub fn held(&self) -> Held {
+        self.held
+    }
+
+    /// Frees the memory of the map if no image is left. Returns true in that case.
+    pub fn free_unused(&mut self) -> bool {
+        if self.chains.is_empty() {
+            self.chains = PageMap::default();
+        }
+        self.chains.is_empty()
+    }
+
+    /// Returns the number of images that only readers below the base use.
+    pub fn len_below_base(&self) -> usize {
+        self.below_base
+    }
+
+    /// Returns the image of `page` for a snapshot at `version`, or `None` if the base has the page.
+    pub fn find(&self, page: PageNo, version: u64) -> Option<&Image> {
+        let chain = self.chains.get(&page)?;
+        newest(chain, version)?.1.as_ref()
+    }
+
+    /// Adds the newest image of a page and drops images that no reader needs. For each version in
+    /// `keep` (ascending), the newest image at or below that version stays. All images above the
+    /// last version in `keep` stay, too.
+    pub fn push(&mut self, page: PageNo, version: u64, image: Image, keep: &[u64]) {
+        self.held.add(&image);
+        // Saves memory: most pages have one image, and a large transaction has many pages.
+        let chain = self.chains.entry(page).or_insert_with(|| Vec::with_capacity(1));
+        debug_assert!(chain.last().is_none_or(|(last, _)| *last < version));
+        // Entries up to the last version in `keep`. If there is only one, a reader needs it.
+        let prefix = keep.last().map_or(0, |last| chain.partition_point(|(at, _)| at <= last));
+        if prefix > 1 {
+            self.held.sub(prune(chain, prefix, keep));
+        }
+        chain.push((version, Some(image)));
+    }
+
+    /// True when one of the readers at `versions` uses the base's content of `page`.
+    pub fn is_base_read(&self, page: PageNo, versions: &[u64]) -> bool {
+        versions.iter().any(|version| self.find(page, *version).is_none())
+    }
+
+    /// Keeps the base's content of `page` as an image, before a fold replaces it.
+    pub fn preserve(&mut self, page: PageNo, image: Image) {
+        self.held.add(&image);
+        let chain = self.chains.entry(page).or_default();
+        match chain.iter_mut().find(|(_, image)| image.is_none()) {
+            Some((_, mark)) => *mark = Some(image),
+            None => chain.insert(0, (0, Some(image))),
+        }
+    }
+
+    /// Drops the images of `page` above `version`.
+    pub fn rewind(&mut self, page: PageNo, version: u64) {
+        if let Some(chain) = self.chains.get_mut(&page) {
+            let kept = chain.partition_point(|(at, _)| *at <= version);
+            // A mark is never above applied.
+            self.held.sub(Held::of(chain.get(kept..).unwrap_or_default()));
+            chain.truncate(kept);
+            if chain.is_empty() {
+                self.chains.remove(&page);
+            }
+        }
+    }
+
+    /// Returns the newest image at or below `target` of each page that changed after the base.
+    pub fn newest_up_to(&self, target: u64) -> Vec<(PageNo, Image)> {
+        let mut pages: Vec<(PageNo, Image)> = self
+            .chains
+            .iter()
+            .filter_map(|(page, chain)| match newest(chain, target)? {
+                (at, Some(image)) if *at > self.base_version => Some((*page, image.clone())),
+                _ => None,
+            })
+            .collect();
+        pages.sort_unstable_by_key(|(page, _)| *page);
+        pages
+    }
+
+    /// Notes that the base is now at `version` with `page_count` pages. Drops the images that the
+    /// base contains, except those that readers at the versions in `keep` (ascending) still need.
+    pub fn folded(&mut self, version: u64, page_count: u32, keep: &[u64]) {
+        let before = std::mem::replace(&mut self.base_version, version);
+        let older = &keep[..keep.partition_point(|k| *k < version)];
+        let (mut held, mut below) = (Held::default(), 0);
+        self.chains.retain(|page, chain| {
+            let mut prefix = chain.partition_point(|(at, _)| *at <= version);
+            let folded = prefix.checked_sub(1).filter(|last| chain[*last].0 > before);
+            if folded.is_some() || *page > page_count {
+                // The base's former content is gone. Readers that need it already have an image.
+                let former = chain.iter().position(|(_, image)| image.is_none());
+                if let Some(mark) = former {
+                    chain.remove(mark);
+                    prefix -= 1;
+                }
+            }
+            if folded.is_some() && *page <= page_count {
+                chain[prefix - 1].1 = None;
+            }
+            prune(chain, prefix, older);
+            held.sum(Held::of(chain));
+            below += Held::of(&chain[..chain.partition_point(|(at, _)| *at <= version)]).total();
+            !chain.is_empty()
+        });
+        if self.chains.capacity() > 4 * self.chains.len().max(1024) {
+            self.chains.shrink_to_fit();
+        }
+        (self.held, self.below_base) = (held, below);
+    }
+}
+
+fn newest(chain: &Chain, version: u64) -> Option<&(u64, Option<Image>)> {
+    chain.get(chain.partition_point(|(at, _)| *at <= version).checked_sub(1)?)
+}
+
+/// Of the first `prefix` entries, keeps the mark and the newest one at or below each version in
+/// `keep`. Drops a mark without an entry before it. Returns the number of dropped images.
+fn prune(chain: &mut Chain, prefix: usize, keep: &[u64]) -> Held {
+    let mut before = Held::of(chain);
+    let mut needed: Vec<bool> = chain[..prefix].iter().map(|(_, image)| image.is_none()).collect();
+    for version in keep {
+        let at = chain.partition_point(|(v, _)| v <= version).min(prefix);
+        if let Some(slot) = at.checked_sub(1).and_then(|i| needed.get_mut(i)) {
+            *slot = true;
+        }
+    }
+    if needed.contains(&false) {
+        let mut flags = needed.into_iter();
+        chain.retain(|_| flags.next().unwrap_or(true));
+    }
+    if chain.first().is_some_and(|(_, image)| image.is_none()) {
+        chain.remove(0);
+    }
+    before.sub(Held::of(chain));
+    before
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::super::page::Body;
+    use super::super::spill::{HeapPage, SpillSpace};
+    use super::*;
+    use quire_fake_disk::FakeDisk;
+
+    fn image(byte: u8) -> Image {
+        let space = SpillSpace::new(Arc::new(FakeDisk::unrecorded()), Arc::default(), 0);
+        Image { body: Body::Heap(HeapPage::new(&space, &[byte; 16])), hash: 0 }
+    }
+
+    fn seen(overlay: &Overlay, version: u64) -> Option<u8> {
+        overlay.find(1, version).map(|image| {
+            let mut byte = [0];
+            image.body.read(0, &mut byte).unwrap();
+            byte[0]
+        })
+    }
+
+    #[test]
+    fn each_reader_keeps_its_image_and_no_other_is_kept() {
+        let mut overlay = Overlay::new(0);
+        for version in 1..=100 {
+            let keep = [10, version - 1].map(|v: u64| v.min(version - 1));
+            overlay.push(1, version, image(version as u8), &keep);
+        }
+        assert_eq!((seen(&overlay, 10), seen(&overlay, 100)), (Some(10), Some(100)));
+        assert_eq!(overlay.held().total(), 3);
+    }
+
+    #[test]
+    fn versions_above_applied_are_all_kept_and_a_rewind_drops_them() {
+        let mut overlay = Overlay::new(0);
+        for version in 1..=5 {
+            overlay.push(1, version, image(version as u8), &[2]);
+        }
+        assert_eq!(seen(&overlay, 4), Some(4));
+        overlay.rewind(1, 2);
+        assert_eq!((seen(&overlay, 5), overlay.held().total()), (Some(2), 1));
+    }
+
+    /// An image for an old reader hid the folded page from readers of newer versions.
+    #[test]
+    fn an_old_image_never_hides_the_folded_page() {
+        let mut overlay = Overlay::new(0);
+        overlay.push(1, 3, image(3), &[3]);
+        overlay.push(1, 8, image(8), &[3]);
+        overlay.folded(8, 1, &[3, 8]);
+        assert_eq!(
+            (seen(&overlay, 3), seen(&overlay, 8), seen(&overlay, 9)),
+            (Some(3), None, None)
+        );
+        overlay.push(1, 10, image(10), &[3, 8]);
+        assert_eq!((seen(&overlay, 9), seen(&overlay, 10)), (None, Some(10)));
+        assert_eq!((overlay.held().total(), overlay.len_below_base()), (2, 1));
+        overlay.folded(9, 1, &[9]);
+        assert_eq!((seen(&overlay, 10), overlay.held().total()), (Some(10), 1));
+    }
+
+    #[test]
+    fn what_the_base_has_is_preserved_for_readers_below_the_fold() {
+        let mut overlay = Overlay::new(4);
+        overlay.push(1, 6, image(6), &[5]);
+        assert!(overlay.is_base_read(1, &[5]));
+        overlay.preserve(1, image(4));
+        overlay.folded(6, 1, &[5]);
+        assert_eq!((seen(&overlay, 5), seen(&overlay, 6)), (Some(4), None));
+    }
+    /// The base's content was kept only for the oldest reader, at a version below the base. The
+    /// reader at the base did not find that image and read the base while a fold overwrote it.
+    #[test]
+    fn the_base_is_preserved_for_readers_on_both_sides_of_it() {
+        let mut overlay = Overlay::new(4);
+        overlay.folded(10, 1, &[7, 10]);
+        overlay.push(1, 15, image(15), &[7, 10]);
+        assert!(overlay.is_base_read(1, &[10]));
+        overlay.preserve(1, image(10));
+        let all = |overlay: &Overlay| [5, 7, 10, 13].map(|version| seen(overlay, version));
+        assert_eq!(all(&overlay), [Some(10); 4]);
+        overlay.folded(20, 1, &[5, 7, 10, 13]);
+        assert_eq!(all(&overlay), [Some(10); 4]);
+        overlay.folded(21, 1, &[21]);
+        assert_eq!(overlay.held().total(), 0);
+    }
+
+    /// The image at 3 was kept for the reader at 3. Once the base was at 12, that image hid the
+    /// page folded at 8 from the reader at 8.
+    #[test]
+    fn an_old_image_does_not_hide_the_base_after_it_has_moved_on() {
+        let mut overlay = Overlay::new(0);
+        overlay.push(1, 3, image(3), &[3]);
+        overlay.push(1, 7, image(7), &[3, 6]);
+        overlay.folded(8, 1, &[3, 8]);
+        overlay.folded(12, 1, &[3, 8, 12]);
+        assert_eq!([3, 8, 12].map(|version| seen(&overlay, version)), [Some(3), None, None]);
+        overlay.push(1, 14, image(14), &[3, 8, 12]);
+        assert!(overlay.is_base_read(1, &[3, 8, 12]));
+        overlay.preserve(1, image(7));
+        overlay.folded(15, 1, &[3, 8, 15]);
+        let all = |overlay: &Overlay| [3, 8, 12, 15].map(|version| seen(overlay, version));
+        assert_eq!(all(&overlay), [Some(3), Some(7), Some(7), None]);
+        assert_eq!((overlay.held().total(), overlay.len_below_base()), (2, 2));
+    }
+
+    #[test]
+    fn a_page_that_was_cut_off_is_not_the_bases() {
+        let mut overlay = Overlay::new(0);
+        overlay.push(9, 3, image(3), &[0]);
+        overlay.folded(5, 4, &[3, 5]);
+        assert_eq!(
+            overlay.find(9, 3).map(|image| {
+                let mut byte = [0];
+                image.body.read(0, &mut byte).unwrap();
+                byte[0]
+            }),
+            Some(3)
+        );
+        overlay.folded(6, 4, &[6]);
+        assert_eq!(overlay.held().total(), 0);
+    }
+}

@@ -1,0 +1,95 @@
+//! One page of a database: its image and its hash.
+
+use std::sync::Arc;
+use std::{fmt, io};
+
+use xxhash_rust::xxh3::xxh3_128_with_seed;
+
+use super::spill::{HeapPage, SpillFile};
+
+/// Number of a page, from 1 as in SQLite.
+pub type PageNo = u32;
+
+/// True for a page size that SQLite allows.
+pub fn is_page_size(bytes: usize) -> bool {
+    bytes.is_power_of_two() && (512..=65_536).contains(&bytes)
+}
+
+/// Number of the page that holds SQLite's lock bytes, at 1 GiB. SQLite stores no data in this page.
+pub fn lock_byte_page(page_size: usize) -> PageNo {
+    // Page sizes are 512 to 65,536, so the quotient always fits.
+    u32::try_from(0x4000_0000 / page_size.max(512)).unwrap_or(0) + 1
+}
+
+/// Returns the 128-bit hash of a page's content, seeded by the page number.
+pub fn page_hash(number: PageNo, content: &[u8]) -> u128 {
+    xxh3_128_with_seed(content, u64::from(number))
+}
+
+/// Content of a page.
+#[derive(Clone)]
+pub enum Body {
+    Heap(Arc<HeapPage>),
+    /// In an unlinked file that the pages of a transaction share.
+    File {
+        file: Arc<SpillFile>,
+        /// Start of the page in the file, in bytes.
+        offset: u64,
+    },
+}
+
+impl Body {
+    pub fn is_spilled(&self) -> bool {
+        matches!(self, Body::File { .. })
+    }
+
+    /// Fills `out` with bytes of the page, from offset `within` on.
+    pub fn read(&self, within: usize, out: &mut [u8]) -> io::Result<()> {
+        match self {
+            Body::Heap(bytes) => {
+                let part = bytes.get(within..within + out.len());
+                out.copy_from_slice(part.ok_or(io::ErrorKind::UnexpectedEof)?);
+                Ok(())
+            }
+            Body::File { file, offset } => file.read(out, offset + within as u64),
+        }
+    }
+
+    /// Returns the content. Reads a page that is in a file into `buffer`, which is one page long.
+    pub fn load<'a>(&'a self, buffer: &'a mut [u8]) -> io::Result<&'a [u8]> {
+        match self {
+            Body::Heap(bytes) => Ok(bytes),
+            Body::File { file, offset } => {
+                file.read(buffer, *offset)?;
+                Ok(buffer)
+            }
+        }
+    }
+}
+
+impl fmt::Debug for Body {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Body::Heap(bytes) => write!(f, "{} bytes in memory", bytes.len()),
+            Body::File { offset, .. } => write!(f, "at {offset} of a file"),
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct Image {
+    pub body: Body,
+    pub hash: u128,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::page_hash;
+
+    /// Base files and deltas of earlier builds contain these hashes, so the hashes must not change.
+    #[test]
+    fn hashes_stay_what_they_are() {
+        assert_eq!(page_hash(1, &[0; 4096]), 0x0d50_bb48_e798_74b4_eca1_fdaf_b7b0_bd2a);
+        assert_ne!(page_hash(2, &[0; 4096]), page_hash(1, &[0; 4096]));
+    }
+}

@@ -1,0 +1,108 @@
+//! Positions of databases, and their form in files and messages. `docs/format.md` describes the
+//! bytes.
+
+use quire_base::codec::{Malformed, Reader, put_bytes_u32};
+use quire_base::{DatabaseId, DatabaseName, DeltaId};
+
+use crate::log::LogId;
+
+/// Size of an encoded position: see [`Folded::encode`].
+pub(super) const FOLDED_BYTES: usize = 8 + 4 + 16 + 16 + 8 + 4;
+
+/// A database at one version.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Point {
+    /// Number of committed transactions.
+    pub version: u64,
+    pub page_count: u32,
+    /// XOR of all page hashes.
+    pub digest: u128,
+    /// Id of the delta that made this version.
+    pub delta: DeltaId,
+}
+
+/// Place of a delta in the log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Place {
+    pub index: u64,
+    /// Number of the delta within the entry, from 1. The value 0 is before the first delta.
+    pub ordinal: u32,
+}
+
+/// Position of a base file, as the checkpoint record contains it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Folded {
+    pub point: Point,
+    /// Place in the log of the delta that made this version.
+    pub place: Place,
+}
+
+impl Folded {
+    /// Appends version, page count, digest, delta id and place in the log.
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        let Folded { point, place } = self;
+        out.extend_from_slice(&point.version.to_le_bytes());
+        out.extend_from_slice(&point.page_count.to_le_bytes());
+        out.extend_from_slice(&point.digest.to_le_bytes());
+        out.extend_from_slice(&point.delta.term.to_le_bytes());
+        out.extend_from_slice(&point.delta.sequence.to_le_bytes());
+        out.extend_from_slice(&place.index.to_le_bytes());
+        out.extend_from_slice(&place.ordinal.to_le_bytes());
+    }
+
+    pub(super) fn decode(reader: &mut Reader<'_>) -> Result<Folded, Malformed> {
+        Ok(Folded {
+            point: Point {
+                version: reader.u64()?,
+                page_count: reader.u32()?,
+                digest: reader.u128()?,
+                delta: DeltaId { term: reader.u64()?, sequence: reader.u64()? },
+            },
+            place: Place { index: reader.u64()?, ordinal: reader.u32()? },
+        })
+    }
+}
+
+/// Description of a database that one member copies from another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DatabaseDescription {
+    pub id: DatabaseId,
+    pub name: DatabaseName,
+    /// In bytes.
+    pub page_size: usize,
+    /// Version, and the place in the log of the delta that made it.
+    pub folded: Folded,
+}
+
+impl DatabaseDescription {
+    /// Encodes the name and the position. The id and the page size are sent separately.
+    pub fn encode_name_and_position(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        // A name is at most 128 bytes long.
+        let _ = put_bytes_u32(&mut out, self.name.as_str().as_bytes());
+        self.folded.encode(&mut out);
+        out
+    }
+
+    /// Decodes the output of [`DatabaseDescription::encode_name_and_position`].
+    pub fn decode_name_and_position(
+        id: DatabaseId,
+        page_size: usize,
+        about: &[u8],
+    ) -> Result<DatabaseDescription, Malformed> {
+        let mut reader = Reader::new(about);
+        let name = DatabaseName::new(reader.text_u32()?)
+            .map_err(|_| Malformed { offset: 0, what: "a database name" })?;
+        let folded = Folded::decode(&mut reader)?;
+        reader.finish()?;
+        Ok(DatabaseDescription { id, name, page_size, folded })
+    }
+}
+
+/// Progress of the state machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Applied {
+    pub last: Option<LogId>,
+    /// The last applied membership, encoded by `raft`.
+    pub membership: Vec<u8>,
+}

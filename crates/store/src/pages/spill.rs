@@ -1,0 +1,216 @@
+//! Unlinked temporary files for page images and encoded deltas that do not fit into memory. A file
+//! is freed when its last user is dropped.
+//!
+//! Nothing here is durable: the log contains it, or it can be computed again.
+//!
+//! *Invariant*: the files of a node contain at most the bytes that its [`SpillSpace`] has granted.
+//! A file returns its bytes when it is dropped.
+
+use std::io;
+use std::ops::Deref;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+
+use quire_base::{NodeEnd, limits};
+use quire_disk::{Disk, DiskFile, Room, read_exact_at};
+
+use super::page::Body;
+
+/// Space for spilled images and deltas. All databases of a node share it.
+pub struct SpillSpace {
+    end: NodeEnd,
+    disk: Arc<dyn Disk>,
+    room: Arc<Room>,
+    used_bytes: AtomicU64,
+    bytes_max: u64,
+    /// Bytes of pages in memory, over all databases.
+    heap_bytes: AtomicUsize,
+    /// Bytes of deltas that are published and not yet applied, over all databases.
+    ahead_bytes: AtomicUsize,
+}
+
+/// A page in memory. Its bytes count in `heap_bytes` until it is dropped.
+pub struct HeapPage {
+    content: Box<[u8]>,
+    space: Arc<SpillSpace>,
+}
+
+impl HeapPage {
+    pub fn new(space: &Arc<SpillSpace>, content: &[u8]) -> Arc<HeapPage> {
+        space.heap_bytes.fetch_add(content.len(), Ordering::Relaxed);
+        Arc::new(HeapPage { content: content.into(), space: space.clone() })
+    }
+}
+
+impl Deref for HeapPage {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.content
+    }
+}
+
+impl Drop for HeapPage {
+    fn drop(&mut self) {
+        self.space.heap_bytes.fetch_sub(self.content.len(), Ordering::Relaxed);
+    }
+}
+
+/// Bytes of a published delta. They count in `ahead_bytes` until the delta is applied or dropped.
+pub struct PendingBytes {
+    bytes: usize,
+    space: Arc<SpillSpace>,
+}
+
+impl PendingBytes {
+    pub fn new(space: &Arc<SpillSpace>, bytes: usize) -> PendingBytes {
+        space.ahead_bytes.fetch_add(bytes, Ordering::Relaxed);
+        PendingBytes { bytes, space: space.clone() }
+    }
+}
+
+impl Drop for PendingBytes {
+    fn drop(&mut self) {
+        self.space.ahead_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+impl SpillSpace {
+    /// Creates space for `bytes_max` bytes on `disk`. `room` knows the free space of the disk.
+    pub fn new(disk: Arc<dyn Disk>, room: Arc<Room>, bytes_max: u64) -> Arc<SpillSpace> {
+        Arc::new(SpillSpace {
+            end: NodeEnd::default(),
+            disk,
+            room,
+            used_bytes: AtomicU64::new(0),
+            bytes_max,
+            heap_bytes: AtomicUsize::new(0),
+            ahead_bytes: AtomicUsize::new(0),
+        })
+    }
+
+    pub fn node_end(&self) -> &NodeEnd {
+        &self.end
+    }
+
+    /// Returns the free space of the disk, which transactions check.
+    pub fn room(&self) -> &Arc<Room> {
+        &self.room
+    }
+
+    pub fn used_bytes(&self) -> u64 {
+        self.used_bytes.load(Ordering::Relaxed)
+    }
+
+    pub fn heap_bytes(&self) -> usize {
+        self.heap_bytes.load(Ordering::Relaxed)
+    }
+
+    pub fn ahead_bytes(&self) -> usize {
+        self.ahead_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Counts `bytes` as used. If `bounded`, fails above the limit or when free space is short.
+    fn take(&self, bytes: u64, bounded: bool) -> io::Result<()> {
+        let used = self.used_bytes.fetch_add(bytes, Ordering::Relaxed);
+        if bounded && (used + bytes > self.bytes_max || self.room.is_short()) {
+            self.used_bytes.fetch_sub(bytes, Ordering::Relaxed);
+            let what = "no temporary space is left for large transactions: try again later, or use \
+                        smaller ones";
+            return Err(io::Error::new(io::ErrorKind::StorageFull, what));
+        }
+        Ok(())
+    }
+}
+
+/// An unlinked file that only grows.
+pub struct SpillFile {
+    file: Arc<dyn DiskFile>,
+    space: Arc<SpillSpace>,
+    bytes: AtomicU64,
+    bounded: bool,
+}
+
+impl SpillFile {
+    /// Creates an empty file for a transaction that can still be refused.
+    pub fn new(space: &Arc<SpillSpace>) -> io::Result<Arc<SpillFile>> {
+        SpillFile::with(space, true)
+    }
+
+    fn with(space: &Arc<SpillSpace>, bounded: bool) -> io::Result<Arc<SpillFile>> {
+        let (file, bytes) = (space.disk.temp()?, AtomicU64::new(0));
+        Ok(Arc::new(SpillFile { file, space: space.clone(), bytes, bounded }))
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// Appends bytes and returns their offset. Allows one writer at a time.
+    pub fn append(&self, data: &[u8]) -> io::Result<u64> {
+        self.space.take(data.len() as u64, self.bounded)?;
+        let offset = self.bytes.fetch_add(data.len() as u64, Ordering::Relaxed);
+        self.file.write_at(data, offset)?;
+        Ok(offset)
+    }
+
+    /// Overwrites bytes that only the caller reads.
+    pub fn overwrite(&self, data: &[u8], offset: u64) -> io::Result<()> {
+        self.file.write_at(data, offset)
+    }
+
+    pub fn read(&self, out: &mut [u8], offset: u64) -> io::Result<()> {
+        read_exact_at(&*self.file, out, offset)
+    }
+}
+
+impl Drop for SpillFile {
+    fn drop(&mut self) {
+        self.space.used_bytes.fetch_sub(self.bytes.load(Ordering::Relaxed), Ordering::Relaxed);
+    }
+}
+
+/// Storage for the pages of one transaction: the first ones in memory, the others in a file.
+pub struct Spill {
+    space: Arc<SpillSpace>,
+    file: Option<Arc<SpillFile>>,
+    heap_left: usize,
+    bounded: bool,
+}
+
+impl Spill {
+    /// Creates storage for an uncommitted transaction, with up to `heap_bytes` in memory.
+    pub fn new(space: &Arc<SpillSpace>, heap_bytes: usize) -> Spill {
+        let heap_left = heap_bytes.min(limits::TRANSACTION_HEAP_BYTES_MAX);
+        Spill { space: space.clone(), file: None, heap_left, bounded: true }
+    }
+
+    /// Creates storage without a limit, for committed data and for other data that must be kept.
+    pub fn unbounded(space: &Arc<SpillSpace>, heap_bytes: usize) -> Spill {
+        Spill { bounded: false, ..Spill::new(space, heap_bytes) }
+    }
+
+    pub fn keep(&mut self, content: &[u8]) -> io::Result<Body> {
+        let heap_bytes = self.space.heap_bytes().saturating_add(content.len());
+        if self.heap_left >= content.len() && heap_bytes <= limits::PAGES_HEAP_BYTES_MAX {
+            self.heap_left -= content.len();
+            return Ok(Body::Heap(HeapPage::new(&self.space, content)));
+        }
+        let file = match &self.file {
+            Some(file) => file.clone(),
+            None => {
+                let file = SpillFile::with(&self.space, self.bounded)?;
+                self.file = Some(file.clone());
+                file
+            }
+        };
+        let offset = file.append(content)?;
+        Ok(Body::File { file, offset })
+    }
+
+    /// Stores a page in memory if no file can take it: committed pages must be applied.
+    pub fn keep_or_use_memory(&mut self, content: &[u8]) -> Body {
+        let kept = self.keep(content);
+        kept.unwrap_or_else(|_| Body::Heap(HeapPage::new(&self.space, content)))
+    }
+}

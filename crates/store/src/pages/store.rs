@@ -1,0 +1,766 @@
+//! One database on this member, and the operations that change its versions:
+//!
+//! - *freeze and publish* (`freeze.rs`): a transaction on the leader makes a new head.
+//! - *apply* (`apply.rs`): Raft committed a delta, and applied moves up.
+//! - *rewind*: everything above applied is dropped.
+//! - *fold* (`fold.rs`): the base moves up.
+//!
+//! Locks are always taken in this order: stage, publish permit, overlay, state. No lock is held
+//! during a write to the disk. A reader holds none while it reads the base file. Consensus takes
+//! the state's lock, so no thread holds it while it processes the pages of a transaction.
+//!
+//! *Invariant*: base <= applied <= head. `pending` contains exactly the versions above applied, in
+//! order. A snapshot is registered and its version read under one lock.
+
+mod damage;
+pub(super) mod snapshot;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+
+use bytes::Bytes;
+use futures::channel::oneshot;
+use parking_lot::{Condvar, Mutex, RwLock};
+
+use quire_base::planted::{Bug, planted};
+use quire_base::{DatabaseId, DatabaseName, DeltaId, NodeEnd, limits};
+use quire_disk::Disk;
+
+use super::apply::Stage;
+use super::base::Base;
+use super::base_file::{BaseFile, pages_path, sums_path};
+use super::encoded::{Encoded, Parts};
+use super::error::PagesError;
+use super::freeze::Frozen;
+use super::node_wide::NodeWide;
+use super::overlay::Overlay;
+use super::page::{Image, PageNo};
+use super::position::{DatabaseDescription, Folded, Place, Point};
+use super::spill::{PendingBytes, SpillSpace};
+
+use snapshot::{Snapshot, StillValid};
+
+/// Number of rewinds for which the store remembers which old snapshots are still valid.
+const REWINDS_REMEMBERED: usize = 64;
+
+/// Result of a delta that Raft committed. All undamaged members get the same result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ApplyOutcome {
+    /// The delta made the next version.
+    Applied,
+    /// The delta is incomplete: more parts follow.
+    Staged,
+    /// The fence refused the delta, which was not made on the last version of this database.
+    Refused,
+    /// This copy is damaged and ignored the delta. Its applied version stays behind.
+    Skipped,
+}
+
+/// Result of a wait for a version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resolution {
+    /// A quorum has committed the version, and it is applied here.
+    Applied,
+    /// A rewind dropped the version.
+    Dropped {
+        /// True when Raft already had the delta. Then Raft may still commit it.
+        proposed: bool,
+    },
+}
+
+/// A published delta, or a part of one, on its way to Raft.
+#[derive(Clone)]
+pub struct Outgoing {
+    /// Id of the delta. The delta must be appended in the term of this id.
+    pub id: DeltaId,
+    /// The whole encoded delta, or empty if it is sent in parts.
+    pub bytes: Bytes,
+    /// All parts and the number of this one, if the delta is sent in parts.
+    pub part: Option<(Arc<Parts>, u32)>,
+}
+
+pub(super) struct PendingVersion {
+    pub(super) point: Point,
+    pages: Vec<PageNo>,
+    proposed: bool,
+    /// Number of parts that Raft already has.
+    parts_taken: u32,
+    pub(super) encoded: Encoded,
+    _ahead: PendingBytes,
+}
+
+#[derive(Clone, Copy)]
+struct Rewind {
+    /// Epoch that the rewind ended.
+    ended: u64,
+    /// Last version that survived the rewind.
+    floor: u64,
+}
+
+pub(super) struct State {
+    pub(super) base: Point,
+    pub(super) base_place: Place,
+    pub(super) applied: Point,
+    pub(super) place: Place,
+    pub(super) head: Point,
+    /// Counts openings and rewinds. A handle's cache is valid for one epoch only.
+    epoch: u64,
+    /// Term in which transactions may publish, or `None` while they must not.
+    open: Option<u64>,
+    /// Number of the last delta. Never reset, so that no two deltas of one term have the same id.
+    sequence: u64,
+    pub(super) pending: VecDeque<PendingVersion>,
+    unproposed: usize,
+    pending_bytes: usize,
+    rewinds: VecDeque<Rewind>,
+    readers: BTreeMap<u64, u32>,
+    /// Snapshots below this version are invalid, and no images are kept for them.
+    pub(super) oldest_readable: u64,
+    waiters: Waiters,
+    waiter_count: u64,
+}
+
+impl State {
+    /// Frees the memory of an empty queue. Returns true when the base file has everything.
+    pub(super) fn free_unused(&mut self) -> bool {
+        if self.pending.is_empty() {
+            self.pending = VecDeque::new();
+        }
+        self.pending.is_empty() && self.base.version == self.applied.version
+    }
+
+    /// Returns the versions that still need their images, ascending. The last one is applied.
+    pub(super) fn keep(&self) -> Vec<u64> {
+        let applied = self.applied.version;
+        let from = self.oldest_readable.min(applied);
+        let mut keep: Vec<u64> = self.readers.range(from..applied).map(|(v, _)| *v).collect();
+        keep.push(applied);
+        keep
+    }
+
+    pub(super) fn pin(&mut self, version: u64) {
+        *self.readers.entry(version).or_insert(0) += 1;
+    }
+
+    pub(super) fn unpin(&mut self, version: u64) {
+        if let Some(count) = self.readers.get_mut(&version) {
+            *count -= 1;
+            if *count == 0 {
+                self.readers.remove(&version);
+            }
+        }
+    }
+
+    fn survives(&self, epoch: u64, version: u64) -> bool {
+        if epoch == self.epoch {
+            return true;
+        }
+        // Exactly one rewind ends an epoch. That rewind is in the list unless the store forgot it.
+        match self.rewinds.iter().find(|rewind| rewind.ended >= epoch) {
+            Some(rewind) => rewind.ended == epoch && version <= rewind.floor,
+            None => false,
+        }
+    }
+
+    /// Notes that the first delta for which `which` is true will never be applied. The fence then
+    /// refuses all later ones, too. Returns false if there is no such delta.
+    fn mark_unappliable_from(&mut self, which: impl Fn(DeltaId) -> bool) -> bool {
+        let Some(at) = self.pending.iter().position(|pending| which(pending.point.delta)) else {
+            return false;
+        };
+        self.pending.iter_mut().skip(at).for_each(|pending| pending.proposed = false);
+        true
+    }
+
+    fn wait(&mut self, version: u64) -> Waiting {
+        let (sender, receiver) = oneshot::channel();
+        self.waiter_count += 1;
+        self.waiters.insert((version, self.waiter_count), sender);
+        Waiting::Later(receiver)
+    }
+
+    /// Moves applied to the oldest pending version.
+    pub(super) fn advance(&mut self, place: Place) {
+        let Some(pending) = self.pending.pop_front() else { return };
+        self.pending_bytes -= pending.encoded.bytes();
+        self.unproposed = self.unproposed.min(self.pending.len());
+        self.applied = pending.point;
+        self.place = place;
+    }
+
+    /// Takes the waiters for versions that are applied now. The caller notifies them unlocked.
+    pub(super) fn take_resolved(&mut self) -> Waiters {
+        let later = self.waiters.split_off(&(self.applied.version + 1, 0));
+        std::mem::replace(&mut self.waiters, later)
+    }
+}
+
+/// Waiters by version, then in order of their arrival.
+pub(super) type Waiters = BTreeMap<(u64, u64), oneshot::Sender<Resolution>>;
+
+pub(super) fn notify_applied(waiters: Waiters) {
+    for waiter in waiters.into_values() {
+        // The waiter may have been dropped.
+        let _ = waiter.send(Resolution::Applied);
+    }
+}
+
+/// Adds the images of a new version. Returns their page numbers.
+fn link(
+    overlay: &mut Overlay,
+    version: u64,
+    images: Vec<(PageNo, Image)>,
+    keep: &[u64],
+) -> Vec<PageNo> {
+    let mut pages = Vec::with_capacity(images.len());
+    for (page, image) in images {
+        overlay.push(page, version, image, keep);
+        pages.push(page);
+    }
+    pages
+}
+
+pub struct Store {
+    id: DatabaseId,
+    name: DatabaseName,
+    page_size: usize,
+    pub(super) node: Arc<NodeWide>,
+    pub(super) base: Base,
+    pub(super) overlay: RwLock<Overlay>,
+    pub(super) state: Mutex<State>,
+    /// Copy of the state's epoch, readable without the lock.
+    epoch: AtomicU64,
+    /// Odd while a fold copies pages into the base.
+    pub(super) fold_count: AtomicU64,
+    /// True while only some pages of a fold are in the base.
+    pub(super) half_copied: AtomicBool,
+    /// True when there may be a `NAME.ckpt`, perhaps from an earlier process.
+    pub(super) has_ckpt: AtomicBool,
+    /// Number of checkpoints in a row that another program has blocked.
+    pub(super) blocked_checkpoints: AtomicU32,
+    /// Copy of the state's `oldest_readable`, readable without the lock.
+    pub(super) oldest_readable: AtomicU64,
+    permit_taken: Mutex<bool>,
+    permit_free: Condvar,
+    damaged: AtomicBool,
+    retired: AtomicBool,
+    catching_up: AtomicBool,
+    /// True when no member can repair this copy. Its undamaged pages are still served.
+    partial: AtomicBool,
+    damage: Mutex<Option<String>>,
+    pub(super) folding: Mutex<()>,
+    /// Locked before the publish permit.
+    pub(super) stage: Mutex<Option<Stage>>,
+    progress: AtomicU64,
+}
+
+impl Store {
+    /// Opens a database with a base file at `point`. The delta at `place` made that version.
+    pub fn open(
+        disk: Arc<dyn Disk>,
+        id: DatabaseId,
+        name: DatabaseName,
+        page_size: usize,
+        point: Point,
+        place: Place,
+    ) -> Arc<Store> {
+        let spill = SpillSpace::new(disk.clone(), Arc::default(), limits::SPILL_BYTES_MAX);
+        let described =
+            DatabaseDescription { id, name, page_size, folded: Folded { point, place } };
+        Store::open_with(&NodeWide::new(disk, spill), described)
+    }
+
+    /// Opens a database that shares `node` with others.
+    pub(super) fn open_with(node: &Arc<NodeWide>, described: DatabaseDescription) -> Arc<Store> {
+        let DatabaseDescription { id, name, page_size, folded } = described;
+        let Folded { point: base, place } = folded;
+        let paths = [pages_path(name.as_str()), sums_path(name.as_str())];
+        // The files are opened when a page is needed, so nothing can fail here.
+        let file = Base::new(node, "databases", paths, page_size, base.page_count > 0);
+        Arc::new(Store {
+            id,
+            name,
+            page_size,
+            node: node.clone(),
+            base: file,
+            overlay: RwLock::new(Overlay::new(base.version)),
+            state: Mutex::new(State {
+                base,
+                base_place: place,
+                applied: base,
+                place,
+                head: base,
+                epoch: 0,
+                open: None,
+                sequence: 0,
+                pending: VecDeque::new(),
+                unproposed: 0,
+                pending_bytes: 0,
+                rewinds: VecDeque::new(),
+                readers: BTreeMap::new(),
+                oldest_readable: 0,
+                waiters: BTreeMap::new(),
+                waiter_count: 0,
+            }),
+            epoch: AtomicU64::new(0),
+            fold_count: AtomicU64::new(0),
+            half_copied: AtomicBool::new(false),
+            has_ckpt: AtomicBool::new(true),
+            blocked_checkpoints: AtomicU32::new(0),
+            oldest_readable: AtomicU64::new(0),
+            permit_taken: Mutex::new(false),
+            permit_free: Condvar::new(),
+            damaged: AtomicBool::new(false),
+            retired: AtomicBool::new(false),
+            catching_up: AtomicBool::new(false),
+            partial: AtomicBool::new(false),
+            damage: Mutex::new(None),
+            folding: Mutex::new(()),
+            stage: Mutex::new(None),
+            progress: AtomicU64::new(0),
+        })
+    }
+
+    /// Returns the base file, and opens it if it is closed. A missing file counts as damage.
+    pub(super) fn base(&self) -> Result<Arc<BaseFile>, PagesError> {
+        self.base.open().map_err(|error| match error {
+            PagesError::Io(error) if error.kind() == io::ErrorKind::NotFound => {
+                self.set_damaged("its file is missing".to_owned())
+            }
+            other => other,
+        })
+    }
+
+    pub fn id(&self) -> DatabaseId {
+        self.id
+    }
+
+    pub fn name(&self) -> &DatabaseName {
+        &self.name
+    }
+
+    pub fn page_size(&self) -> usize {
+        self.page_size
+    }
+
+    pub fn applied(&self) -> Point {
+        self.state.lock().applied
+    }
+
+    pub fn head(&self) -> Point {
+        self.state.lock().head
+    }
+
+    /// Returns the place in the log of the delta that made the applied version.
+    pub fn place(&self) -> Place {
+        self.state.lock().place
+    }
+
+    /// Returns the epoch. A handle's view of the head is valid in one epoch only.
+    #[inline]
+    pub fn epoch(&self) -> u64 {
+        self.epoch.load(Ordering::Acquire)
+    }
+
+    /// Returns the number of pending versions and the bytes of their deltas.
+    pub fn run_ahead(&self) -> (usize, usize) {
+        let state = self.state.lock();
+        (state.pending.len(), state.pending_bytes)
+    }
+
+    /// True when another program read the base file and so blocked the last checkpoint.
+    pub fn is_checkpoint_blocked(&self) -> bool {
+        self.blocked_checkpoints.load(Ordering::Relaxed) > 0
+    }
+
+    /// Returns the bytes of pending deltas over all databases of the node.
+    pub fn node_run_ahead_bytes(&self) -> usize {
+        self.node.spill.ahead_bytes()
+    }
+
+    pub fn overlay_bytes(&self) -> u64 {
+        let (heap, spilled) = self.overlay_held();
+        heap + spilled
+    }
+
+    /// Returns the bytes of page images in memory, and of those in files.
+    pub fn overlay_held(&self) -> (u64, u64) {
+        let held = self.overlay.read().held();
+        let bytes = |images: usize| (images * self.page_size) as u64;
+        (bytes(held.heap), bytes(held.spilled))
+    }
+
+    /// Returns the bytes by which the base would grow if it moved to the head.
+    pub(super) fn growth_bytes(&self) -> u64 {
+        let state = self.state.lock();
+        let pages = state.head.page_count.max(state.applied.page_count);
+        u64::from(pages.saturating_sub(state.base.page_count)) * (self.page_size as u64 + 16)
+    }
+
+    pub(super) fn spill(&self) -> &Arc<SpillSpace> {
+        &self.node.spill
+    }
+
+    pub fn node_end(&self) -> &NodeEnd {
+        self.node.spill.node_end()
+    }
+
+    /// True when a fold would move the base.
+    pub fn is_dirty(&self) -> bool {
+        let state = self.state.lock();
+        state.base.version != state.applied.version
+    }
+
+    /// Returns the entry of this database in the checkpoint record: the position of its base file.
+    pub fn described(&self) -> DatabaseDescription {
+        let folded = self.with_state(|s| Folded { point: s.base, place: s.base_place });
+        let (id, name, page_size) = (self.id, self.name.clone(), self.page_size);
+        DatabaseDescription { id, name, page_size, folded }
+    }
+
+    // ---- on the leader: open, freeze, publish, propose
+
+    /// Allows transactions to publish. This node must lead in `term` and have applied all before
+    /// it. Returns the new epoch.
+    pub fn open_slot(&self, term: u64) -> u64 {
+        if self.stage.lock().is_some() {
+            // The proposer appends an entry that discards the incomplete delta.
+            self.note_outgoing();
+        }
+        let _permit = self.take_permit();
+        self.rewind_locked(Some(term))
+    }
+
+    /// Forbids publishing until the slot is opened again. Published deltas are still proposed.
+    pub fn close_slot(&self) {
+        // Waits until a frozen delta is published.
+        let _permit = self.take_permit();
+        self.state.lock().open = None;
+    }
+
+    /// Drops everything above applied and forbids publishing until the slot is opened again.
+    pub fn rewind(&self) {
+        if !self.may_be_ahead() {
+            return;
+        }
+        let _permit = self.take_permit();
+        let ahead = self.state.lock().pending.len();
+        self.rewind_locked(None);
+        if ahead > 0 {
+            tracing::warn!(database = %self.name, versions = ahead,
+                "leadership was lost: dropped the transactions that were not committed yet");
+        }
+    }
+
+    /// True when [`Store::rewind`] has work. Needs no permit: a closed slot publishes nothing.
+    pub fn may_be_ahead(&self) -> bool {
+        let state = self.state.lock();
+        state.open.is_some() || !state.pending.is_empty()
+    }
+
+    /// Rewinds because Raft did not append the deltas `ids`.
+    pub fn rewind_not_appended(&self, ids: &[DeltaId]) {
+        self.state.lock().mark_unappliable_from(|id| ids.contains(&id));
+        self.rewind();
+    }
+
+    pub fn is_pending(&self, id: DeltaId) -> bool {
+        self.state.lock().pending.iter().any(|pending| pending.point.delta == id)
+    }
+
+    /// Returns the term in which transactions may publish, or `None` while they must not.
+    pub fn open_term(&self) -> Option<u64> {
+        self.state.lock().open
+    }
+
+    /// Opens the slot of a new database for the first time. This is safe because no executed
+    /// transaction can have been dropped yet. Returns true if the slot is open in `term` now.
+    pub fn open_new(&self, term: u64) -> bool {
+        if self.open_term() == Some(term) {
+            return true;
+        }
+        let _permit = self.take_permit();
+        let (open, epoch) = {
+            let state = self.state.lock();
+            (state.open, state.epoch)
+        };
+        if open.is_none() && epoch == 0 {
+            self.rewind_locked(Some(term));
+            return true;
+        }
+        open == Some(term)
+    }
+
+    /// Drops everything above applied and begins a new epoch. The caller holds the publish permit.
+    fn rewind_locked(&self, open: Option<u64>) -> u64 {
+        let mut overlay = self.overlay.write();
+        let mut state = self.state.lock();
+        let floor = state.applied.version;
+        let dropped = std::mem::take(&mut state.pending);
+        let proposed: BTreeMap<u64, bool> =
+            dropped.iter().map(|pending| (pending.point.version, pending.proposed)).collect();
+        (state.unproposed, state.pending_bytes) = (0, 0);
+        let ended = state.epoch;
+        state.rewinds.push_back(Rewind { ended, floor });
+        if state.rewinds.len() > REWINDS_REMEMBERED {
+            state.rewinds.pop_front();
+        }
+        state.epoch += 1;
+        state.open = open;
+        state.head = state.applied;
+        self.epoch.store(state.epoch, Ordering::Release);
+        for ((version, _), waiter) in std::mem::take(&mut state.waiters) {
+            let proposed = proposed.get(&version).copied().unwrap_or(false);
+            let _ = waiter.send(Resolution::Dropped { proposed });
+        }
+        let epoch = state.epoch;
+        drop(state);
+        // No reader needs these images any more: current reads are at or below `floor`.
+        let pages = dropped.iter().flat_map(|pending| &pending.pages);
+        for page in pages.filter(|_| !planted(Bug::SpeculationKept)) {
+            overlay.rewind(*page, floor);
+        }
+        epoch
+    }
+
+    pub(super) fn take_permit(&self) -> PermitGuard<'_> {
+        let mut taken = self.permit_taken.lock();
+        while *taken {
+            self.permit_free.wait(&mut taken);
+        }
+        *taken = true;
+        PermitGuard { store: self }
+    }
+
+    pub(super) fn release_permit(&self) {
+        *self.permit_taken.lock() = false;
+        self.permit_free.notify_one();
+    }
+
+    /// Returns the term and the sequence number for a new delta on `snapshot`, if it may be
+    /// published. The caller holds the publish permit.
+    pub(super) fn identify(&self, snapshot: &Snapshot) -> Result<(u64, u64), PagesError> {
+        let mut state = self.state.lock();
+        let open = state.open.filter(|_| !self.node_end().has_ended());
+        let Some(term) = open else { return Err(PagesError::NotLeader) };
+        if state.epoch != snapshot.epoch {
+            return Err(PagesError::Rewound);
+        }
+        if state.head != snapshot.point {
+            return Err(PagesError::Refused(
+                "a transaction without the write slot cannot be published: this is a bug",
+            ));
+        }
+        state.sequence += 1;
+        Ok((term, state.sequence))
+    }
+
+    /// Makes a frozen delta the new head. Cannot fail. Returns a snapshot of the new head, and the
+    /// wait until the delta is applied or dropped.
+    pub fn publish(self: &Arc<Store>, frozen: Frozen) -> (Snapshot, Waiting) {
+        let Frozen { permit, point, images, encoded } = frozen;
+        let mut overlay = self.overlay.write();
+        let keep = self.with_state(|state| state.keep());
+        let pages = link(&mut overlay, point.version, images, &keep);
+        let mut state = self.state.lock();
+        assert_eq!(state.head.version + 1, point.version, "the permit protects the head");
+        state.head = point;
+        state.pending_bytes += encoded.bytes();
+        state.unproposed += 1;
+        let (proposed, parts_taken) = (false, 0);
+        let _ahead = PendingBytes::new(&self.node.spill, encoded.bytes());
+        let pending = PendingVersion { point, pages, proposed, parts_taken, encoded, _ahead };
+        state.pending.push_back(pending);
+        state.pin(point.version);
+        let epoch = state.epoch;
+        let waiting = state.wait(point.version);
+        drop((state, overlay));
+        drop(permit);
+        self.note_changed();
+        self.note_outgoing();
+        let snapshot = Snapshot { store: self.clone(), point, epoch, of_applied: false };
+        (snapshot, waiting)
+    }
+
+    /// Returns the next published delta, or part of one, that Raft does not have yet.
+    pub fn take_outgoing(&self) -> Option<Outgoing> {
+        if self.node_end().has_ended() {
+            return None;
+        }
+        let mut state = self.state.lock();
+        let at = state.pending.len().checked_sub(state.unproposed)?;
+        let pending = state.pending.get_mut(at)?;
+        pending.proposed = true;
+        let (bytes, part, done) = match &pending.encoded {
+            Encoded::Whole(bytes) => (bytes.clone(), None, true),
+            Encoded::Parts(parts) => {
+                let number = pending.parts_taken;
+                pending.parts_taken += 1;
+                let done = pending.parts_taken == parts.count();
+                (Bytes::new(), Some((parts.clone(), number)), done)
+            }
+        };
+        let outgoing = Outgoing { id: pending.point.delta, bytes, part };
+        if done {
+            state.unproposed -= 1;
+        }
+        Some(outgoing)
+    }
+
+    /// True when [`Store::take_outgoing`] has something to return.
+    pub fn has_outgoing(&self) -> bool {
+        self.state.lock().unproposed > 0
+    }
+
+    /// True when [`Store::take_outgoing`] would return a part.
+    pub fn next_is_part(&self) -> bool {
+        let state = self.state.lock();
+        let at = state.pending.len().checked_sub(state.unproposed);
+        let next = at.and_then(|at| state.pending.get(at));
+        next.is_some_and(|pending| matches!(pending.encoded, Encoded::Parts(_)))
+    }
+
+    /// Waits until `version`, seen in `epoch`, is applied or dropped.
+    pub fn wait_applied(&self, version: u64, epoch: u64) -> Waiting {
+        let mut state = self.state.lock();
+        if !state.survives(epoch, version) {
+            return Waiting::Now(Resolution::Dropped { proposed: true });
+        }
+        if version <= state.applied.version {
+            return Waiting::Now(Resolution::Applied);
+        }
+        state.wait(version)
+    }
+
+    /// Adds this database to the proposer's list.
+    pub fn note_outgoing(&self) {
+        self.node.outgoing.lock().insert(self.id());
+    }
+
+    pub(super) fn note_changed(&self) {
+        self.node.changed.lock().insert(self.id());
+    }
+
+    /// Removes this database from the list of changed ones if its base file has everything.
+    pub(super) fn rest(&self) {
+        if self.is_at_rest() {
+            self.node.changed.lock().remove(&self.id());
+            // The database may have changed since the first check.
+            if !self.is_at_rest() {
+                self.note_changed();
+            }
+        }
+    }
+
+    fn is_at_rest(&self) -> bool {
+        self.damage().is_none()
+            && !self.is_partial()
+            && self.overlay.write().free_unused()
+            && self.with_state(|state| state.free_unused())
+    }
+
+    // ---- on every member: apply
+
+    /// Moves applied to the oldest pending version if this delta made it. Returns false otherwise.
+    pub(super) fn advance_own(&self, id: DeltaId, digest: u128, place: Place) -> bool {
+        let mut state = self.state.lock();
+        let own = |front: &PendingVersion| {
+            planted(Bug::AppliedByVersion)
+                || front.point.delta == id && front.point.digest == digest
+        };
+        if !state.pending.front().is_some_and(own) {
+            return false;
+        }
+        state.advance(place);
+        let resolved = state.take_resolved();
+        drop(state);
+        notify_applied(resolved);
+        self.note_progress();
+        true
+    }
+
+    /// Rewinds if the refused delta is one of this node's own, because later versions depend on it.
+    pub(super) fn rewind_refused(&self, id: DeltaId) {
+        let own = self.state.lock().mark_unappliable_from(|pending| pending == id);
+        if own {
+            self.rewind();
+        }
+    }
+
+    /// Moves applied to a version that was made by patching.
+    pub(super) fn link_applied(&self, point: Point, images: Vec<(PageNo, Image)>, place: Place) {
+        let mut overlay = self.overlay.write();
+        let keep = self.with_state(|state| state.keep());
+        link(&mut overlay, point.version, images, &keep);
+        let mut state = self.state.lock();
+        (state.applied, state.head, state.place) = (point, point, place);
+        let resolved = state.take_resolved();
+        drop((state, overlay));
+        self.note_changed();
+        notify_applied(resolved);
+        self.note_progress();
+    }
+
+    pub(super) fn with_state<T>(&self, with: impl FnOnce(&mut State) -> T) -> T {
+        with(&mut self.state.lock())
+    }
+
+    pub(super) fn note_progress(&self) {
+        self.progress.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Counts applied deltas and parts. While the count grows, a waiting commit can still succeed.
+    pub fn progress(&self) -> u64 {
+        self.progress.load(Ordering::Relaxed)
+    }
+
+    /// Reads every page of the applied version and checks the hashes and the digest. A mismatch is
+    /// an error and counts as damage.
+    pub fn verify(self: &Arc<Store>) -> Result<Point, PagesError> {
+        let snapshot = self.snapshot_applied()?;
+        let mut page_bytes = vec![0; self.page_size];
+        let mut digest = 0;
+        for page in 1..=snapshot.point.page_count {
+            let (version, stands): (u64, StillValid<'_>) =
+                (snapshot.point.version, &|| snapshot.check());
+            digest ^= self.read_page(page, version, stands, &mut page_bytes)?;
+            // If the snapshot was given up meanwhile, the page belongs to another version.
+            snapshot.check()?;
+        }
+        if digest != snapshot.point.digest {
+            let what = "the digest of its pages differs from the recorded one";
+            return Err(self.cannot_read(what.to_owned()));
+        }
+        Ok(snapshot.point)
+    }
+}
+
+pub(super) struct PermitGuard<'a> {
+    store: &'a Store,
+}
+
+impl Drop for PermitGuard<'_> {
+    fn drop(&mut self) {
+        self.store.release_permit();
+    }
+}
+
+pub enum Waiting {
+    Now(Resolution),
+    /// The channel delivers the result.
+    Later(oneshot::Receiver<Resolution>),
+}
+
+impl Waiting {
+    pub async fn resolved(self) -> Resolution {
+        match self {
+            Waiting::Now(resolution) => resolution,
+            // The store notifies every waiter before it is dropped.
+            Waiting::Later(receiver) => {
+                receiver.await.unwrap_or(Resolution::Dropped { proposed: true })
+            }
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! State of this member's copy of a database: damaged, catching up after a repair, or replaced.
+//!
+//! *Invariant*: a damaged copy serves nothing and applies nothing until it is repaired.
+
+use std::sync::atomic::Ordering;
+
+use crate::pages::error::PagesError;
+
+use super::Store;
+
+impl Store {
+    /// Returns the reason why this copy is not served, or `None` if it is served.
+    pub fn damage(&self) -> Option<String> {
+        if !self.damaged.load(Ordering::Acquire) {
+            return None;
+        }
+        self.damage.lock().clone()
+    }
+
+    /// Marks this copy as damaged. From then on it serves nothing and applies nothing.
+    pub fn set_damaged(&self, what: String) -> PagesError {
+        // If a repaired copy is damaged, too, the repair begins again from the start.
+        let was_catching_up = self.catching_up.swap(false, Ordering::AcqRel);
+        let mut damage = self.damage.lock();
+        if !self.damaged.load(Ordering::Acquire) || was_catching_up {
+            tracing::error!(database = %self.name, %what,
+                "this member's copy of the database is damaged; the member stops serving it");
+            *damage = Some(what.clone());
+        }
+        self.damaged.store(true, Ordering::Release);
+        drop(damage);
+        self.note_changed();
+        PagesError::Damaged { database: self.name.to_string(), what }
+    }
+
+    /// Reports damage that a read found. A copy that no member can repair still serves other pages.
+    pub(in crate::pages) fn cannot_read(&self, what: String) -> PagesError {
+        if !self.is_partial() || self.damaged.load(Ordering::Acquire) {
+            return self.set_damaged(what);
+        }
+        PagesError::Damaged { database: self.name.to_string(), what }
+    }
+
+    /// Serves the undamaged pages from now on, because no other member can repair this copy.
+    pub fn serve_undamaged_pages(&self) {
+        self.partial.store(true, Ordering::Release);
+        self.note_changed();
+    }
+
+    /// True after [`Store::serve_what_is_whole`].
+    pub fn is_partial(&self) -> bool {
+        self.partial.load(Ordering::Acquire)
+    }
+
+    /// Stops serving and applying until [`Store::heal`], although the copy is not damaged.
+    pub(in crate::pages) fn begin_catching_up(&self, why: &str) {
+        self.catching_up.store(true, Ordering::Release);
+        *self.damage.lock() = Some(why.to_owned());
+        self.damaged.store(true, Ordering::Release);
+        self.note_changed();
+    }
+
+    /// True while a repaired copy still has to follow the log.
+    pub fn awaits_catching_up(&self) -> bool {
+        self.catching_up.load(Ordering::Acquire)
+    }
+
+    /// Ends [`Store::hold_back`] when the repaired copy has caught up.
+    pub fn finish_catching_up(&self) {
+        self.catching_up.store(false, Ordering::Release);
+        *self.damage.lock() = None;
+        self.damaged.store(false, Ordering::Release);
+    }
+
+    /// Continues the delta ids of `old`, so that no id is used twice. The slot stays closed until
+    /// leadership is confirmed again, because deltas of `old` may still be on their way.
+    pub(in crate::pages) fn continue_ids_of(&self, old: Option<&Store>) {
+        let _permit = self.take_permit();
+        self.rewind_locked(None);
+        let used = old.map_or(0, |old| old.state.lock().sequence);
+        self.state.lock().sequence = used;
+    }
+
+    /// Notes that another copy's files take the names of this one's.
+    pub(in crate::pages) fn replace_base(&self) {
+        self.base.replace();
+    }
+
+    /// Marks this store as replaced. Only its current readers still use it.
+    pub(in crate::pages) fn retire(&self) {
+        self.retired.store(true, Ordering::Release);
+        let _permit = self.take_permit();
+        self.rewind_locked(None);
+    }
+
+    /// True when another store has replaced this one, or the database was dropped.
+    pub fn is_retired(&self) -> bool {
+        self.retired.load(Ordering::Acquire)
+    }
+
+    pub(in crate::pages) fn check_damage(&self) -> Result<(), PagesError> {
+        if self.is_retired() {
+            return Err(PagesError::Rewound);
+        }
+        match self.damage() {
+            None => Ok(()),
+            Some(what) => Err(PagesError::Damaged { database: self.name.to_string(), what }),
+        }
+    }
+}

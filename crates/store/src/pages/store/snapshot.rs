@@ -1,0 +1,213 @@
+//! Snapshots: versions of a database that stay readable while a reader holds them.
+//!
+//! No write passes through this module, and no lock is held while a file is read.
+//!
+//! *Invariant*: a snapshot is registered and its version read under one lock. Bytes count only if
+//! the snapshot was still valid after they were copied.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crate::pages::base_file::BaseRead;
+use crate::pages::error::PagesError;
+use crate::pages::page::{Body, PageNo, page_hash};
+
+use super::Store;
+use crate::pages::position::Point;
+
+/// Check that the version being read is still valid.
+pub(in crate::pages) type StillValid<'a> = &'a dyn Fn() -> Result<(), PagesError>;
+
+/// Check for apply's own reads: the applied version always stays valid.
+pub(in crate::pages) const ALWAYS_VALID: StillValid<'static> = &|| Ok(());
+
+impl Store {
+    pub fn snapshot_applied(self: &Arc<Store>) -> Result<Snapshot, PagesError> {
+        self.check_damage()?;
+        let mut state = self.state.lock();
+        let (point, epoch) = (state.applied, state.epoch);
+        state.pin(point.version);
+        Ok(Snapshot { store: self.clone(), point, epoch, of_applied: true })
+    }
+
+    /// Returns a snapshot of the head. Answers based on it must wait until it is applied.
+    pub fn snapshot_head(self: &Arc<Store>) -> Result<Snapshot, PagesError> {
+        self.check_damage()?;
+        let mut state = self.state.lock();
+        let (point, epoch) = (state.head, state.epoch);
+        state.pin(point.version);
+        let of_applied = state.pending.is_empty();
+        Ok(Snapshot { store: self.clone(), point, epoch, of_applied })
+    }
+
+    /// True when no rewind has dropped `version`, seen in `epoch`.
+    pub fn stands(&self, epoch: u64, version: u64) -> bool {
+        epoch == self.epoch() || self.state.lock().survives(epoch, version)
+    }
+
+    /// Reads a page at `version` into `out` (one page long) and returns its hash. For a dropped
+    /// version, the base may have other content. A mismatch is damage only if `stands` succeeds.
+    pub(in crate::pages) fn read_page(
+        &self,
+        page: PageNo,
+        version: u64,
+        stands: StillValid<'_>,
+        out: &mut [u8],
+    ) -> Result<u128, PagesError> {
+        loop {
+            let before = self.fold_count.load(Ordering::Acquire);
+            if let Some(found) = self.find_image(page, version, out) {
+                return found;
+            }
+            let read = self.base()?.read(page, out)?;
+            // A fold may have run during this read. Then the page may be newer or torn.
+            if self.fold_count.load(Ordering::Acquire) != before {
+                continue;
+            }
+            return match read {
+                BaseRead::Good(hash) => Ok(hash),
+                BaseRead::Mismatch => {
+                    stands()?;
+                    Err(self.cannot_read(format!("page {page} does not match its hash")))
+                }
+            };
+        }
+    }
+
+    /// Reads a page from the base, for readers below a fold that is about to overwrite the page.
+    pub(in crate::pages) fn read_base(
+        &self,
+        page: PageNo,
+        out: &mut [u8],
+    ) -> Result<u128, PagesError> {
+        match self.base()?.read(page, out)? {
+            BaseRead::Good(hash) => Ok(hash),
+            BaseRead::Mismatch => {
+                Err(self.cannot_read(format!("page {page} does not match its hash")))
+            }
+        }
+    }
+
+    /// Copies the page's image from the overlay into `out`.
+    fn find_image(
+        &self,
+        page: PageNo,
+        version: u64,
+        out: &mut [u8],
+    ) -> Option<Result<u128, PagesError>> {
+        let overlay = self.overlay.read();
+        let image = overlay.find(page, version)?;
+        if let Body::Heap(bytes) = &image.body {
+            out.copy_from_slice(bytes);
+            return Some(Ok(image.hash));
+        }
+        // Releases the lock before the file is read.
+        let image = image.clone();
+        drop(overlay);
+        Some(match image.body.read(0, out) {
+            Ok(()) if page_hash(page, out) == image.hash => Ok(image.hash),
+            Ok(()) => Err(self.cannot_read(format!(
+                "the temporary image of page {page} does not match its hash"
+            ))),
+            Err(error) => Err(error.into()),
+        })
+    }
+
+    /// Returns the hash of a page at a version without reading the page.
+    pub(in crate::pages) fn hash_of(
+        &self,
+        page: PageNo,
+        version: u64,
+        stands: StillValid<'_>,
+    ) -> Result<u128, PagesError> {
+        loop {
+            let before = self.fold_count.load(Ordering::Acquire);
+            if let Some(image) = self.overlay.read().find(page, version) {
+                return Ok(image.hash);
+            }
+            let hash = self.base()?.hash(page)?;
+            if self.fold_count.load(Ordering::Acquire) != before {
+                continue;
+            }
+            if hash.is_none() {
+                stands()?;
+            }
+            return hash
+                .ok_or_else(|| self.cannot_read(format!("the hash of page {page} is missing")));
+        }
+    }
+}
+
+/// Reader of one version. The version's pages stay readable until the reader is dropped.
+pub struct Snapshot {
+    pub(super) store: Arc<Store>,
+    pub(super) point: Point,
+    pub(super) epoch: u64,
+    /// True when the version was already applied at the start. A rewind never drops such a version.
+    pub(super) of_applied: bool,
+}
+
+impl Snapshot {
+    pub fn point(&self) -> Point {
+        self.point
+    }
+
+    #[inline]
+    pub fn epoch(&self) -> u64 {
+        self.epoch
+    }
+
+    pub fn store(&self) -> &Arc<Store> {
+        &self.store
+    }
+
+    /// Reads bytes of a page, from `offset` within it. Returns `false` if there is no such page.
+    pub fn read(&self, page: PageNo, offset: usize, out: &mut [u8]) -> Result<bool, PagesError> {
+        self.check()?;
+        if page == 0 || page > self.point.page_count {
+            return Ok(false);
+        }
+        let (version, stands): (u64, StillValid<'_>) = (self.point.version, &|| self.check());
+        if offset == 0 && out.len() == self.store.page_size {
+            self.store.read_page(page, version, stands, out)?;
+        } else {
+            let mut whole = vec![0; self.store.page_size];
+            self.store.read_page(page, version, stands, &mut whole)?;
+            let end = offset.saturating_add(out.len());
+            let crosses = PagesError::Refused("a read crosses the end of a page");
+            let part = whole.get(offset..end).ok_or(crosses)?;
+            out.copy_from_slice(part);
+        }
+        // The bytes count only if the snapshot is still valid now.
+        self.check()?;
+        Ok(true)
+    }
+
+    /// True when a new write transaction may begin on this snapshot.
+    pub fn is_head(&self) -> bool {
+        let state = self.store.state.lock();
+        state.epoch == self.epoch && state.head == self.point
+    }
+
+    /// Returns the hash of an existing page without reading the page.
+    pub fn hash(&self, page: PageNo) -> Result<u128, PagesError> {
+        self.store.hash_of(page, self.point.version, &|| self.check())
+    }
+
+    /// Fails if a rewind dropped the version, or if its pages are no longer kept.
+    pub fn check(&self) -> Result<(), PagesError> {
+        if !self.of_applied && !self.store.stands(self.epoch, self.point.version) {
+            return Err(PagesError::Rewound);
+        }
+        if self.point.version < self.store.oldest_readable.load(Ordering::Acquire) {
+            return Err(PagesError::SnapshotTooOld);
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Snapshot {
+    fn drop(&mut self) {
+        self.store.state.lock().unpin(self.point.version);
+    }
+}

@@ -1,0 +1,141 @@
+//! A view: databases pinned at one place in the log, so that another member can copy them. Clients
+//! do not read through views.
+//!
+//! *Invariant*: all databases of a view are at the same applied entry. A view returns the same
+//! bytes for the same page as long as it exists.
+
+use std::sync::Arc;
+
+use quire_base::DatabaseId;
+
+use super::base_file::{BaseFile, BaseRead, pages_path};
+use super::catalog::Catalog;
+use super::error::PagesError;
+use super::page::{PageNo, page_hash};
+use super::position::{Applied, DatabaseDescription, Folded};
+use super::store::Store;
+use super::store::snapshot::Snapshot;
+
+/// One database of a view.
+pub struct ViewedDatabase {
+    snapshot: Snapshot,
+    described: DatabaseDescription,
+}
+
+impl ViewedDatabase {
+    pub fn described(&self) -> &DatabaseDescription {
+        &self.described
+    }
+
+    /// Returns the hashes of `count` pages, from `first` on.
+    pub fn hashes(&self, first: PageNo, count: u32) -> Result<Vec<u128>, PagesError> {
+        self.snapshot.check()?;
+        let hashes = (0..count).map(|at| self.snapshot.hash(first + at)).collect();
+        // The hashes count only if the snapshot is still valid now.
+        self.snapshot.check()?;
+        hashes
+    }
+
+    /// Appends the content of `count` pages to `out`, from `first` on.
+    pub fn read(&self, first: PageNo, count: u32, out: &mut Vec<u8>) -> Result<(), PagesError> {
+        let page_size = self.described.page_size;
+        for page in first..first + count {
+            let start = out.len();
+            out.resize(start + page_size, 0);
+            let Some(page_bytes) = out.get_mut(start..) else { continue };
+            if !self.snapshot.read(page, 0, page_bytes)? {
+                return Err(PagesError::Refused("the page is beyond the end of the database"));
+            }
+        }
+        Ok(())
+    }
+}
+
+pub struct View {
+    applied: Applied,
+    databases: Vec<ViewedDatabase>,
+}
+
+impl View {
+    /// Returns the entry after which the receiver follows the log, and its membership. This is the
+    /// last entry in the view. While a large delta is incomplete, a view of all databases returns
+    /// the entry before the first part. Each database skips the entries that it already contains.
+    pub fn applied(&self) -> &Applied {
+        &self.applied
+    }
+
+    pub fn databases(&self) -> &[ViewedDatabase] {
+        &self.databases
+    }
+
+    pub fn by_id(&self, id: DatabaseId) -> Option<&ViewedDatabase> {
+        self.databases.iter().find(|viewed| viewed.described.id == id)
+    }
+}
+
+impl Catalog {
+    /// Pins all databases, or `only`, at their applied version. Fails if one is damaged here.
+    pub fn view(&self, only: Option<DatabaseId>) -> Result<View, PagesError> {
+        // While this lock is held, no entry is half applied, and no database is created or removed.
+        let applied = self.applied();
+        let wanted = |store: &Arc<Store>| only.is_none_or(|id| store.id() == id);
+        let databases = self.all().into_iter().filter(wanted).map(|store| {
+            let snapshot = store.snapshot_applied()?;
+            let folded = Folded { point: snapshot.point(), place: store.place() };
+            let (id, name, page_size) = (store.id(), store.name().clone(), store.page_size());
+            Ok(ViewedDatabase {
+                snapshot,
+                described: DatabaseDescription { id, name, page_size, folded },
+            })
+        });
+        let databases = databases.collect::<Result<_, PagesError>>()?;
+        let applied = match only {
+            // The receiver replays the log from here on. Unfinished deltas need all their parts.
+            None => self.replay_floor(&applied),
+            Some(_) => applied.clone(),
+        };
+        Ok(View { applied, databases })
+    }
+}
+
+impl Store {
+    /// Returns the hashes of `count` pages from `first` on, as `NAME.sum` contains them.
+    pub fn base_hashes(&self, first: PageNo, count: u32) -> Result<Vec<u128>, PagesError> {
+        let base = self.base.open()?;
+        // 0 means that the hash is missing. No page matches it.
+        let hash = |page| Ok(base.hash(page)?.unwrap_or(0));
+        (first..first + count).map(hash).collect()
+    }
+
+    /// Repairs the page hashes if the base file itself is whole. Returns true if it wrote new ones.
+    pub fn remake_hashes(&self) -> Result<bool, PagesError> {
+        let DatabaseDescription { name, page_size, folded, .. } = self.described();
+        if folded.point.page_count == 0 || !self.node.disk.exists(&pages_path(name.as_str()))? {
+            return Ok(false);
+        }
+        let base = BaseFile::open(&*self.node.disk, name.as_str(), page_size)?;
+        Ok(base.remake_hashes(folded.point.page_count, folded.point.digest)?)
+    }
+
+    /// Reads a page into `out` (one page long) if its content has the hash `wanted`. Works for
+    /// every version of the page, and also if other pages of this copy are damaged.
+    pub fn page_with_hash(
+        &self,
+        page: PageNo,
+        wanted: u128,
+        out: &mut [u8],
+    ) -> Result<bool, PagesError> {
+        let version = self.applied().version;
+        let image = self.overlay.read().find(page, version).cloned();
+        if let Some(image) = image.filter(|image| image.hash == wanted) {
+            image.body.read(0, out)?;
+            return Ok(page_hash(page, out) == wanted);
+        }
+        // An error is no problem here, because the page can come from the other member.
+        let read = self.base.open().and_then(|base| match base.hash(page)? {
+            Some(hash) if hash == wanted => Ok(base.read(page, out)?),
+            _ => Ok(BaseRead::Mismatch),
+        });
+        Ok(read.is_ok_and(|read| read == BaseRead::Good(wanted)))
+    }
+}

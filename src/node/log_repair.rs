@@ -1,0 +1,294 @@
+//! Opens the log of a node that starts, and repairs it with entries from peers if it is damaged.
+//! [`quire_store::log::repair`] decides what may be replaced.
+//!
+//! The node waits without a limit for peers that do not answer, because they may have the entries.
+//! If no peer can help, or if the log's end is lost, the node continues without them and is silent.
+//! While it waits, it lends its own readable entries to peers.
+//!
+//! *Invariant*: this node gives no vote and no acknowledgement before [`open_log`] returns.
+//! Consensus does not exist yet, and connections get only entries.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+
+use crate::member::membership::{Admission, Past};
+use crate::raft::calls::{CallClient, CallError};
+use crate::raft::connection::{Dialer, Identity};
+use crate::raft::messages::{Question, Request};
+use crate::server::Listener;
+use quire_base::{Env, NodeId, limits};
+use quire_disk::Disk;
+use quire_store::log::repair::{self, Examined, Gap, Repaired};
+use quire_store::log::{self, Entry, Log, LogError, LogOptions};
+use quire_store::pages::Catalog;
+
+use super::calls::{self, Joined, decode_entries, encode_entries_wanted};
+use super::identity::StoredIdentity;
+use super::{Config, NodeError, REJOIN_ADVICE, silence};
+
+/// Limit for repairs of the log at one start.
+const DAMAGES_MAX: usize = 100;
+
+const PAUSE: Duration = Duration::from_millis(500);
+
+const ANSWER_MAX: Duration = Duration::from_secs(5);
+
+/// Opens the log, and repairs it if necessary.
+pub async fn open_log(
+    listener: &mut Listener,
+    disk: &Arc<dyn Disk>,
+    config: &Config,
+    stored: &mut StoredIdentity,
+    dialer: &Arc<dyn Dialer>,
+    env: &Env,
+) -> Result<Log, NodeError> {
+    let failed = |error: LogError| NodeError::Failed(error.to_string());
+    // An unreadable checkpoint record is refused later, with advice.
+    let covered = Catalog::recorded_on(&**disk).ok().and_then(|(applied, _)| applied.last);
+    silence::accept_loss(&**disk, stored, config)?;
+    for _ in 0..DAMAGES_MAX {
+        let segment_bytes = config.limits.log_segment_bytes;
+        let options = LogOptions { segment_bytes, covered, ..LogOptions::default() };
+        let opened = Log::open(disk.clone(), env.executor, options);
+        let (segment, offset, first_index, last_index) = match opened {
+            Ok(log) => return Ok(log),
+            Err(LogError::Damaged { segment, offset, first_index, last_index }) => {
+                (segment, offset, first_index, last_index)
+            }
+            Err(error @ LogError::EndLost { .. }) => {
+                let silent = silence::fall_silent(&**disk, stored, config, &error.to_string());
+                match silent {
+                    // No other node votes. Only then may an operator accept the loss.
+                    Err(alone) if alone.is_configuration() && !config.accept_loss => {
+                        return Err(NodeError::Configuration(format!(
+                            "{error}, and this node knows no other voter that may have the lost \
+                             entries. If there is one, name it with --join ADDRESS. If there is \
+                             none, `quire serve --accept-loss` starts the node without the lost \
+                             entries"
+                        )));
+                    }
+                    Err(alone) if alone.is_configuration() => {
+                        tracing::warn!(
+                            "{error}. This node continues without the lost entries (--accept-loss)"
+                        );
+                    }
+                    silent => silent?,
+                }
+                log::forget_end(&**disk).map_err(super::failed("the Raft log"))?;
+                continue;
+            }
+            Err(error) => return Err(failed(error)),
+        };
+        let place = format!("segment {segment:016x} of the Raft log is damaged at byte {offset}");
+        tracing::warn!(first_index, last_index, "{place}");
+        let repaired = match repair::examine(&**disk, segment, offset).map_err(failed)? {
+            Examined::Done(mended) => Ok(mended),
+            Examined::Needs(gap) => {
+                let peers = peers(&**disk, config, stored)?;
+                let mending = LogRepair { disk, gap: &gap, place, peers };
+                lending(listener, disk, stored, env, mending.run(stored, dialer)).await?
+            }
+            Examined::Unprovable => {
+                Err(format!("{place}, and the lost entries cannot be reconstructed"))
+            }
+        };
+        let mended = match repaired {
+            Ok(mended) => mended,
+            Err(why) => {
+                silence::fall_silent(&**disk, stored, config, &why)?;
+                // Until the vote is removed, this log may have the only copy of an entry.
+                let giving_up = give_vote_up(&**disk, config, stored, dialer);
+                lending(listener, disk, stored, env, giving_up).await?;
+                // Without the log, no other file has the members' addresses.
+                stored.others = peers(&**disk, config, stored)?.into_keys().collect();
+                stored.store(&**disk).map_err(super::failed("node.toml"))?;
+                repair::set_aside(&**disk).map_err(super::failed("the Raft log"))?;
+                stored.silent = false;
+                stored.store(&**disk).map_err(super::failed("node.toml"))?;
+                continue;
+            }
+        };
+        let Repaired { what, kept } = mended;
+        tracing::warn!(segment, offset, what, kept, "the Raft log is repaired");
+    }
+    let what =
+        format!("more than {DAMAGES_MAX} places of the Raft log are damaged: {REJOIN_ADVICE}");
+    Err(NodeError::Configuration(what))
+}
+
+/// Does `work`, and lends entries to peers meanwhile.
+async fn lending<T>(
+    listener: &mut Listener,
+    disk: &Arc<dyn Disk>,
+    stored: &StoredIdentity,
+    env: &Env,
+    work: impl Future<Output = T>,
+) -> T {
+    let identity = Identity::new(stored.id, stored.cluster_id());
+    let (disk, executor) = (disk.clone(), env.executor);
+    let lend = move |body| -> BoxFuture<'static, _> {
+        let disk = disk.clone();
+        let read = move |wanted| repair::readable(&*disk, wanted, limits::LOG_READ_BYTES_MAX);
+        Box::pin(calls::entries(executor, body, read))
+    };
+    tokio::select! {
+        biased;
+        done = work => done,
+        never = listener.lend_entries(&identity, lend) => match never {},
+    }
+}
+
+/// Asks until a leader has removed this node's vote. Then other members have all acknowledged data.
+async fn give_vote_up(
+    disk: &dyn Disk,
+    config: &Config,
+    stored: &StoredIdentity,
+    dialer: &Arc<dyn Dialer>,
+) -> Result<(), NodeError> {
+    let identity = Identity::new(stored.id, stored.cluster_id());
+    let peers = peers(disk, config, stored)?;
+    let mut said = String::new();
+    loop {
+        let mut what = "this node knows no other member: name one with --join".to_owned();
+        for address in peers.keys() {
+            let client = CallClient::new(dialer.clone(), identity.clone(), 0, address.clone());
+            let body = calls::encode_join(stored.id, Past::Forgot, &config.address);
+            let request = Request::of(Question::Join, body);
+            what = match client.ask_patiently(request, limits::JOIN_TIMEOUT).await {
+                Ok(answer) => match calls::decode_joined(&answer) {
+                    Ok(Joined::Answered(Admission::Member { .. })) => {
+                        tracing::info!("this node's vote was removed until it has caught up");
+                        return Ok(());
+                    }
+                    Ok(Joined::Answered(answer)) => format!("{address}: {answer:?}"),
+                    Ok(Joined::AskLeader(_)) => format!("{address} is not the leader"),
+                    Err(error) => error.to_string(),
+                },
+                Err(error) => format!("{address}: {error}"),
+            };
+        }
+        if said != what {
+            tracing::warn!(what, "this node waits until a leader removes its vote");
+            said = what;
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// Addresses of other members, from the data directory and the configuration.
+fn peers(
+    disk: &dyn Disk,
+    config: &Config,
+    stored: &StoredIdentity,
+) -> Result<BTreeMap<String, NodeId>, NodeError> {
+    let members = silence::members(disk)?;
+    let known = [config.known_addresses(), stored.others.clone()].concat();
+    let mut peers: BTreeMap<String, NodeId> = known.into_iter().map(|at| (at, 0)).collect();
+    peers.extend(members.addresses.into_iter().map(|(id, address)| (address, id)));
+    peers.retain(|address, id| *id != stored.id && *address != stored.address);
+    Ok(peers)
+}
+
+enum Asked {
+    Mended(Repaired),
+    /// The peer answered, but has no suitable entries.
+    CannotHelp,
+    NoAnswer(CallError),
+}
+
+struct LogRepair<'a> {
+    disk: &'a Arc<dyn Disk>,
+    gap: &'a Gap,
+    place: String,
+    /// Ids by address; 0 for an unknown id.
+    peers: BTreeMap<String, NodeId>,
+}
+
+impl LogRepair<'_> {
+    /// Asks until the log is repaired or no peer can help. The inner error names the lost entries.
+    async fn run(
+        &self,
+        stored: &StoredIdentity,
+        dialer: &Arc<dyn Dialer>,
+    ) -> Result<Result<Repaired, String>, NodeError> {
+        let identity = Identity::new(stored.id, stored.cluster_id());
+        let clients: Vec<_> = self
+            .peers
+            .iter()
+            .map(|(address, id)| {
+                let client =
+                    CallClient::new(dialer.clone(), identity.clone(), *id, address.clone());
+                (address, client)
+            })
+            .collect();
+        let mut waits_for = BTreeSet::new();
+        loop {
+            let (mut silent, mut why) = (BTreeSet::new(), Vec::new());
+            for (address, client) in &clients {
+                match self.ask(client).await? {
+                    Asked::Mended(mended) => return Ok(Ok(mended)),
+                    Asked::CannotHelp => {}
+                    Asked::NoAnswer(error) => {
+                        silent.insert((*address).clone());
+                        why.push(format!("{address}: {error}"));
+                    }
+                }
+            }
+            if silent.is_empty() {
+                return Ok(Err(self.why_not_repaired()));
+            }
+            if waits_for != silent {
+                let (first, end) = (self.gap.needs().start, self.gap.needs().end);
+                let entries = format!("{first} to {}", end - 1);
+                tracing::warn!(
+                    entries,
+                    asked = why.join("; "),
+                    "this node waits for a member that has the lost log entries; until then it \
+                     neither votes nor accepts entries"
+                );
+                waits_for = silent;
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    fn why_not_repaired(&self) -> String {
+        let Range { start, end } = self.gap.needs();
+        let asked = match self.peers.is_empty() {
+            true => "this node knows no other member to ask".to_owned(),
+            false => {
+                let asked: Vec<&str> = self.peers.keys().map(String::as_str).collect();
+                format!("none of {} has them", asked.join(", "))
+            }
+        };
+        format!("{}, entries {start} to {} are lost, and {asked}", self.place, end - 1)
+    }
+
+    async fn ask(&self, client: &CallClient) -> Result<Asked, NodeError> {
+        let mut entries: Vec<Entry> = Vec::new();
+        let (mut wanted, mut bytes) = (self.gap.needs(), 0);
+        while !wanted.is_empty() && bytes < self.gap.bytes_lost() {
+            let body = encode_entries_wanted(&wanted);
+            let asked = client.ask(Request::of(Question::Entries, body), ANSWER_MAX).await;
+            let some = match asked {
+                Ok(answer) => decode_entries(answer).unwrap_or_default(),
+                Err(error) => return Ok(Asked::NoAnswer(error)),
+            };
+            if some.is_empty() {
+                break;
+            }
+            wanted.start += some.len() as u64;
+            bytes += some.iter().map(|entry| entry.payload.len()).sum::<usize>();
+            entries.extend(some);
+        }
+        let repaired = self.gap.repair(&**self.disk, &entries);
+        match repaired.map_err(|error| NodeError::Failed(format!("the Raft log: {error}")))? {
+            Some(mended) => Ok(Asked::Mended(mended)),
+            None => Ok(Asked::CannotHelp),
+        }
+    }
+}

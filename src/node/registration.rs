@@ -1,0 +1,296 @@
+//! Brings a node into its cluster: it founds one ([`super::founding`]), joins one, or waits until
+//! it is added to one. Then it keeps its present address in the membership.
+//!
+//! To find the leader, a node asks every address that it knows. So a node that comes back at
+//! another address tells the members, even if all of them have moved.
+//!
+//! *Invariant*: a removed node does not come back by itself.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use crate::member::Member;
+use crate::member::membership::{Admission, Past};
+use crate::raft::Core;
+use crate::raft::connection::Identity;
+use crate::raft::messages::Question;
+use crate::raft::network::Network;
+use quire_base::{Env, NodeId, limits};
+use quire_store::log::Log;
+
+use super::calls::{self, Hooks, Joined};
+use super::config::Config;
+use super::founding::Founding;
+use super::{NodeError, failed};
+
+/// Interval at which a listed member checks that the leader still lists it.
+const LOOK: Duration = Duration::from_secs(10);
+
+/// Founds a cluster of this node alone, if `bootstrap` is set and the node was never a member.
+pub async fn found(
+    config: &Config,
+    core: &Core,
+    hooks: &Hooks,
+    identity: &Identity,
+    env: &Env,
+) -> Result<(), NodeError> {
+    // An empty log proves nothing: a damaged log is set aside and replaced by an empty one.
+    let has_belonged = hooks.has_joined() || identity.cluster() != 0 && hooks.lacks().is_some();
+    if !config.bootstrap || !config.join.is_empty() || has_belonged {
+        return Ok(());
+    }
+    if identity.cluster() == 0 {
+        let cluster = env.random.next_u64().max(1);
+        hooks.found_alone(cluster).map_err(failed("node.toml"))?;
+        identity.join(cluster);
+    }
+    let alone = [(identity.node(), config.listed_address())].into();
+    core.begin_cluster(&alone).await.map_err(NodeError::Failed)
+}
+
+/// State of the task that keeps this node listed in its cluster.
+pub struct Belonging {
+    pub id: NodeId,
+    /// This node's address for the membership.
+    pub address: String,
+    /// Other nodes' addresses, from the configuration and `node.toml`.
+    pub known: Vec<String>,
+    pub founding: Arc<Founding>,
+    pub member: Arc<Member>,
+    pub hooks: Arc<Hooks>,
+    pub network: Network,
+    pub log: Log,
+}
+
+impl Belonging {
+    pub async fn keep(self, mut stopping: watch::Receiver<bool>) {
+        let promises = self.network.promises();
+        let mut said = String::new();
+        let mut listed = self.past().await == Past::Member;
+        loop {
+            let is_silent = promises.is_silent();
+            if is_silent && let Err(error) = self.hooks.remember_silence(true).await {
+                tracing::warn!(%error, "cannot store in node.toml that this node is silent");
+            }
+            let pause = match self.attempt().await {
+                Ok(()) => {
+                    if !listed {
+                        tracing::info!(node = self.id, "this node has joined the cluster");
+                    }
+                    (listed, said) = (true, String::new());
+                    LOOK
+                }
+                Err(what) => {
+                    if said != what {
+                        match listed {
+                            true => {
+                                tracing::info!(%what, "waiting for a leader that lists this node")
+                            }
+                            false => tracing::info!(%what, "waiting to join"),
+                        }
+                        said = what;
+                    }
+                    if self.member.is_removed() { LOOK } else { limits::JOIN_PAUSE }
+                }
+            };
+            tokio::select! {
+                biased;
+                _ = stopping.wait_for(|stopping| *stopping) => return,
+                () = promises.wait_until_silent(), if !is_silent => {}
+                () = self.catch_up(), if self.hooks.lacks().is_some() => {}
+                () = tokio::time::sleep(pause) => {}
+            }
+        }
+    }
+
+    /// Waits until this node has applied the entries that it lacked, and notes that in `node.toml`.
+    async fn catch_up(&self) {
+        while let Some(entries) = self.hooks.lacks() {
+            let last = entries.saturating_sub(1);
+            if !self.member.core().wait_applied(last, LOOK).await {
+                continue;
+            }
+            match self.hooks.lacks_nothing().await {
+                Ok(()) => return,
+                Err(error) => {
+                    tracing::warn!(%error, "cannot store in node.toml that this node has caught up")
+                }
+            }
+            tokio::time::sleep(LOOK).await;
+        }
+    }
+
+    /// Makes the leader list this node. An error says why that is not done yet.
+    async fn attempt(&self) -> Result<(), String> {
+        if self.member.leading_term().is_ok() {
+            return match self.network.promises().is_silent() {
+                true => self.stop_leading(),
+                false => self.list_self().await,
+            };
+        }
+        if self.member.leadership().leader.is_none() {
+            self.founding.attempt().await?;
+        }
+        let mut what = "no leader has added this node to the cluster yet".to_owned();
+        let mut ask = self.addresses();
+        let mut redirects = ask.len();
+        while let Some(next) = ask.pop() {
+            let past = self.past().await;
+            let body = calls::encode_join(self.id, past, &self.address);
+            let answer = self
+                .network
+                .call_patiently(&next, Question::Join, body, limits::JOIN_TIMEOUT)
+                .await;
+            what = match answer.as_deref().map(calls::decode_joined) {
+                Ok(Ok(Joined::AskLeader(leader))) if leader != next && redirects > 0 => {
+                    redirects -= 1;
+                    if !leader.is_empty() {
+                        ask.push(leader);
+                        continue;
+                    }
+                    format!("{next} knows no leader")
+                }
+                Ok(Ok(Joined::AskLeader(_))) => format!("{next} knows no leader"),
+                Ok(Ok(Joined::Answered(answer))) => return self.told(past, answer).await,
+                Ok(Err(error)) => error.to_string(),
+                Err(error) => error.to_string(),
+            };
+        }
+        Err(what)
+    }
+
+    /// Handles the leader's answer. `past` is what this node said in its question.
+    async fn told(&self, past: Past, answer: Admission) -> Result<(), String> {
+        match answer {
+            Admission::Member { entries } => {
+                self.member.note_removed(false);
+                // The leader removed this node's vote before it answered.
+                if self.network.promises().is_silent() && past != Past::Member {
+                    let noted = self.hooks.remember_silence(false).await;
+                    noted.map_err(|error| format!("cannot write node.toml: {error}"))?;
+                    self.network.promises().end_silence();
+                    tracing::info!("this node's vote was removed until it has caught up");
+                }
+                let kept = self.hooks.remember_joined(entries).await;
+                kept.map_err(|error| format!("cannot write node.toml: {error}"))
+            }
+            Admission::Removed => {
+                self.member.note_removed(true);
+                Err("this node was removed from the cluster".to_owned())
+            }
+            Admission::Refused(why) => Err(why),
+            Admission::Runs(at) => {
+                self.network.promises().fall_silent();
+                let why = format!(
+                    "node {} already runs at {at}, and this is a copy of its data directory: stop \
+                     one of them; for a new member, empty the directory and choose another --id",
+                    self.id
+                );
+                self.member.catalog().node_end().fail(&why);
+                Err(why)
+            }
+        }
+    }
+
+    /// Ends a silent leader if no other member votes: the members remember more than it has.
+    fn stop_leading(&self) -> Result<(), String> {
+        let members = self.member.leadership().members;
+        if members.iter().any(|member| member.votes() && member.id != self.id) {
+            return Err(
+                "this silent node still leads: it waits until another voter takes over".to_owned()
+            );
+        }
+        let why = "this data directory is from a time when its node was the only voter, and the \
+                   cluster has newer data: move the directory away, and start the node with an \
+                   empty one and --join";
+        self.member.catalog().node_end().fail(why);
+        Err(why.to_owned())
+    }
+
+    /// Corrects this node's own address in the membership. Called on the leader.
+    async fn list_self(&self) -> Result<(), String> {
+        let members = self.member.leadership().members;
+        let here = |address: &str| address == self.address;
+        if members.iter().any(|member| member.id == self.id && !here(&member.address)) {
+            let moved = self.member.move_self(&self.address).await;
+            moved.map_err(|failure| failure.to_string())?;
+            tracing::info!(address = self.address, "this node is listed at its new address");
+        }
+        let kept = self.hooks.remember_joined(0).await;
+        kept.map_err(|error| format!("cannot write node.toml: {error}"))
+    }
+
+    /// Addresses to ask, the best one last.
+    fn addresses(&self) -> Vec<String> {
+        let leadership = self.member.leadership();
+        // Members that reported a new address are asked there.
+        let now = |id, listed| self.network.address_of(id).unwrap_or(listed);
+        let leader = leadership.leader.map(|(id, listed)| now(id, listed));
+        let members = leadership.members.into_iter().filter(|member| member.id != self.id);
+        let mut all: Vec<String> = members.map(|member| now(member.id, member.address)).collect();
+        all.extend(self.known.iter().cloned());
+        all.extend(leader);
+        all.retain(|address| *address != self.address);
+        let mut seen = std::collections::BTreeSet::new();
+        all.reverse();
+        all.retain(|address| seen.insert(address.clone()));
+        all.reverse();
+        all
+    }
+
+    async fn past(&self) -> Past {
+        let seen = self.member.has_applied(self.id).await;
+        let empty = self.log.state().is_empty();
+        let is_silent = self.network.promises().is_silent();
+        match (seen, self.hooks.has_joined(), empty) {
+            (false, false, true) => Past::Fresh,
+            _ if is_silent => Past::Forgot,
+            (false, false, false) => Past::Unknown,
+            // The node may still be receiving its first snapshot.
+            (false, true, true) => Past::Told,
+            (true, _, _) | (false, true, false) => Past::Member,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::identity::StoredIdentity;
+    use super::super::{Config, Node};
+    use super::*;
+    use quire_disk::RealDisk;
+
+    /// A founder lost its data, and was let in again. While it read the log, it came to the time
+    /// when it was the only voter. It led the next term, although the cluster had a leader.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn who_lacks_what_the_others_have_does_not_lead() {
+        let dir = tempfile::tempdir().unwrap();
+        let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let config = Config {
+            data_dir: dir.path().to_owned(),
+            address: free.to_string(),
+            bootstrap: true,
+            ..Config::default()
+        };
+        let leads = async |lacks: Option<u64>, within: Duration| {
+            let disk = RealDisk::open(dir.path()).unwrap();
+            if let Some(stored) = StoredIdentity::load(&*disk).unwrap() {
+                StoredIdentity { entries_needed: lacks, ..stored }.store(&*disk).unwrap();
+            }
+            drop(disk);
+            let node = Node::start(config.clone()).await.unwrap();
+            let mut leadership = node.member().watch_leadership();
+            let led = leadership.wait_for(|now| now.open_term.is_some());
+            let led = tokio::time::timeout(within, led).await.is_ok();
+            node.stop().await;
+            led
+        };
+        let patience = Duration::from_secs(30);
+        assert!(leads(None, patience).await);
+        assert!(!leads(Some(1_000), Duration::from_secs(2)).await);
+        // The log already has more than one entry, so the node lacks nothing.
+        assert!(leads(Some(1), patience).await);
+    }
+}

@@ -1,0 +1,240 @@
+//! Runs each fuzz target of `fuzz/src/` on a stable toolchain, for a bounded number of random
+//! cases. `QUIRE_TEST_FUZZ_CASES` sets the number for a longer run. Each case that a fuzzer found
+//! is a test, here or next to the fixed code.
+
+use std::sync::Arc;
+
+use proptest::prelude::*;
+use proptest::test_runner::TestRunner;
+use quire_base::{DatabaseName, DeltaId};
+use quire_disk::Disk;
+use quire_fake_disk::FakeDisk;
+use quire_schema::{Database, Level, Local, nodes, script};
+use quire_store::pages::{
+    Applied, ApplyOutcome, Catalog, DatabaseDescription, DeltaHeader, Incoming, Place, Point,
+    Scope, Store, encode_whole, page_hash,
+};
+use stats_alloc::Region;
+
+use crate::{ALLOCATOR, alone, fuzz};
+
+/// Runs `cases` cases of up to `bytes` bytes. None may allocate more than `taken_max` bytes in all.
+fn run(target: fn(&[u8]), cases: u32, bytes: usize, taken_max: usize) {
+    let _alone = alone();
+    let set = std::env::var("QUIRE_TEST_FUZZ_CASES").ok().and_then(|cases| cases.parse().ok());
+    let config = ProptestConfig {
+        failure_persistence: None,
+        max_shrink_iters: 2000,
+        ..ProptestConfig::with_cases(set.unwrap_or(cases))
+    };
+    // Small bytes are more frequent, because the lengths and kinds in the formats are small.
+    let byte = prop_oneof![3 => any::<u8>(), 1 => 0_u8..8];
+    let result = TestRunner::new(config).run(&prop::collection::vec(byte, 0..bytes), |data| {
+        let region = Region::new(ALLOCATOR);
+        target(&data);
+        let taken = region.change().bytes_allocated;
+        prop_assert!(taken <= taken_max, "{} bytes from the allocator", taken);
+        Ok(())
+    });
+    if let Err(error) = result {
+        panic!("{error}");
+    }
+}
+
+#[test]
+fn peers() {
+    run(fuzz::peers::one, 40_000, 300, 4 << 20);
+}
+
+#[test]
+fn recovery() {
+    run(fuzz::recovery::one, 3000, 300, 64 << 20);
+}
+
+#[test]
+fn snapshot() {
+    run(fuzz::snapshot::one, 3000, 200, 64 << 20);
+}
+
+#[test]
+fn delta() {
+    run(fuzz::delta::one, 10_000, 400, 64 << 20);
+}
+
+#[test]
+fn record() {
+    run(fuzz::record::one, 10_000, 300, 64 << 20);
+}
+
+/// A snapshot that covers nothing was installed again at each start, without its files.
+#[test]
+fn an_install_is_forgotten_also_where_it_covers_nothing() {
+    let mut data = vec![0; 51];
+    let start = [28, 49, 137, 16, 42, 24, 0, 99, 47, 0, 9, 0, 36, 48, 0, 20, 0, 0, 180];
+    data[..start.len()].copy_from_slice(&start);
+    (data[27], data[44], data[45], data[48], data[50]) = (135, 58, 112, 198, 36);
+    fuzz::record::one(&data);
+}
+
+#[test]
+fn config() {
+    run(fuzz::config::one, 1500, 120, 64 << 20);
+}
+
+#[test]
+fn schema() {
+    run(fuzz::schema::one, 3000, 150, 64 << 20);
+}
+
+#[test]
+fn sql() {
+    run(fuzz::sql::one, 1500, 250, 256 << 20);
+}
+
+// Cases that the fuzzers found. Those of the log are in its own tests.
+
+/// Returns a store of two pages, and a delta of whole pages for it.
+fn store_and_delta(page_count: u32, pages: &[u32]) -> (Arc<Store>, DeltaHeader, Vec<u8>) {
+    let disk = FakeDisk::unrecorded();
+    disk.create_dir("databases").unwrap();
+    let name = DatabaseName::new("db").unwrap();
+    let place = Place { index: 1, ordinal: 0 };
+    let store = Store::open(Arc::new(disk), 1, name, 512, Point::default(), place);
+    let mut header = DeltaHeader {
+        database: 1,
+        id: DeltaId { term: 1, sequence: 1 },
+        parent: DeltaId::NONE,
+        base_version: 0,
+        page_count: 2,
+        digest_before: 0,
+        digest_after: page_hash(1, &[1; 512]) ^ page_hash(2, &[1; 512]),
+        changed_count: 2,
+    };
+    let encode = |header: &DeltaHeader, pages: &[u32], fill| {
+        let mut bytes = Vec::new();
+        header.encode(&mut bytes);
+        pages.iter().for_each(|page| encode_whole(*page, &[fill; 512], &mut bytes));
+        bytes
+    };
+    let place = Place { index: 2, ordinal: 1 };
+    let applied = store.apply(&header, &encode(&header, &[1, 2], 1), place).unwrap();
+    assert_eq!(applied, ApplyOutcome::Applied);
+    header.parent = header.id;
+    header.id.sequence = 2;
+    header.base_version = 1;
+    header.digest_before = header.digest_after;
+    for page in pages {
+        let old = if *page <= 2 { page_hash(*page, &[1; 512]) } else { 0 };
+        header.digest_after ^= old ^ page_hash(*page, &[2; 512]);
+    }
+    for gone in page_count.saturating_add(1)..=2 {
+        header.digest_after ^= page_hash(gone, &[1; 512]);
+    }
+    (header.page_count, header.changed_count) = (page_count, pages.len() as u32);
+    let bytes = encode(&header, pages, 2);
+    (store, header, bytes)
+}
+
+/// The digest is the XOR of all page hashes. It cannot show a page that a delta names twice, nor a
+/// missing new page. Past bug: such deltas were applied, and the version was unreadable.
+#[test]
+fn a_delta_names_each_page_once_and_all_new_ones() {
+    for (page_count, pages) in [(2, &[1, 1][..]), (2, &[2, 1]), (4, &[4]), (u32::MAX, &[3])] {
+        let (store, header, bytes) = store_and_delta(page_count, pages);
+        let before = store.applied();
+        let error = store.apply(&header, &bytes, Place { index: 3, ordinal: 1 });
+        assert!(error.is_err() && store.damage().is_some(), "{pages:?}");
+        assert_eq!(store.applied(), before);
+    }
+    for (page_count, pages) in [(2, &[1, 2][..]), (1, &[1]), (4, &[2, 3, 4])] {
+        let (store, header, bytes) = store_and_delta(page_count, pages);
+        let applied = store.apply(&header, &bytes, Place { index: 3, ordinal: 1 }).unwrap();
+        assert_eq!(applied, ApplyOutcome::Applied, "{pages:?}");
+        store.verify().unwrap();
+    }
+}
+
+/// Returns the description of a database that another member offers.
+fn described(id: u64, name: &str, page_size: usize) -> DatabaseDescription {
+    let about = [&(name.len() as u32).to_le_bytes()[..], name.as_bytes(), &[0; 56]].concat();
+    DatabaseDescription::decode_name_and_position(id, page_size, &about).unwrap()
+}
+
+/// Past bug: an offered page size was used unchecked, and an invalid one ended the process. So did
+/// half a page with its own hash. Two databases of the same name were received into one file.
+#[test]
+fn a_copy_has_a_page_size_and_a_name_of_its_own() {
+    let catalog = Catalog::open(Arc::new(FakeDisk::unrecorded())).unwrap();
+    let whole = || Scope::Whole(Applied::default());
+    for page_size in [0, 1, 511, 513, 131_072, usize::MAX] {
+        let offered = vec![described(1, "a", page_size)];
+        assert!(Incoming::begin(&catalog, whole(), offered).is_err(), "{page_size}");
+    }
+    let twice = vec![described(1, "a", 512), described(2, "a", 512)];
+    assert!(Incoming::begin(&catalog, whole(), twice).is_err());
+    assert!(Incoming::begin(&catalog, Scope::Part, vec![described(1, "a", 512)]).is_err());
+    let mut good = vec![described(1, "a", 512), described(2, "b", 65_536)];
+    good[0].folded.point.page_count = 1;
+    let mut incoming = Incoming::begin(&catalog, whole(), good).unwrap();
+    let half = [7; 256];
+    assert_eq!(incoming.missing(1, 1, &[page_hash(1, &half)]).unwrap(), [1]);
+    assert!(incoming.receive(1, 1, &half).is_err());
+    assert!(incoming.receive(1, u32::MAX, &[7; 512]).is_err(), "no number comes after it");
+}
+
+/// Past bug: a checkpoint record's page size decided how much memory was allocated, up to 4 GiB.
+#[test]
+fn a_record_has_page_sizes_that_pages_have() {
+    for (page_size, good) in [(512_u32, true), (0, false), (1 << 31, false), (u32::MAX, false)] {
+        let position = [0; 56];
+        let mut bytes = [&b"QUIRECP1"[..], &[0; 21], &1_u32.to_le_bytes()].concat();
+        bytes.extend([&7_u64.to_le_bytes()[..], b"\x01\0\0\0a"].concat());
+        bytes.extend([&page_size.to_le_bytes()[..], &position].concat());
+        bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+        let disk = FakeDisk::unrecorded();
+        disk.create("checkpoint").unwrap().write_at(&bytes, 0).unwrap();
+        assert_eq!(Catalog::open(Arc::new(disk)).is_ok(), good, "{page_size}");
+    }
+}
+
+/// Any client may write to `node_levels`. Past bug: module versions with a sum above `u64::MAX`
+/// ended every node that read them.
+#[tokio::test]
+async fn a_level_may_add_up_to_anything() {
+    let local = Local::in_memory().unwrap();
+    let mut tx = local.begin().await.unwrap();
+    for sql in [
+        "CREATE TABLE nodes(id, name, address, schema, api_extensions, heartbeat, pending)",
+        "CREATE TABLE node_levels(node_id, modules, extensions)",
+        "INSERT INTO nodes VALUES(1, 'n', 'a:1', 3, 1, NULL, 0)",
+        "INSERT INTO node_levels VALUES(1, '{\"a\": 18446744073709551615, \"b\": 4}', NULL)",
+    ] {
+        tx.execute(sql, Vec::new()).await.unwrap();
+    }
+    let rows = nodes::all(&mut *tx).await.unwrap();
+    assert_eq!(rows[0].level, Level::pair(3, 1), "the pair counts");
+}
+
+/// An update consists of two files, and each begins with a byte order mark. Past bug: the second
+/// mark hid a COMMIT from the check for one, and half an update was kept.
+#[tokio::test]
+async fn a_byte_order_mark_hides_nothing() {
+    let local = Local::in_memory().unwrap();
+    let mut tx = local.begin().await.unwrap();
+    let text = "\u{feff}CREATE TABLE a(x);\n\u{feff}COMMIT; CREATE TABLE b(x)";
+    let error = script(&mut *tx, "0001_two.sql", text).await.unwrap_err().to_string();
+    assert!(error.contains("transaction"), "{error}");
+    tx.rollback().await.unwrap();
+    let mut tx = local.begin().await.unwrap();
+    let tables = tx.query("SELECT * FROM sqlite_master", Vec::new()).await.unwrap();
+    assert!(tables.rows.is_empty(), "nothing was kept");
+}
+
+/// SQLite stops at a NUL. Past bug: a script that began with one was cut into empty statements,
+/// without end. No client can send one, because texts of the protocol end at a NUL.
+#[test]
+fn a_statement_has_bytes() {
+    let _alone = alone();
+    fuzz::sql::one(b"\0\0;\0");
+    fuzz::sql::one(b"\0SELECT 1; \0 SELECT 2");
+}

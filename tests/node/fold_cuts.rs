@@ -1,0 +1,142 @@
+//! Cuts the power at every call of a run of checkpoints. Writes without a sync are lost, kept or
+//! torn. The database must open at the last durable record or above, and the log adds the rest.
+
+use std::collections::BTreeMap;
+
+use crate::common::{Member, NAME, Replicas, apply, numbers, query, run};
+use quire_disk::read_all;
+use quire_fake_disk::FakeDisk;
+use quire_store::pages::{ApplyOutcome, Catalog, Outgoing};
+
+/// Each durable record: the number of disk calls until then, and its version.
+struct Run {
+    disk: FakeDisk,
+    records: Vec<(u64, u64)>,
+    /// The log: deltas by the index of their entry.
+    log: BTreeMap<u64, Outgoing>,
+    digests: Vec<u128>,
+    /// Content of the database's file after each checkpoint.
+    files: Vec<Vec<u8>>,
+}
+
+/// Returns the database's file as another program reads it.
+fn file(disk: &FakeDisk) -> Vec<u8> {
+    read_all(disk, &format!("databases/{NAME}.db")).unwrap_or_default()
+}
+
+/// True when SQLite refuses the file. SQLite knows only the versions 1 and 2 of its format.
+fn is_refused(file: &[u8]) -> bool {
+    !file.starts_with(b"SQLite format 3\0") || file[19] > 2
+}
+
+fn run_checkpoints() -> Run {
+    let mut replicas = Replicas::new();
+    let disk = FakeDisk::new();
+    replicas.follower = Member::new(disk.clone(), 4096);
+    let writer = replicas.writer();
+    let (mut records, mut log, mut digests) = (vec![], BTreeMap::new(), vec![0]);
+    let mut files = vec![];
+    let steps = [
+        "CREATE TABLE t(id INTEGER PRIMARY KEY, x)".to_owned(),
+        format!("{} INSERT INTO t SELECT i, randomblob(700) FROM c", numbers(60)),
+        "UPDATE t SET x = randomblob(10) WHERE id % 5 = 0".to_owned(),
+        "DELETE FROM t WHERE id > 30; VACUUM".to_owned(),
+        "INSERT INTO t(x) VALUES(zeroblob(50000)); CREATE INDEX tx ON t(x)".to_owned(),
+        "DELETE FROM t WHERE id % 2; UPDATE t SET x = 'small'; VACUUM".to_owned(),
+        format!("{} INSERT INTO t(x) SELECT randomblob(300) FROM c", numbers(80)),
+    ];
+    for step in &steps {
+        run(&writer, step);
+        while let Some(outgoing) = replicas.leader.store.take_outgoing() {
+            replicas.index += 1;
+            for member in [&replicas.leader, &replicas.follower] {
+                assert_eq!(member.apply(&outgoing, replicas.index), ApplyOutcome::Applied);
+            }
+            digests.push(replicas.leader.store.applied().digest);
+            log.insert(replicas.index, outgoing);
+        }
+        replicas.follower.checkpoint();
+        records.push((disk.calls(), replicas.follower.store.applied().version));
+        files.push(file(&disk));
+    }
+    Run { disk, records, log, digests, files }
+}
+
+fn check_cut(run: &Run, calls: u64, seed: u64) {
+    let what = format!("cut after {calls} calls, seed {seed}");
+    let disk = run.disk.after_cut(calls, seed);
+    // Past bug: the file was half old and half new until the next start, and SQLite read it.
+    let found = file(&disk);
+    let is_one = |whole: &Vec<u8>| !whole.is_empty() && found.starts_with(whole);
+    assert!(is_refused(&found) || run.files.iter().any(is_one), "{what}: SQLite reads half a file");
+    let catalog = Catalog::open(std::sync::Arc::new(disk.clone())).expect(&what);
+    let durable = run.records.iter().rev().find(|(at, _)| *at <= calls).map_or(0, |(_, v)| *v);
+    let Some(store) = catalog.by_id(1) else {
+        assert_eq!(durable, 0, "{what}: the database is gone");
+        return;
+    };
+    let point = store.verify().expect(&what);
+    assert!(point.version >= durable, "{what}: at {} below {durable}", point.version);
+    assert_eq!(point.digest, run.digests[point.version as usize], "{what}");
+    let recorded = catalog.recorded().last.expect(&what).index;
+    assert!(recorded <= store.place().index.max(1), "{what}: the record claims too much");
+    // Replays the log from the record on, without the entries that the database already contains.
+    for (index, outgoing) in run.log.range(recorded + 1..) {
+        if *index > store.place().index {
+            assert_eq!(apply(&store, outgoing, *index), ApplyOutcome::Applied, "{what}");
+        }
+    }
+    assert_eq!(store.verify().expect(&what).digest, run.digests[run.digests.len() - 1]);
+    // The next checkpoint leaves an ordinary file.
+    catalog.applied().last = None;
+    catalog.checkpoint().expect(&what);
+    drop((store, catalog));
+    let again = Member::open(disk.cut(quire_fake_disk::Cut::Lose));
+    assert_eq!(again.store.verify().expect(&what).digest, run.digests[run.digests.len() - 1]);
+}
+
+#[test]
+fn every_cut_opens_and_nothing_that_was_recorded_is_lost() {
+    let run = run_checkpoints();
+    let calls = run.disk.calls();
+    let mut cuts = 0;
+    for n in 0..=calls {
+        // Loses all, keeps all, or keeps a random part that differs at every call.
+        for seed in [n % 2, 2 + n, 1000 + n] {
+            check_cut(&run, n, seed);
+            cuts += 1;
+        }
+    }
+    assert!(cuts >= 300, "only {cuts} cuts");
+    let replicas = Replicas::new();
+    let last = Member::open(run.disk.after_cut(calls, 0));
+    let count = query(&replicas.reader(&last.store), "SELECT count(*) FROM t");
+    assert_ne!(count, [["0"]]);
+}
+
+/// Cuts the power again while a start repeats the interrupted checkpoint.
+#[test]
+fn a_cut_during_the_repair_of_a_cut() {
+    let run = run_checkpoints();
+    let calls = run.disk.calls();
+    let mut redone = 0;
+    for n in (0..=calls).step_by(3) {
+        let disk = run.disk.after_cut(n, 2 + n);
+        let before = disk.calls();
+        let Ok(catalog) = Catalog::open(std::sync::Arc::new(disk.clone())) else { panic!("{n}") };
+        drop(catalog);
+        if disk.calls() < before + 8 {
+            continue;
+        }
+        redone += 1;
+        for second in before..=disk.calls() {
+            let again = disk.after_cut(second, 7 + second);
+            let catalog = Catalog::open(std::sync::Arc::new(again)).unwrap();
+            if let Some(store) = catalog.by_id(1) {
+                let point = store.verify().unwrap();
+                assert_eq!(point.digest, run.digests[point.version as usize]);
+            }
+        }
+    }
+    assert!(redone > 5, "{redone}");
+}

@@ -1,0 +1,272 @@
+//! Nodes inside an application, with their own threads and real disks and sockets. They must leave
+//! nothing behind when the application stops, drops or cancels them.
+
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use quire::node::{Config, Node};
+use quire::sqlite::{Connection, ConnectionOptions, TempSpace, View};
+use quire_base::threads::consensus_blocked;
+use quire_base::{DatabaseName, Randomness as _, SplitMix};
+use quire_client::wire::Value;
+use quire_client::{Client, DriverError, Options};
+use quire_fake_disk::FakeDisk;
+use tokio::time::{Instant, sleep, timeout};
+
+/// Time limit of each wait, generous because the machine may be busy.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+async fn until(what: &str, mut done: impl FnMut() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    while !done() {
+        assert!(Instant::now() < deadline, "timed out while waiting for {what}");
+        sleep(Duration::from_millis(10)).await;
+    }
+}
+
+fn free_addresses<const N: usize>() -> [String; N] {
+    let sockets = [(); N].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    sockets.map(|socket| socket.local_addr().unwrap().to_string())
+}
+
+fn founder(dir: &Path, address: &str) -> Config {
+    let (data_dir, address) = (dir.join("1"), address.to_owned());
+    Config { data_dir, address, bootstrap: true, ..Config::default() }
+}
+
+/// Past bug: a SELECT of 6 s blocked the only thread of an application's runtime.
+#[tokio::test]
+async fn a_long_select_does_not_stop_the_application() {
+    const ENDLESS: &str =
+        "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n) SELECT count(*) FROM n";
+    let dir = tempfile::tempdir().unwrap();
+    let [address] = free_addresses();
+    let mut config = founder(dir.path(), &address);
+    config.timeouts.statement = Some(Duration::from_secs(4));
+    let node = Node::start(config).await.unwrap();
+    let notes = Client::new([address], Options::default()).unwrap().database("notes");
+    notes.execute("CREATE TABLE t(x)", vec![]).await.unwrap();
+    let select = tokio::spawn(async move { notes.query(ENDLESS, vec![]).await });
+    let mut steps = 0;
+    while !select.is_finished() {
+        sleep(Duration::from_millis(10)).await;
+        steps += 1;
+    }
+    let error = select.await.unwrap().unwrap_err().to_string();
+    assert!(error.contains("timeouts.statement"), "{error}");
+    // About 400 steps are usual on an idle machine. The bug allowed 1.
+    assert!(steps > 20, "the application came to its turn {steps} times");
+    node.stop().await;
+}
+
+/// Past bug: an internal error of a node ended the application's process, without a log message.
+#[tokio::test]
+async fn a_bug_ends_the_node_and_not_the_application() {
+    let dir = tempfile::tempdir().unwrap();
+    let [address] = free_addresses();
+    let config = founder(dir.path(), &address);
+    let node = Node::start(config.clone()).await.unwrap();
+    let options = Options { call_timeout: Duration::from_secs(2), ..Options::default() };
+    let notes = Client::new([address], options).unwrap().database("notes");
+    notes.execute("CREATE TABLE t(x)", vec![]).await.unwrap();
+
+    let store = node.member().catalog().by_name(&DatabaseName::new("notes").unwrap()).unwrap();
+    let options = ConnectionOptions {
+        view: View::Head,
+        shared: false,
+        transaction_bytes_max: 1 << 20,
+        cache_kib: 100,
+        space: TempSpace::new(Arc::new(FakeDisk::unrecorded()), 1 << 20),
+        time_limit: None,
+        requests: Arc::default(),
+    };
+    let connection = Connection::open(store, &options).unwrap();
+    connection.link().stop_node("a test found a bug");
+    let why = timeout(PATIENCE, node.wait_fatal()).await.unwrap();
+    assert!(why.contains("a test found a bug"), "{why}");
+    notes.execute("INSERT INTO t VALUES(1)", vec![]).await.unwrap_err();
+    drop(connection);
+    node.stop().await;
+
+    // The data on the node's disk is complete.
+    let node = Node::start(config).await.unwrap();
+    let insert = async {
+        while notes.execute("INSERT INTO t VALUES(2)", vec![]).await.is_err() {
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(PATIENCE, insert).await.unwrap();
+    node.stop().await;
+}
+
+fn used() -> (usize, usize) {
+    let count = |dir: &str| std::fs::read_dir(dir).unwrap().count();
+    (count("/proc/self/task"), count("/proc/self/fd"))
+}
+
+/// Past bug: a stopped member could not start again in its process. Its peers' connections still
+/// held log, databases and lock. A dropped or cancelled member left its threads running.
+#[test]
+fn a_member_that_comes_and_goes_leaves_nothing() {
+    run_alone("in_memory::embedded::a_member_comes_and_goes");
+}
+
+/// The same for a leader with two clients: an endless read and an open transaction.
+#[test]
+fn a_leader_that_comes_and_goes_leaves_nothing() {
+    run_alone("in_memory::embedded::a_leader_comes_and_goes");
+}
+
+/// Gives the test its own process, where no other test changes the threads and descriptors.
+fn run_alone(test: &str) {
+    let program = std::env::current_exe().unwrap();
+    let arguments = ["--exact", test, "--ignored", "--nocapture"];
+    assert!(Command::new(program).args(arguments).status().unwrap().success());
+}
+
+/// Waits until this process uses at most `more` threads and descriptors above `before`.
+async fn released(before: (usize, usize), more: usize) {
+    let is_back = || {
+        let (threads, files) = used();
+        threads <= before.0 + more && files <= before.1 + more
+    };
+    until(&format!("threads and files to be {before:?}"), is_back).await;
+}
+
+async fn write(client: Client, written: Arc<AtomicU64>) {
+    let shop = client.database("shop");
+    loop {
+        if shop.execute("INSERT INTO t VALUES(1)", vec![]).await.is_ok() {
+            written.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "a_member_that_comes_and_goes_leaves_nothing runs it"]
+async fn a_member_comes_and_goes() {
+    let dir = tempfile::tempdir().unwrap();
+    let addresses: [String; 3] = free_addresses();
+    let config = |id: u64| Config {
+        id: Some(id),
+        data_dir: dir.path().join(id.to_string()),
+        address: addresses[id as usize - 1].clone(),
+        bootstrap: id == 1,
+        join: if id == 1 { vec![] } else { addresses[..1].to_vec() },
+        ..Config::default()
+    };
+    let one = Node::start(config(1)).await.unwrap();
+    let two = Node::start(config(2)).await.unwrap();
+    let three = Node::start(config(3)).await.unwrap();
+    let client = Client::new(addresses.clone(), Options::default()).unwrap();
+    client.database("shop").execute("CREATE TABLE t(x)", vec![]).await.unwrap();
+    let voters = || {
+        let members = one.member().leadership().members;
+        members.iter().filter(|member| member.votes()).count()
+    };
+    until("all to vote", || voters() == 3).await;
+    let written = Arc::new(AtomicU64::new(0));
+    let writing = tokio::spawn(write(client.clone(), written.clone()));
+    three.stop().await;
+    let before = used();
+
+    let random = SplitMix::new(7);
+    for round in 0..50 {
+        let moment = Duration::from_millis(random.next_u64() % 300);
+        match round % 4 {
+            0 => Node::start(config(3)).await.unwrap().stop().await,
+            1 => {
+                let node = Node::start(config(3)).await.unwrap();
+                sleep(moment).await;
+                drop(node);
+            }
+            // Cancelled while it starts, or dropped if the start was faster.
+            2 => drop(timeout(moment / 10, Node::start(config(3))).await),
+            _ => {
+                let node = Node::start(config(3)).await.unwrap();
+                drop(timeout(moment, node.stop()).await);
+            }
+        }
+        let so_far = written.load(Ordering::Relaxed);
+        until("a write", || written.load(Ordering::Relaxed) > so_far).await;
+        // The other nodes start a thread at times, and end it when it has no work.
+        released(before, 3).await;
+    }
+
+    writing.abort();
+    let three = Node::start(config(3)).await.unwrap();
+    let count = async {
+        let sql = "SELECT count(*) FROM t";
+        loop {
+            if let Ok(rows) = client.database("shop").query(sql, vec![]).await {
+                return rows.rows[0][0].clone();
+            }
+        }
+    };
+    let Value::Integer(rows) = timeout(PATIENCE, count).await.unwrap() else { panic!("a count") };
+    assert!(rows.unsigned_abs() >= written.load(Ordering::Relaxed));
+    for node in [three, two, one] {
+        node.stop().await;
+    }
+    assert_eq!(consensus_blocked(), 0, "consensus ran SQL or used a file");
+}
+
+async fn disturb(client: Client) {
+    let shop = client.database("shop");
+    let endless =
+        "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n) SELECT max(x) FROM n";
+    let begun = async {
+        let mut transaction = shop.begin().await?;
+        transaction.execute("INSERT INTO t VALUES(-1)", vec![]).await?;
+        std::future::pending::<Result<(), DriverError>>().await
+    };
+    // Both end when their node stops.
+    let _ = tokio::join!(shop.query(endless, vec![]), begun);
+}
+
+#[tokio::test]
+#[ignore = "a_leader_that_comes_and_goes_leaves_nothing runs it"]
+async fn a_leader_comes_and_goes() {
+    let dir = tempfile::tempdir().unwrap();
+    let [address] = free_addresses();
+    let config = || founder(dir.path(), &address);
+    let client = || Client::new([address.clone()], Options::default()).unwrap();
+    let node = Node::start(config()).await.unwrap();
+    client().database("shop").execute("CREATE TABLE t(x)", vec![]).await.unwrap();
+    node.stop().await;
+    let before = used();
+
+    let random = SplitMix::new(11);
+    for round in 0..24 {
+        let moment = Duration::from_millis(random.next_u64() % 60);
+        if round % 4 == 3 {
+            drop(timeout(moment, Node::start(config())).await);
+        } else {
+            let (node, client) = (Node::start(config()).await.unwrap(), client());
+            let insert = format!("INSERT INTO t VALUES({round})");
+            client.database("shop").execute(&insert, vec![]).await.unwrap();
+            let disturbing = tokio::spawn(disturb(client));
+            sleep(moment).await;
+            match round % 4 {
+                0 => node.stop().await,
+                1 => drop(node),
+                _ => drop(timeout(moment, node.stop()).await),
+            }
+            disturbing.abort();
+            let _ = disturbing.await;
+        }
+        released(before, 0).await;
+        drop(TcpListener::bind(&address).unwrap());
+    }
+
+    let node = Node::start(config()).await.unwrap();
+    let rows = client().database("shop").query("SELECT x FROM t", vec![]).await.unwrap().rows;
+    let written = (0..24).filter(|round| round % 4 != 3).map(|round| vec![Value::Integer(round)]);
+    assert_eq!(rows, written.collect::<Vec<_>>());
+    node.stop().await;
+    assert_eq!(consensus_blocked(), 0, "consensus ran SQL or used a file");
+}

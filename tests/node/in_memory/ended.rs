@@ -1,0 +1,217 @@
+//! Answers of a session after the node has ended its transaction.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use quire::member::session::Answer;
+use quire::member::{Failure, Member, Session};
+use quire::sqlite::{Cancel, Columns, Delivery, RowSink, SqlError, ValueRef};
+use quire_base::DatabaseName;
+use quire_client::wire::{FrameDecoder, Handshake, Params, Request, Response, code};
+use quire_fake_disk::FakeDisk;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use tokio::time::sleep;
+
+use super::{exec, integers, session};
+use crate::trio::{Trio, address, until};
+
+async fn assert_ended(session: &mut Session, sql: &str) {
+    let told = exec(session, sql).await.unwrap_err().to_string();
+    assert!(told.starts_with("the transaction was rolled back because"), "{sql}: {told}");
+}
+
+struct Slices;
+
+impl RowSink for Slices {
+    fn begin(&mut self, delivery: Delivery) -> bool {
+        delivery != Delivery::Quick
+    }
+
+    fn columns(&mut self, _: Columns<'_>) -> Result<(), SqlError> {
+        Ok(())
+    }
+
+    fn row(&mut self, _: &[ValueRef<'_>]) -> Result<(), SqlError> {
+        Ok(())
+    }
+
+    fn is_full(&self) -> bool {
+        true
+    }
+}
+
+/// A query reads its rows in slices, the disk fails, and SQLite rolls the transaction back. Past
+/// bug: the session did not notice, and committed the next INSERT alone.
+#[tokio::test(start_paused = true)]
+async fn a_query_in_slices_ends_its_transaction() {
+    let disk = FakeDisk::unrecorded();
+    let mut alone = Trio::on([(1, disk.clone())].into());
+    alone.run(1).await;
+    alone.leader().await;
+    let client = alone.client();
+    let tables = "CREATE TABLE t(id INTEGER PRIMARY KEY); CREATE TABLE large(x); \
+        INSERT INTO large SELECT randomblob(3000) FROM generate_series(1, 2000)";
+    client.database("shop").execute_batch(tables).await.unwrap();
+    client.checkpoint("shop").await.unwrap();
+    let mut session = session(alone.member(1));
+    exec(&mut session, "BEGIN; INSERT INTO t VALUES(1)").await.unwrap();
+    let (cancel, all) = (Cancel::default(), "SELECT x FROM large");
+    let mut answer = session.query(all, vec![], &cancel, Slices).await;
+    assert!(matches!(answer, Ok(Answer::More(_))), "it is read in slices");
+    (0..1000).for_each(|more| disk.fail_read(disk.reads() + more));
+    while let Ok(Answer::More(sink)) = answer {
+        answer = session.next_rows(&cancel, sink).await;
+    }
+    assert!(answer.is_err(), "the disk has failed");
+    disk.heal();
+    assert_ended(&mut session, "INSERT INTO t VALUES(2)").await;
+    assert_ended(&mut session, "COMMIT").await;
+    exec(&mut session, "INSERT INTO t VALUES(4)").await.unwrap();
+    assert_eq!(integers(&client, "SELECT id FROM t").await, [4]);
+    alone.stop_all().await;
+}
+
+fn session_of(member: &Arc<Member>, database: &str) -> Session {
+    let name = DatabaseName::new(database).unwrap();
+    Session::new(member.clone(), member.find_database(&name).unwrap())
+}
+
+/// Makes the leader drop its pending versions and lead again in the same term.
+async fn rewind_in_term(trio: &Trio, member: &Arc<Member>) {
+    let term = trio.without_a_lease(member.id()).await;
+    let mut refused = session_of(member, "third");
+    let told = exec(&mut refused, "INSERT INTO t VALUES(1)").await;
+    assert!(matches!(told, Err(Failure::NotLeader)), "{told:?}");
+    trio.net.heal();
+    let opened = until("the slots to open", || member.leadership().open_term).await;
+    assert_eq!(opened, term, "in the same term");
+    // Waits until the followers have renewed the lease.
+    sleep(Duration::from_secs(1)).await;
+}
+
+/// A leader drops a transaction's versions and leads again in the same term. Past bug: the first
+/// statement after that always failed, even ROLLBACK or RELEASE.
+#[tokio::test(start_paused = true)]
+async fn a_rewind_ends_transactions_in_the_same_term() {
+    let trio = Trio::start().await;
+    let client = trio.client();
+    for database in ["shop", "other", "third"] {
+        let table = "CREATE TABLE t(id INTEGER PRIMARY KEY)";
+        client.database(database).execute(table, vec![]).await.unwrap();
+    }
+    let member = trio.member(trio.leader().await).clone();
+    for (begin, end) in [("BEGIN", "ROLLBACK"), ("BEGIN", "COMMIT"), ("SAVEPOINT a", "RELEASE a")] {
+        let (mut first, mut late) = (session(&member), session_of(&member, "other"));
+        for session in [&mut first, &mut late] {
+            exec(session, begin).await.unwrap();
+            exec(session, "SELECT 1 FROM t WHERE id < 0").await.unwrap();
+        }
+        exec(&mut first, "INSERT INTO t VALUES(1)").await.unwrap();
+        rewind_in_term(&trio, &member).await;
+        // One session continues its transaction, the other ends it at once.
+        assert_ended(&mut late, "INSERT INTO t VALUES(2)").await;
+        assert_ended(&mut late, "INSERT INTO t VALUES(3)").await;
+        for session in [&mut first, &mut late] {
+            match end {
+                "ROLLBACK" => drop(exec(session, end).await.unwrap()),
+                _ => assert_ended(session, end).await,
+            }
+            exec(session, "INSERT INTO t VALUES(4); DELETE FROM t").await.unwrap();
+        }
+    }
+    assert_eq!(integers(&client, "SELECT count(*) FROM t").await, [0]);
+    trio.stop_all().await;
+}
+
+/// Go's `database/sql` reuses a connection after a COMMIT, also after a failed one. Past bug:
+/// SQLite kept that transaction open, so later acknowledged writes were lost.
+#[tokio::test(start_paused = true)]
+async fn a_commit_that_fails_ends_the_transaction() {
+    let mut alone = Trio::on([(1, FakeDisk::unrecorded())].into());
+    alone.run(1).await;
+    alone.leader().await;
+    let client = alone.client();
+    let tables = "CREATE TABLE t(id INTEGER PRIMARY KEY); \
+        CREATE TABLE c(t REFERENCES t DEFERRABLE INITIALLY DEFERRED)";
+    client.database("shop").execute_batch(tables).await.unwrap();
+    let scripts: [&[&str]; 4] = [
+        &["BEGIN", "INSERT INTO c VALUES(7)", "COMMIT"],
+        &["SAVEPOINT a; INSERT INTO c VALUES(7)", "END"],
+        &["BEGIN; INSERT INTO c VALUES(7); COMMIT"],
+        // This script fails before its COMMIT.
+        &["BEGIN; INSERT INTO t VALUES(-1); INSERT INTO t VALUES(-1); COMMIT"],
+    ];
+    let mut session = session(alone.member(1));
+    for (id, script) in (1..).zip(scripts) {
+        let (last, before) = script.split_last().unwrap();
+        for sql in before {
+            exec(&mut session, sql).await.unwrap();
+        }
+        exec(&mut session, last).await.unwrap_err();
+        exec(&mut session, &format!("INSERT INTO t VALUES({id})")).await.unwrap();
+        assert_eq!(integers(&client, "SELECT max(id) FROM t").await, [id], "{script:?}");
+    }
+    // A script without a COMMIT leaves its transaction open, also after an error.
+    exec(&mut session, "BEGIN; INSERT INTO t VALUES(5); INSERT INTO t VALUES(5)")
+        .await
+        .unwrap_err();
+    exec(&mut session, "COMMIT").await.unwrap();
+    assert_eq!(integers(&client, "SELECT id FROM t").await, [1, 2, 3, 4, 5]);
+    assert_eq!(integers(&client, "SELECT count(*) FROM c").await, [0]);
+    alone.stop_all().await;
+}
+
+struct Bare {
+    stream: DuplexStream,
+    decoder: FrameDecoder,
+}
+
+impl Bare {
+    async fn ask(&mut self, request: &Request) -> Response {
+        let mut out = BytesMut::new();
+        request.encode(&mut out).unwrap();
+        self.stream.write_all(&out).await.unwrap();
+        loop {
+            if let Some(frame) = self.decoder.next_frame().unwrap() {
+                return Response::decode(&frame).unwrap();
+            }
+            self.stream.read_buf(self.decoder.space()).await.unwrap();
+        }
+    }
+
+    async fn exec(&mut self, sql: &str) -> Option<u64> {
+        let (sql, params) = (sql.into(), Params::new([]));
+        match self.ask(&Request::ExecSql { database: 0, sql, params }).await {
+            Response::Failure { code, .. } => Some(code),
+            _ => None,
+        }
+    }
+}
+
+/// A client sends a whole transaction before it reads answers, and BEGIN fails with "not leader".
+/// Past bug: the node led again in the same term, and committed the next statements one by one.
+#[tokio::test(start_paused = true)]
+async fn what_follows_not_leader_is_refused_until_the_database_is_opened_again() {
+    let trio = Trio::start().await;
+    let client = trio.client();
+    client.database("shop").execute("CREATE TABLE t(id)", vec![]).await.unwrap();
+    let leader = trio.leader().await;
+    let stream = trio.net.connect(None, &address(leader)).unwrap();
+    let mut bare = Bare { stream, decoder: FrameDecoder::new(1 << 20) };
+    bare.stream.write_all(&Handshake::Current.bytes()).await.unwrap();
+    let open = || Request::Open { name: "shop".into(), flags: 0, vfs: "".into() };
+    assert_eq!(bare.ask(&open()).await, Response::Db { id: 0 });
+    let term = trio.without_a_lease(leader).await;
+    assert_eq!(bare.exec("BEGIN IMMEDIATE").await, Some(code::NOT_LEADER));
+    trio.net.heal();
+    let opened = until("the slots to open", || trio.member(leader).leadership().open_term).await;
+    assert_eq!(opened, term, "in the same term");
+    for sql in ["INSERT INTO t VALUES(1)", "INSERT INTO t VALUES(2)", "COMMIT"] {
+        assert_eq!(bare.exec(sql).await, Some(code::NOTFOUND), "{sql}");
+    }
+    assert_eq!(bare.ask(&open()).await, Response::Db { id: 0 });
+    assert_eq!(bare.exec("INSERT INTO t VALUES(3)").await, None);
+    assert_eq!(integers(&client, "SELECT id FROM t").await, [3]);
+    trio.stop_all().await;
+}

@@ -1,0 +1,74 @@
+//! Many databases on one node, of which few are in use.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use quire_base::DatabaseName;
+use quire_client::wire::Value;
+use quire_fake_disk::FakeDisk;
+
+use crate::trio::{Trio, until};
+
+const MANY: usize = 10_000;
+const USED: usize = 100;
+
+fn name(number: usize) -> String {
+    format!("db{number}")
+}
+
+/// Past bug: each insert asked every database of the node for pending deltas. The tasks for free
+/// space, checkpoints and damage did the same several times a second.
+#[tokio::test(start_paused = true)]
+async fn an_insert_costs_the_same_among_ten_thousand_databases() {
+    let mut trio = Trio::on(BTreeMap::from([(1, FakeDisk::unrecorded())]));
+    trio.configure = |config| config.limits.databases = MANY as u32;
+    trio.run(1).await;
+    trio.leader().await;
+    let member = trio.member(1).clone();
+    for first in (0..MANY).step_by(500) {
+        let opened = (first..first + 500).map(|number| {
+            let member = member.clone();
+            async move { member.open_database(&DatabaseName::new(&name(number)).unwrap()).await }
+        });
+        for database in join_all(opened).await {
+            database.unwrap();
+        }
+    }
+    let catalog = member.catalog();
+    assert_eq!((catalog.all().len(), catalog.changed().len()), (MANY, 0));
+
+    let client = trio.client();
+    let refused = client.database("one_more").execute("SELECT 1", vec![]).await.unwrap_err();
+    let why =
+        "there are 10000 databases, as many as limits.databases allows: raise it on every node";
+    assert!(refused.to_string().contains(why), "{refused}");
+
+    let used: Vec<_> = (0..USED).map(|at| client.database(&name(at * (MANY / USED)))).collect();
+    for database in &used {
+        database.execute("CREATE TABLE t(x)", vec![]).await.unwrap();
+    }
+    let looks = member.proposer_looks();
+    for _ in 0..5 {
+        for database in &used {
+            database.execute("INSERT INTO t VALUES(1)", vec![]).await.unwrap();
+        }
+    }
+    assert_eq!(member.proposer_looks() - looks, 5 * USED as u64, "one for each insert");
+    assert_eq!(catalog.changed().len(), USED);
+    member.checkpoint().await.unwrap();
+    assert_eq!(catalog.changed().len(), 0, "all is in the base files");
+
+    // All databases exist after a restart.
+    trio.stop(1).await;
+    trio.run(1).await;
+    until("all databases", || {
+        (trio.member(1).catalog().all().len() == MANY && trio.member(1).leading_term().is_ok())
+            .then_some(())
+    })
+    .await;
+    for database in &used {
+        let rows = database.query("SELECT count(*) FROM t", vec![]).await.unwrap().rows;
+        assert_eq!(rows, [[Value::Integer(5)]]);
+    }
+    trio.stop_all().await;
+}

@@ -1,0 +1,131 @@
+//! Checks the order of the node's modules, the places that some code is limited to, and forbidden
+//! words. Cargo checks the order of the crates.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// The node's modules. Each uses only modules before it.
+const ORDER: [&str; 6] = ["sqlite", "raft", "member", "server", "node", "cli"];
+
+/// Words that made comments, names and messages hard to understand.
+const FORBIDDEN: [&str; 10] = [
+    "mend", "anew", "whose", "farewell", "heir", "in vain", "for ever", "somebody", "nobody",
+    "whoever",
+];
+
+struct Source {
+    path: String,
+    /// Module of the node, or name of another crate.
+    place: String,
+    text: String,
+}
+
+fn find(dir: &Path, found: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(dir).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            find(&path, found);
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            found.push(path);
+        }
+    }
+}
+
+/// Reads all source files of the node and of the crates below it.
+fn sources() -> Vec<Source> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut found = Vec::new();
+    for dir in ["src", "crates"] {
+        find(&root.join(dir), &mut found);
+    }
+    let source = |path: PathBuf| {
+        let inside = path.strip_prefix(root).unwrap();
+        let place = inside.components().nth(1).unwrap().as_os_str().to_str().unwrap();
+        Source {
+            path: inside.display().to_string(),
+            place: place.trim_end_matches(".rs").to_owned(),
+            text: fs::read_to_string(&path).unwrap(),
+        }
+    };
+    found.into_iter().map(source).collect()
+}
+
+fn rank(module: &str) -> Option<usize> {
+    ORDER.iter().position(|known| *known == module)
+}
+
+#[test]
+fn a_module_uses_only_modules_before_it() {
+    let mut wrong = Vec::new();
+    for Source { path, place, text } in sources() {
+        let Some(own) = rank(&place).filter(|_| path.starts_with("src")) else { continue };
+        let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
+        for used in code.flat_map(|line| line.split("crate::").skip(1)) {
+            let name: String =
+                used.chars().take_while(|c| c.is_ascii_alphanumeric() || *c == '_').collect();
+            if rank(&name).is_some_and(|of| of > own) {
+                wrong.push(format!("{path}: {place} uses {name}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn some_code_has_one_place() {
+    let mut wrong = Vec::new();
+    for Source { path, place, text } in sources() {
+        let mut only = |code: &str, allowed: bool| {
+            if text.contains(code) && !allowed {
+                wrong.push(format!("{path}: {code}"));
+            }
+        };
+        only("unsafe {", place == "sqlite");
+        only("std::fs::File", place == "disk" || place == "cli");
+        only("Instant::now()", place != "store" && place != "sqlite");
+        only("tokio::", place != "store" && place != "sqlite" && !path.contains("/wire/"));
+        only("rusqlite::", place != "raft");
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn the_words_are_plain() {
+    let mut wrong = Vec::new();
+    for Source { path, text, .. } in sources() {
+        for (line, number) in text.lines().zip(1..) {
+            let words: String = line
+                .chars()
+                .map(|c| if c.is_alphanumeric() { c.to_ascii_lowercase() } else { ' ' })
+                .collect();
+            let words = format!(" {} ", words.split_whitespace().collect::<Vec<_>>().join(" "));
+            for word in FORBIDDEN.iter().filter(|word| words.contains(&format!(" {word} "))) {
+                wrong.push(format!("{path}:{number}: {word}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{} forbidden words:\n{}", wrong.len(), wrong.join("\n"));
+}
+
+/// A simulation must depend on its seed alone. So no code may depend on the runtime's random
+/// choices, or on an order that differs between processes.
+#[test]
+fn a_simulation_can_be_repeated() {
+    let mut wrong = Vec::new();
+    for Source { path, place, text } in sources() {
+        if place == "cli" || path.contains("/tests/") {
+            continue;
+        }
+        let lines: Vec<&str> = text.lines().map(str::trim).collect();
+        for pair in lines.windows(2) {
+            if pair[0].ends_with("select! {") && pair[1] != "biased;" {
+                wrong.push(format!("{path}: a select that is not biased"));
+            }
+        }
+        let ordered = ["raft", "member", "node"].contains(&place.as_str());
+        if ordered && (text.contains("HashMap<") || text.contains("HashSet<")) {
+            wrong.push(format!("{path}: a map or set without an order"));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}

@@ -1,0 +1,20 @@
+//! Nodes and their stores in one process, most of them on fake disks. Also checks the sources and
+//! the documents.
+
+#[path = "../common/mod.rs"]
+mod common;
+mod docs;
+mod fold_cuts;
+mod folds;
+mod in_memory;
+mod large_files;
+mod layering;
+mod once;
+mod power_cuts;
+mod random;
+mod refusals;
+mod rewind;
+mod semantics;
+mod statements;
+#[path = "../common/trio.rs"]
+mod trio;
