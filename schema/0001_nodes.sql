@@ -1,14 +1,5 @@
--- The nodes, what is configured for all of them, and what runs on each.
-
-CREATE TABLE config(
-    id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL,
-    key TEXT NOT NULL,
-    value TEXT,
-    UNIQUE(key)
-);
-
--- The address 0.0.0.0 means: not clustered. At most one row has it.
-CREATE TABLE nodes(
+-- The nodes and their levels. The address 0.0.0.0 means: not clustered. At most one row has it.
+CREATE TABLE quire_nodes(
     id INTEGER PRIMARY KEY,
     name TEXT NOT NULL,
     description TEXT DEFAULT '',
@@ -19,25 +10,4 @@ CREATE TABLE nodes(
     pending INTEGER NOT NULL DEFAULT 0,
     UNIQUE(name),
     UNIQUE(address)
-);
-
-CREATE TABLE operations(
-    id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL,
-    uuid TEXT NOT NULL,
-    node_id TEXT NOT NULL,
-    type TEXT NOT NULL,
-    UNIQUE(uuid),
-    FOREIGN KEY(node_id) REFERENCES nodes(id) ON DELETE CASCADE
-);
-
-CREATE TABLE tasks(
-    id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL,
-    uuid TEXT NOT NULL,
-    node_id TEXT NOT NULL,
-    query TEXT NOT NULL,
-    schedule INTEGER NOT NULL,
-    result TEXT NOT NULL,
-    status INTEGER NOT NULL,
-    UNIQUE(uuid),
-    FOREIGN KEY(node_id) REFERENCES nodes(id) ON DELETE CASCADE
 );

@@ -12,6 +12,7 @@
 
 pub mod chaos;
 pub mod check;
+pub mod drills;
 #[path = "../../tests/common/trio.rs"]
 #[allow(missing_docs)]
 pub mod memory;
@@ -60,6 +61,8 @@ pub struct Options {
     pub files_max: Option<u32>,
     /// Program to run instead of the tested one.
     pub program: Option<PathBuf>,
+    /// True when all nodes get the same list `--cluster`. Otherwise node 1 founds the cluster alone.
+    pub listed: bool,
 }
 
 impl Options {
@@ -67,7 +70,8 @@ impl Options {
     pub fn new(nodes: usize) -> Options {
         let (flags, environment) = (Vec::new(), Vec::new());
         let (relay, files_max, program) = (None, None, None);
-        let options = Options { nodes, flags, environment, relay, files_max, program };
+        let options =
+            Options { nodes, flags, environment, relay, files_max, program, listed: false };
         match nodes {
             0..=3 => options,
             more => options.set("roles.voters", &odd(more).to_string()),
@@ -220,10 +224,13 @@ impl Cluster {
 
     /// Starts node `id` on its existing data. Does nothing if the node runs.
     pub fn restart(&mut self, id: usize) -> Result<()> {
-        let others: Vec<String> =
-            self.nodes.iter().filter(|n| n.id != id).map(|n| n.address.clone()).collect();
-        let options = self.options.clone();
-        self.node_mut(id).spawn(&others, &options)
+        self.restart_as(id, id)
+    }
+
+    /// Starts the member `member` with the directory and the address of node `id`.
+    pub fn restart_as(&mut self, id: usize, member: usize) -> Result<()> {
+        let (all, options) = (self.addresses(), self.options.clone());
+        self.node_mut(id).spawn(member, all, &options)
     }
 
     /// Kills node `id` (SIGKILL) and waits for its end.
@@ -521,7 +528,7 @@ impl Node {
         self.dir.with_extension("log")
     }
 
-    fn spawn(&mut self, others: &[String], options: &Options) -> Result<()> {
+    fn spawn(&mut self, member: usize, mut all: Vec<String>, options: &Options) -> Result<()> {
         if let Some(child) = &mut self.child
             && child.try_wait()?.is_none()
         {
@@ -541,15 +548,18 @@ impl Node {
                 shell
             }
         };
-        command.args(["serve", "--parent-pipe", "--id", &self.id.to_string()]);
+        command.args(["serve", "--parent-pipe", "--id", &member.to_string()]);
         command.arg("--dir").arg(&self.dir).args(["--address", &self.address]);
         if let Some(listen) = &self.listen {
             command.args(["--listen", listen]);
         }
-        if self.founds {
+        if options.listed {
+            command.args(["--cluster", &all.join(",")]);
+        } else if self.founds {
             command.arg("--bootstrap");
         } else {
-            command.args(["--join", &others.join(",")]);
+            all.retain(|address| *address != self.address);
+            command.args(["--join", &all.join(",")]);
         }
         command.args(&options.flags).args(&self.flags).envs(options.environment.iter().cloned());
         // If this process is killed, the pipe closes and its nodes stop by themselves.
@@ -586,6 +596,18 @@ impl Node {
             std::thread::sleep(Duration::from_millis(5));
         }
     }
+}
+
+pub fn copy_dir(from: &Path, to: &Path) -> Result<()> {
+    std::fs::create_dir_all(to)?;
+    for entry in std::fs::read_dir(from)? {
+        let (path, name) = entry.map(|entry| (entry.path(), entry.file_name()))?;
+        match path.is_dir() {
+            true => copy_dir(&path, &to.join(name))?,
+            false => drop(std::fs::copy(&path, to.join(name))?),
+        }
+    }
+    Ok(())
 }
 
 fn duplicate(file: &File) -> Result<Stdio> {
@@ -682,10 +704,14 @@ fn find_program() -> Result<PathBuf> {
         let path = PathBuf::from(path);
         return if path.is_file() { Ok(path) } else { Err(anyhow!("QUIRE_BIN is {path:?}")) };
     }
-    // The test is TARGET/PROFILE/deps/NAME, and the program is TARGET/PROFILE/quire. Cargo builds
-    // the program only if needed.
+    // This is TARGET/PROFILE/deps/TEST or TARGET/PROFILE/cluster-tests. The program is
+    // TARGET/PROFILE/quire, and Cargo builds it only if needed.
     let test = std::env::current_exe()?;
-    let profile_dir = test.ancestors().nth(2).context("where the tests are")?;
+    let profile_dir = test
+        .ancestors()
+        .skip(1)
+        .find(|dir| !dir.ends_with("deps"))
+        .context("where the tests are")?;
     let profile = profile_dir.file_name().and_then(|name| name.to_str()).unwrap_or("debug");
     let target = profile_dir.parent().context("where the tests are")?;
     let profile = if profile == "debug" { "dev" } else { profile };

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use cluster_tests::drills::{self, Size};
 use cluster_tests::sim;
 use cluster_tests::soak::{Portion, Results, Rung, soak};
 use quire_base::planted::{self, Bug};
@@ -23,6 +24,13 @@ struct Program {
 enum Command {
     /// Runs one seed of the simulation. The same seed repeats a violation.
     Sim(Seed),
+    /// Runs one drill of docs/operations.md.
+    Drill {
+        name: String,
+        /// Uses little data, as in CI.
+        #[arg(long)]
+        small: bool,
+    },
     /// Runs a portion of a rung, and prints its counts.
     Portion {
         #[arg(long)]
@@ -77,6 +85,9 @@ struct Seed {
 fn main() -> ExitCode {
     let done = match Program::parse().command {
         Command::Sim(seed) => simulate(&seed),
+        Command::Drill { name, small } => {
+            drill(&name, if small { Size::Small } else { Size::Full })
+        }
         Command::Portion { rung, seed, count, bug } => portion(rung, seed, count, bug.as_deref()),
         Command::Soak { minutes, rung, results } => run_long(minutes, &rung, &results),
         Command::Totals { results } => totals(&results),
@@ -88,6 +99,10 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn drill(name: &str, size: Size) -> Result<()> {
+    tokio::runtime::Runtime::new()?.block_on(drills::run(name, size))
 }
 
 fn plant(bug: Option<&str>) -> Result<()> {

@@ -20,6 +20,7 @@ use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
 use crate::chaos::{Nemesis, Plan, Work, files, hostile, run};
+use crate::drills;
 use crate::sim::many::Many;
 use crate::storage::{cuts, damage, fails};
 
@@ -51,6 +52,8 @@ pub enum Rung {
     Hostile,
     /// R7: files of stopped nodes are cut, emptied, removed and changed.
     Files,
+    /// R7: the operator's drills, in full size.
+    Drills,
 }
 
 impl Rung {
@@ -69,6 +72,7 @@ impl Rung {
             Rung::Nemeses => (30, 10),
             Rung::Hostile => (60, 1),
             Rung::Files => (10, 2),
+            Rung::Drills => (1, 3),
         }
     }
 }
@@ -113,6 +117,10 @@ impl Portion {
             Rung::Files => {
                 let runtime = tokio::runtime::Runtime::new()?;
                 runtime.block_on(files::drills(seed, count)).map(owned)
+            }
+            Rung::Drills => {
+                let runtime = tokio::runtime::Runtime::new()?;
+                runtime.block_on(drills::portion(seed, count)).map(owned)
             }
             Rung::Hostile => {
                 let lasting = Duration::from_secs(count);

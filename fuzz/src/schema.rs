@@ -11,12 +11,12 @@ use super::Input;
 
 /// Tables of the engine and the gate, but without types, so that any value fits.
 const TABLES: &str = "CREATE TABLE kept(x);
-    CREATE TABLE schema(id INTEGER PRIMARY KEY, version, updated_at DEFAULT 0);
-    CREATE TABLE schema_modules(module, version, UNIQUE(module));
-    CREATE TABLE nodes(id INTEGER PRIMARY KEY, name, address, schema, api_extensions, heartbeat,
+    CREATE TABLE quire_schema(id INTEGER PRIMARY KEY, version, updated_at DEFAULT 0);
+    CREATE TABLE quire_schema_modules(module, version, UNIQUE(module));
+    CREATE TABLE quire_nodes(id INTEGER PRIMARY KEY, name, address, schema, api_extensions, heartbeat,
         pending);
-    CREATE TABLE node_levels(node_id INTEGER PRIMARY KEY, modules, extensions);
-    CREATE TABLE config(key, value);";
+    CREATE TABLE quire_node_levels(node_id INTEGER PRIMARY KEY, modules, extensions);
+    CREATE TABLE quire_config(key, value);";
 
 pub fn one(data: &[u8]) {
     let mut input = Input::new(data);
@@ -76,7 +76,7 @@ fn text(input: &mut Input<'_>) -> String {
             "/*",
             "COMMIT",
             " ROLLBACK /* TO */;",
-            "INSERT OR ROLLBACK INTO schema(id) VALUES(1), (1);",
+            "INSERT OR ROLLBACK INTO quire_schema(id) VALUES(1), (1);",
             "PRAGMA foreign_keys = 0;",
             "END TRANSACTION",
             "\u{85}COMMIT;",
@@ -168,7 +168,7 @@ fn name(input: &mut Input<'_>) -> String {
     }
 }
 
-/// A value for `node_levels`.
+/// A value for `quire_node_levels`.
 fn json(input: &mut Input<'_>) -> Value {
     let text = match input.below(8) {
         0 => return value(input),
@@ -184,10 +184,11 @@ fn json(input: &mut Input<'_>) -> Value {
 async fn fill(tx: &mut dyn Tx, input: &mut Input<'_>) {
     for _ in 0..input.below(12) {
         let (table, values) = match input.below(6) {
-            0 | 1 => ("schema(version)", vec![value(input)]),
-            2 => ("schema_modules(module, version)", vec![value(input), value(input)]),
+            0 | 1 => ("quire_schema(version)", vec![value(input)]),
+            2 => ("quire_schema_modules(module, version)", vec![value(input), value(input)]),
             3 => {
-                let columns = "nodes(name, address, schema, api_extensions, heartbeat, pending)";
+                let columns =
+                    "quire_nodes(name, address, schema, api_extensions, heartbeat, pending)";
                 let name = Value::from(name(input));
                 let (schema, api) = (number_of(input), number_of(input));
                 let mut values = vec![name, Value::from("a:1"), schema, api];
@@ -198,7 +199,7 @@ async fn fill(tx: &mut dyn Tx, input: &mut Input<'_>) {
             4 => {
                 let id = Value::Integer(i64::from(input.u8() % 4));
                 let extensions = if input.below(2) == 0 { Value::Null } else { json(input) };
-                ("node_levels", vec![id, json(input), extensions])
+                ("quire_node_levels", vec![id, json(input), extensions])
             }
             _ => {
                 let key = input
@@ -262,7 +263,6 @@ async fn check_nodes(tx: &mut dyn Tx) {
     let _ = nodes::by_name(tx, "n1").await;
     let _ = nodes::is_outdated(tx, "a:1").await;
     let _ = nodes::offline_threshold(tx).await;
-    let _ = nodes::services_offline_threshold(tx).await;
     let _ = nodes::nodes_count(tx).await;
     let _ = nodes::heartbeat(tx, "a:1", i64::MAX).await;
 }

@@ -3,16 +3,24 @@
 //! *Invariant*: an argument of one name means the same in every command.
 
 use std::path::PathBuf;
+use std::sync::Once;
+use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
 use crate::node::Config;
 use crate::node::config::{LogFormat, Override};
+use quire_client::{Client, DriverError, Options};
 
 use super::Failure;
 
 /// Default server of the client commands.
-pub const DEFAULT_SERVER: &str = "127.0.0.1:9001";
+const DEFAULT_SERVER: &str = "127.0.0.1:9001";
+
+/// Longest time for which a command searches for the leader without a message.
+const SILENCE_MAX: Duration = Duration::from_secs(2);
+
+const TIMEOUT_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
 
 /// The configuration stores whole numbers as `i64`.
 const ID_MAX: u64 = i64::MAX as u64;
@@ -113,6 +121,9 @@ pub struct NodeArgs {
     /// Database with this schema [default: main]
     #[arg(long, value_name = "NAME")]
     pub schema_database: Option<String>,
+    /// Number of updates that an existing database already contains [default: 0]
+    #[arg(long, value_name = "N")]
+    pub schema_baseline: Option<u32>,
     /// Action if another member has a later schema [default: exit]
     #[arg(long, value_name = "POLICY")]
     pub when_behind: Option<Policy>,
@@ -181,6 +192,9 @@ impl NodeArgs {
         if let Some(dir) = &self.schema {
             flags.push(Override::new("--schema", "schema.dir", dir.clone()));
         }
+        if let Some(updates) = self.schema_baseline {
+            flags.push(Override::new("--schema-baseline", "schema.baseline", i64::from(updates)));
+        }
         if let Some(name) = &self.schema_database {
             flags.push(Override::new("--schema-database", "schema.database", name.clone()));
         }
@@ -204,15 +218,56 @@ impl NodeArgs {
 
 #[derive(Clone, Debug, Args)]
 pub struct ServerArgs {
-    /// Addresses of one or more members
-    #[arg(
-        long,
-        value_name = "ADDRESSES",
-        env = "QUIRE_SERVER",
-        value_delimiter = ',',
-        default_value = DEFAULT_SERVER
-    )]
+    /// Addresses of members, separated by commas [default: this machine's node: $QUIRE_ADDRESS, or
+    /// its entry in $QUIRE_CLUSTER, or 127.0.0.1:9001]
+    #[arg(long, short, value_name = "ADDRESSES", env = "QUIRE_SERVER", value_delimiter = ',')]
     pub server: Vec<String>,
+}
+
+impl ServerArgs {
+    pub fn addresses(&self) -> Vec<String> {
+        if self.server.is_empty() {
+            return vec![this_machines_node()];
+        }
+        let given = self.server.iter().map(|server| server.trim().to_owned());
+        given.filter(|server| !server.is_empty()).collect()
+    }
+
+    /// Makes a client. If no leader is found soon, the user is told why the command waits.
+    pub fn client(&self, options: Options) -> Result<Client, DriverError> {
+        static WATCHED: Once = Once::new();
+        let limit = options.call_timeout;
+        let probe = Options { call_timeout: SILENCE_MAX / 2, ..Options::default() };
+        let probe = Client::new(self.addresses(), probe)?;
+        let explain = async move {
+            tokio::time::sleep(SILENCE_MAX / 2).await;
+            if let Err(error @ DriverError::NoLeader { .. }) = probe.ping().await {
+                eprintln!("waiting for up to {}: {error}", humantime::format_duration(limit));
+            }
+        };
+        if limit > 2 * SILENCE_MAX {
+            WATCHED.call_once(|| drop(tokio::spawn(explain)));
+        }
+        Client::new(self.addresses(), options)
+    }
+}
+
+fn this_machines_node() -> String {
+    let listed = || {
+        let cluster = std::env::var("QUIRE_CLUSTER").ok()?;
+        let cluster: Vec<String> = cluster.split(',').map(|of| of.trim().to_owned()).collect();
+        crate::node::on_this_machine(&cluster).into_iter().next()
+    };
+    let address = std::env::var("QUIRE_ADDRESS").ok().or_else(listed);
+    address.unwrap_or_else(|| DEFAULT_SERVER.to_owned())
+}
+
+/// Reads a time limit such as `30s` or `2m`. A bare number means seconds.
+pub fn parse_timeout(text: &str) -> Result<Duration, String> {
+    let seconds = text.parse().map(Duration::from_secs);
+    let limit = seconds.or_else(|_| humantime::parse_duration(text)).ok();
+    let limit = limit.filter(|limit| !limit.is_zero() && *limit <= TIMEOUT_MAX);
+    limit.ok_or_else(|| "write a time above 0 and up to a year, such as 30s or 2m".to_owned())
 }
 
 #[cfg(test)]

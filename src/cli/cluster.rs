@@ -16,7 +16,7 @@ use quire_client::wire::code;
 use quire_client::wire::response::UNKNOWN;
 use quire_client::{self, Client, DriverError, Options};
 
-use super::args::{LogArgs, ServerArgs};
+use super::args::{LogArgs, ServerArgs, parse_timeout};
 use super::{Failure, logging, recover, runtime, say, schema};
 
 /// Time limit of a member's description in a list.
@@ -83,9 +83,9 @@ pub struct Asked {
     /// Print JSON, one object on a line
     #[arg(long)]
     json: bool,
-    /// Time limit in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 60)]
-    timeout: u64,
+    /// Time limit
+    #[arg(long, value_name = "TIME", value_parser = parse_timeout, default_value = "60s")]
+    timeout: Duration,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -187,13 +187,13 @@ async fn perform(command: &ClusterCommand) -> Result<()> {
 
 impl Asked {
     fn client(&self) -> Result<Client> {
-        let options = Options { call_timeout: self.timeout(), ..Options::default() };
-        Ok(Client::new(self.server.server.iter().cloned(), options)?)
+        let options = Options { call_timeout: self.timeout, ..Options::default() };
+        Ok(self.server.client(options)?)
     }
 
     /// Asks for a change, and repeats that while another change is in progress.
     async fn change(&self, ask: impl AsyncFn(&Client) -> Result<(), DriverError>) -> Result<()> {
-        let (client, deadline) = (self.client()?, Instant::now() + self.timeout());
+        let (client, deadline) = (self.client()?, Instant::now() + self.timeout);
         loop {
             match ask(&client).await {
                 Err(DriverError::Sqlite { code: code::BUSY, .. }) if Instant::now() < deadline => {
@@ -206,7 +206,7 @@ impl Asked {
 
     /// Waits for a member without a vote, other than `old`. Tells the user how to start one.
     async fn wait_for_spare(&self, client: &Client, old: u64) -> Result<()> {
-        let (deadline, mut said) = (Instant::now() + self.timeout(), false);
+        let (deadline, mut said) = (Instant::now() + self.timeout, false);
         loop {
             let members = client.cluster().await?;
             let voter = quire_client::Role::Voter.code();
@@ -226,10 +226,6 @@ impl Asked {
         }
     }
 
-    fn timeout(&self) -> Duration {
-        Duration::from_secs(self.timeout.max(1))
-    }
-
     /// Lists all members, with the descriptions of those that answer in time.
     async fn list(&self) -> Result<Vec<Line>> {
         let client = self.client()?;
@@ -238,10 +234,8 @@ impl Asked {
         let one = async |member: &quire_client::NodeInfo| {
             let mut line = Line::new(member);
             line.leader = member.id == leader;
-            let described = async { client.at(&member.address.to_string())?.describe().await };
-            if let Ok(Ok(described)) = tokio::time::timeout(DESCRIBE_MAX, described).await {
-                line.describe(described);
-            }
+            // The line itself shows a member that does not answer.
+            let _ = tokio::time::timeout(DESCRIBE_MAX, line.ask_member(&client)).await;
             line
         };
         let (mut lines, gate, status) = futures::future::join3(
@@ -321,6 +315,9 @@ struct Line {
     /// Its status at the schema gate, if the cluster has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<String>,
+    /// Reason why the member is not healthy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    trouble: Option<String>,
 }
 
 impl Line {
@@ -336,7 +333,15 @@ impl Line {
             behind: None,
             room_bytes: None,
             status: None,
+            trouble: None,
         }
+    }
+
+    async fn ask_member(&mut self, client: &Client) -> Result<(), DriverError> {
+        let member = client.at(&self.address)?;
+        self.describe(member.describe().await?);
+        self.trouble = Some(member.status().await?.wrong.to_string()).filter(|why| !why.is_empty());
+        Ok(())
     }
 
     fn describe(&mut self, described: quire_client::Description) {
@@ -377,9 +382,13 @@ fn table(lines: &[Line]) -> String {
         }
         table.add_row(row);
     }
+    let mut text = table.to_string();
+    for line in lines {
+        text.extend(line.trouble.as_ref().map(|why| format!("\nMember {}: {why}.", line.id)));
+    }
     match lines.iter().filter(|line| line.role == quire_client::Role::Voter.to_string()).count() {
-        0 => table.to_string(),
-        voters => format!("{table}\n{}", on_disks(voters / 2 + 1)),
+        0 => text,
+        voters => format!("{text}\n{}", on_disks(voters / 2 + 1)),
     }
 }
 
@@ -407,6 +416,7 @@ mod tests {
             behind: None,
             room_bytes: None,
             status: None,
+            trouble: None,
         };
         let text = table(&[line]);
         assert!(text.contains("stand-by") && text.contains("does not answer"), "{text}");

@@ -15,7 +15,7 @@ use serde::Serialize;
 use quire_client::wire::response::DIGEST_HEALTHY;
 use quire_client::{Client, Digest, Options};
 
-use super::args::{LogArgs, ServerArgs};
+use super::args::{LogArgs, ServerArgs, parse_timeout};
 use super::{Failure, logging, runtime, say};
 
 /// Time limit for reading every page of a database.
@@ -36,9 +36,9 @@ pub struct DigestArgs {
     /// Print a JSON object for each member, one on a line
     #[arg(long)]
     json: bool,
-    /// Time limit for answers and for reaching the leader's version, in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 30)]
-    timeout: u64,
+    /// Time limit for answers and for reaching the leader's version
+    #[arg(long, value_name = "TIME", value_parser = parse_timeout, default_value = "30s")]
+    timeout: Duration,
 }
 
 pub fn run(args: &DigestArgs, log: &LogArgs) -> Result<(), Failure> {
@@ -137,10 +137,10 @@ enum Verdict {
 }
 
 async fn compare(args: &DigestArgs) -> Result<(Vec<Answer>, Verdict)> {
-    let deadline = Instant::now() + Duration::from_secs(args.timeout);
-    let call_timeout = Duration::from_secs(args.timeout.max(1));
+    let deadline = Instant::now() + args.timeout;
+    let call_timeout = args.timeout;
     let options = Options { call_timeout, ..Options::default() };
-    let client = Client::new(args.server.server.iter().cloned(), options.clone())?;
+    let client = args.server.client(options.clone())?;
     let leader = client.leader().await.context("no leader")?;
     let members: Vec<(u64, String)> =
         client.cluster().await?.iter().map(|n| (n.id, n.address.to_string())).collect();
@@ -150,7 +150,7 @@ async fn compare(args: &DigestArgs) -> Result<(Vec<Answer>, Verdict)> {
     let target = answers.iter().find(|a| a.leads).map_or(0, |a| a.digest.version);
     while answers.iter().any(|a| a.digest.version < target) {
         if Instant::now() > deadline {
-            return Ok((answers.clone(), behind(&answers, target, args.timeout)));
+            return Ok((answers.clone(), behind(&answers, target, args.timeout.as_secs())));
         }
         tokio::time::sleep(PAUSE).await;
         answers = ask(&client, &members, leader.id, &args.database, false).await?;
@@ -161,12 +161,12 @@ async fn compare(args: &DigestArgs) -> Result<(Vec<Answer>, Verdict)> {
         // With --deep each member compares its pages with its own digest, at any version. The
         // digests are compared below, where the members reach the same version sooner.
         let options = Options { call_timeout: DEEP_MAX, ..options };
-        let deep = Client::new(args.server.server.iter().cloned(), options)?;
+        let deep = args.server.client(options)?;
         answers = ask(&deep, &members, leader.id, &args.database, true).await?;
         if let Some(verdict) = history.judge(&answers) {
             return Ok((answers, verdict));
         }
-        deadline = Instant::now() + Duration::from_secs(args.timeout);
+        deadline = Instant::now() + args.timeout;
     }
     loop {
         answers = ask(&client, &members, leader.id, &args.database, false).await?;
@@ -176,7 +176,7 @@ async fn compare(args: &DigestArgs) -> Result<(Vec<Answer>, Verdict)> {
                 let why = format!(
                     "the copies could not be compared: because of ongoing writes, the members were \
                      never at one version within {} s; try again when there are fewer writes",
-                    args.timeout
+                    args.timeout.as_secs()
                 );
                 return Ok((answers, Verdict::Bad(why)));
             }

@@ -9,7 +9,7 @@ use clap::Args;
 use tokio::fs::{self, File, OpenOptions};
 use tokio::io::AsyncWriteExt;
 
-use quire_client::{Client, Dump, Options};
+use quire_client::{Dump, Options};
 
 use super::args::{LogArgs, ServerArgs};
 use super::{Failure, logging, runtime, say};
@@ -45,7 +45,7 @@ fn exists(file: &Path) -> Failure {
 
 async fn dump(args: &DumpArgs) -> Result<u64, Failure> {
     let usage = |error: quire_client::DriverError| Failure::Usage(error.to_string());
-    let mut client = Client::new(args.server.server.clone(), Options::default()).map_err(usage)?;
+    let mut client = args.server.client(Options::default()).map_err(usage)?;
     if let Some(address) = &args.at {
         client = client.at(address).map_err(usage)?;
     }

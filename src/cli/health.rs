@@ -7,41 +7,24 @@ use std::time::Duration;
 use anyhow::bail;
 use clap::Args;
 
-use super::args::{DEFAULT_SERVER, LogArgs};
+use super::args::{LogArgs, ServerArgs, parse_timeout};
 use super::{Failure, ask, logging, runtime, say};
 
 #[derive(Clone, Debug, Args)]
 pub struct HealthArgs {
-    /// Addresses of the nodes to ask [default: this machine's node: $QUIRE_ADDRESS, or its entry in
-    /// $QUIRE_CLUSTER, or 127.0.0.1:9001]
-    #[arg(long, value_name = "ADDRESSES", env = "QUIRE_SERVER", value_delimiter = ',')]
-    server: Vec<String>,
+    #[command(flatten)]
+    server: ServerArgs,
     /// Check only that the process answers, even without a leader (for liveness probes)
     #[arg(long)]
     live: bool,
-    /// Time limit for each node's answer, in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 3)]
-    timeout: u64,
+    /// Time limit for each node's answer
+    #[arg(long, value_name = "TIME", value_parser = parse_timeout, default_value = "3s")]
+    timeout: Duration,
 }
 
 pub fn run(args: &HealthArgs, log: &LogArgs) -> Result<(), Failure> {
     logging::start_client(log)?;
-    let within = Duration::from_secs(args.timeout);
-    let addresses = match args.server.is_empty() {
-        true => vec![this_machines_node()],
-        false => args.server.clone(),
-    };
-    Ok(runtime()?.block_on(check(&addresses, args.live, within))?)
-}
-
-fn this_machines_node() -> String {
-    let listed = || {
-        let cluster = std::env::var("QUIRE_CLUSTER").ok()?;
-        let cluster: Vec<String> = cluster.split(',').map(|of| of.trim().to_owned()).collect();
-        crate::node::on_this_machine(&cluster).into_iter().next()
-    };
-    let address = std::env::var("QUIRE_ADDRESS").ok().or_else(listed);
-    address.unwrap_or_else(|| DEFAULT_SERVER.to_owned())
+    Ok(runtime()?.block_on(check(&args.server.addresses(), args.live, args.timeout))?)
 }
 
 async fn check(addresses: &[String], live: bool, within: Duration) -> anyhow::Result<()> {

@@ -20,13 +20,13 @@ use serde::Serialize;
 
 use crate::node::NodeError;
 use crate::node::offline::Offline;
-use crate::raft::connection::Dialer;
-use crate::server::listen::AnyDialer;
 use quire_base::address::for_members;
 use quire_base::{Env, NodeId};
 
-use super::args::LogArgs;
+use super::args::{LogArgs, parse_timeout};
 use super::{Failure, logging, runtime, say};
+use crate::raft::connection::NodeDial;
+use quire_client::Dial;
 
 #[derive(Clone, Debug, Args)]
 pub struct RecoverArgs {
@@ -39,9 +39,9 @@ pub struct RecoverArgs {
     /// Print a JSON object for each directory, and one for what was done, one on a line
     #[arg(long)]
     json: bool,
-    /// Time limit for connecting to a member, in seconds; after it the member counts as lost
-    #[arg(long, value_name = "SECONDS", default_value_t = 2)]
-    timeout: u64,
+    /// Time limit for connecting to a member; after it the member counts as lost
+    #[arg(long, value_name = "TIME", value_parser = parse_timeout, default_value = "2s")]
+    timeout: Duration,
 }
 
 #[derive(Serialize)]
@@ -83,7 +83,7 @@ pub fn run(args: &RecoverArgs, log: &LogArgs) -> Result<(), Failure> {
         return Err(Failure::Usage("the directories are of different clusters".to_owned()));
     }
     let (dir, chosen) = found.swap_remove(newest);
-    let within = Duration::from_secs(args.timeout);
+    let within = args.timeout;
     let alive = runtime()?.block_on(alive(&chosen, within));
     check_lost(&chosen, &alive)?;
     agree(args, &dir, &chosen)?;
@@ -158,8 +158,7 @@ fn show(found: &[(String, Offline)], newest: usize, json: bool) -> anyhow::Resul
 /// Returns the members that accept a connection at their address.
 async fn alive(chosen: &Offline, within: Duration) -> BTreeSet<NodeId> {
     let asked = chosen.members.addresses.iter().map(|(id, address)| async move {
-        let dialed =
-            tokio::time::timeout(within, AnyDialer.dial(for_members(address).to_owned())).await;
+        let dialed = tokio::time::timeout(within, NodeDial.dial(for_members(address))).await;
         matches!(dialed, Ok(Ok(_))).then_some(*id)
     });
     futures::future::join_all(asked).await.into_iter().flatten().collect()

@@ -12,14 +12,17 @@ use comfy_table::{Table, presets};
 use serde::Serialize;
 
 use crate::node::{EXTENSIONS, MODULE, read_extensions};
-use quire_client::{Client, Options, SchemaStatus};
-use quire_schema::{self, Local, Module, Replicated, Schema, standard_module};
+use quire_client::{Client, Options, SchemaNode, SchemaStatus};
+use quire_schema::{self, Local, Module, NodeStatus, Replicated, Schema, standard_module};
 
 use super::args::{LogArgs, ServerArgs};
 use super::{Failure, logging, runtime, say};
 
 /// Time limit of a member's answer about its gate.
 const ASK_MAX: Duration = Duration::from_secs(2);
+
+/// Time limit of the search for a migrating node, which also asks nodes that are down.
+const ASK_MIGRATING_MAX: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum SchemaCommand {
@@ -83,7 +86,7 @@ async fn perform(command: &SchemaCommand) -> Result<()> {
 }
 
 fn client(server: &ServerArgs) -> Result<Client> {
-    Ok(Client::new(server.server.iter().cloned(), Options::default())?)
+    Ok(server.client(Options::default())?)
 }
 
 /// The text has its own line end.
@@ -182,7 +185,7 @@ async fn status(client: &Client, json: bool) -> Result<()> {
 /// Asks the leader for the state of the gate, else any member. `None`: no member has a gate.
 pub(super) async fn ask(client: &Client) -> Result<Option<SchemaStatus>> {
     if let Ok(status) = client.schema().await {
-        return Ok(Some(status));
+        return Ok(Some(ask_migrating(client, &status).await.unwrap_or(status)));
     }
     let members = client.cluster().await?;
     let asked = members.iter().map(async |member| {
@@ -190,6 +193,20 @@ pub(super) async fn ask(client: &Client) -> Result<Option<SchemaStatus>> {
         tokio::time::timeout(ASK_MAX, told).await.ok()?.ok()
     });
     Ok(futures::future::join_all(asked).await.into_iter().flatten().next())
+}
+
+/// Returns the report of the node that migrates, if there is one. Other nodes see its level and new
+/// heartbeats only after its commit.
+async fn ask_migrating(client: &Client, known: &SchemaStatus) -> Option<SchemaStatus> {
+    let has = |node: &SchemaNode, status: NodeStatus| node.status.to_string() == status.to_string();
+    let asked =
+        known.nodes.iter().filter(|node| !has(node, NodeStatus::Online)).map(async |node| {
+            let told = async { client.at(&node.address.to_string())?.schema().await };
+            tokio::time::timeout(ASK_MIGRATING_MAX, told).await.ok()?.ok()
+        });
+    let migrates = |node: &SchemaNode| has(node, NodeStatus::Migrating(Duration::ZERO));
+    let reports = futures::future::join_all(asked).await;
+    reports.into_iter().flatten().find(|report| report.nodes.iter().any(migrates))
 }
 
 fn table(lines: &[Line]) -> String {

@@ -88,7 +88,9 @@ pub fn run(args: &SessionsArgs, log: &LogArgs) -> Result<(), Failure> {
     let work = async {
         match &args.command {
             None => list(args).await,
-            Some(SessionsCommand::End { server, session }) => end(&server.server, *session).await,
+            Some(SessionsCommand::End { server, session }) => {
+                end(&server.addresses(), *session).await
+            }
         }
     };
     Ok(runtime()?.block_on(work)?)
@@ -118,7 +120,7 @@ fn client(address: &str, within: Duration) -> Result<Client, DriverError> {
 }
 
 async fn list(args: &SessionsArgs) -> Result<()> {
-    let mut members = members(&args.server.server).await?;
+    let mut members = members(&args.server.addresses()).await?;
     if let Some(node) = &args.node {
         members.retain(|member| member.address == *node || member.id.to_string() == *node);
         if members.is_empty() {

@@ -7,6 +7,7 @@
 //! *Invariant*: results go to standard output, everything else to standard error.
 
 mod editor;
+mod pager;
 mod script;
 #[cfg(test)]
 mod tests;
@@ -18,10 +19,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
+use indicatif::{ProgressBar, ProgressStyle};
 use reedline::Signal;
 
+use super::args::{ServerArgs, parse_timeout};
 use super::table::{Mode, Output};
 use editor::{Names, ShellPrompt};
+use pager::Pager;
 use quire_client::params;
 use quire_client::sql::{self, Piece};
 use quire_client::{Client, DriverError, Options, ReadLevel, Session, Value};
@@ -29,15 +33,8 @@ use script::{Script, Step};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct SqlArgs {
-    /// Members of the cluster, separated by commas: host:port, a Unix socket's path or @name
-    #[arg(
-        long,
-        short,
-        env = "QUIRE_SERVER",
-        value_delimiter = ',',
-        default_value = "127.0.0.1:9001"
-    )]
-    pub server: Vec<String>,
+    #[command(flatten)]
+    pub server: ServerArgs,
 
     /// Output format
     #[arg(long, value_enum, default_value_t)]
@@ -48,7 +45,7 @@ pub struct SqlArgs {
     pub read: ReadLevel,
 
     /// Time limit of a statement
-    #[arg(long, value_parser = humantime::parse_duration, default_value = "30s")]
+    #[arg(long, value_name = "TIME", value_parser = parse_timeout, default_value = "30s")]
     pub timeout: Duration,
 
     /// Run the statements of this file (- for standard input)
@@ -92,15 +89,15 @@ struct Shell<W> {
 }
 
 pub async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
-    let mut shell = connect(&args, io::BufWriter::new(io::stdout()))?;
     let text = match (&args.sql, &args.file) {
         (Some(sql), _) => sql.clone(),
         (None, Some(file)) => read(file)?,
         (None, None) if io::stdin().is_terminal() => {
-            return interactive(&args.database, shell).await;
+            return interactive(&args.database, connect(&args, Pager::default())?).await;
         }
         (None, None) => read(Path::new("-"))?,
     };
+    let mut shell = connect(&args, io::BufWriter::new(io::stdout()))?;
     let result = shell.script(&text).await;
     let flushed = shell.output.flush().map_err(Stop::from);
     match result.and(flushed) {
@@ -116,14 +113,23 @@ pub async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
 fn connect<W: Write>(args: &SqlArgs, out: W) -> anyhow::Result<Shell<W>> {
     // Temporary tables and pragmas belong to a connection. With only one, all statements see them.
     let options = Options { connections_max: 1, call_timeout: args.timeout, ..Options::default() };
-    let servers = args.server.iter().map(|server| server.trim()).filter(|s| !s.is_empty());
-    let mut client = Client::new(servers, options)?;
-    if let (ReadLevel::Local, Some(first)) = (args.read, args.server.first()) {
-        client = client.at(first.trim())?;
-    }
+    let client = match (args.read, args.server.addresses().first()) {
+        (ReadLevel::Local, Some(first)) => Client::new([first], options)?.at(first)?,
+        _ => args.server.client(options)?,
+    };
     let database = client.database(&args.database).read_level(args.read);
     let output = Output::new(out, args.mode);
     Ok(Shell { session: database.session(), output, timer: false, depth: 0 })
+}
+
+/// Returns a bar on the terminal for a long script. It disappears when it is dropped.
+fn progress_bar(script: &str) -> ProgressBar {
+    match ProgressStyle::with_template("{wide_bar} {bytes} of {total_bytes}, {eta} left") {
+        Ok(style) if script.len() > 4 * script::BATCH_BYTES => {
+            ProgressBar::new(script.len() as u64).with_style(style)
+        }
+        _ => ProgressBar::hidden(),
+    }
 }
 
 fn read(file: &Path) -> anyhow::Result<String> {
@@ -138,12 +144,16 @@ fn read(file: &Path) -> anyhow::Result<String> {
 impl<W: Write> Shell<W> {
     async fn script(&mut self, text: &str) -> Result<(), Stop> {
         let mut steps = Script::new(text);
+        let progress = progress_bar(text);
         for step in steps.by_ref() {
             let began = Instant::now();
             match step {
                 Step::Dot { text, line } => Box::pin(self.dot(text, line)).await?,
                 Step::Statement(piece) => self.statement(piece).await?,
-                Step::Batch(batch) => self.batch(&batch).await?,
+                Step::Batch(batch) => {
+                    progress.set_position(batch.first().map_or(0, |piece| piece.start as u64));
+                    self.batch(&batch).await?;
+                }
             }
             if self.timer {
                 self.output.line(&format!("Run time: {:.3} s", began.elapsed().as_secs_f64()))?;
@@ -268,6 +278,24 @@ impl<W: Write> Shell<W> {
         Ok(())
     }
 
+    /// Returns true when the connection has temporary tables; `None` if that cannot be asked now.
+    async fn has_temporary_tables(&mut self) -> Option<bool> {
+        if self.session.in_transaction() {
+            return None;
+        }
+        let rows = self.session.query("SELECT 1 FROM temp.sqlite_schema LIMIT 1", ()).await;
+        Some(!rows.ok()?.rows.is_empty())
+    }
+
+    /// Returns the prompt's mark: `*` in a transaction, `!` if it was lost and needs a ROLLBACK.
+    fn mark(&self) -> &'static str {
+        match self.session.in_transaction() {
+            true if self.session.is_lost() => "!",
+            true => "*",
+            false => "",
+        }
+    }
+
     /// Reads the names for completion. An error changes nothing.
     async fn learn(&mut self, names: &Names) {
         if self.session.in_transaction() {
@@ -304,16 +332,17 @@ const HELP: &str = "\
 .read FILE                  run the statements of a file
 .timer on|off               show how long statements take
 .quit                       leave (also Ctrl-D)
-Everything else is SQL and ends with a semicolon.";
+Everything else is SQL and ends with a semicolon. Long results go to $PAGER (default: less).
+The prompt has * in a transaction, and ! if the transaction was lost: then enter ROLLBACK.";
 
 async fn interactive<W: Write>(database: &str, mut shell: Shell<W>) -> anyhow::Result<ExitCode> {
     let names = Names::default();
     let mut editor = editor::editor(Arc::clone(&names));
     eprintln!("quire {}: .help for commands, Ctrl-D to leave", env!("CARGO_PKG_VERSION"));
     shell.learn(&names).await;
+    let (mut names_temporary, mut had_temporary) = (false, false);
     loop {
-        let mark = if shell.session.in_transaction() { "*" } else { "" };
-        let prompt = ShellPrompt { text: format!("{database}{mark}") };
+        let prompt = ShellPrompt { text: format!("{database}{}", shell.mark()) };
         let line = tokio::task::spawn_blocking(move || {
             let signal = editor.read_line(&prompt);
             (editor, signal)
@@ -338,6 +367,7 @@ async fn interactive<W: Write>(database: &str, mut shell: Shell<W>) -> anyhow::R
                 shell.output.flush()?;
                 eprintln!("Error: {message}");
             }
+            Some(Err(Stop::Io(error))) if error.kind() == pager::CLOSED => {}
             Some(Err(Stop::Io(error))) => return Err(error).context("cannot write the results"),
             None => {
                 // The connection has an unread answer. Closing it also ends an open transaction.
@@ -350,7 +380,16 @@ async fn interactive<W: Write>(database: &str, mut shell: Shell<W>) -> anyhow::R
             }
         }
         shell.output.flush()?;
-        if changes_schema(&text) {
+        names_temporary |= mentions(&text, &["temp"]);
+        had_temporary &= !mentions(&text, &["drop"]);
+        if names_temporary
+            && let Some(has) = shell.has_temporary_tables().await
+            && std::mem::replace(&mut had_temporary, has)
+            && !has
+        {
+            eprintln!("The connection was replaced: its temporary tables and settings are gone");
+        }
+        if mentions(&text, &["create", "drop", "alter"]) {
             shell.learn(&names).await;
         }
     }
@@ -358,6 +397,6 @@ async fn interactive<W: Write>(database: &str, mut shell: Shell<W>) -> anyhow::R
     Ok(ExitCode::SUCCESS)
 }
 
-fn changes_schema(text: &str) -> bool {
-    ["create", "drop", "alter"].iter().any(|word| text.to_lowercase().contains(word))
+fn mentions(text: &str, words: &[&str]) -> bool {
+    words.iter().any(|word| text.to_lowercase().contains(word))
 }

@@ -33,6 +33,33 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// Interval between questions to the members, and the time limit of an answer.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
+/// Age of a follower's copy at which the follower is not healthy.
+const BEHIND_MAX: Duration = Duration::from_secs(5);
+
+/// Age of this node's copy. A number of missing entries would say little: they differ in size.
+#[derive(Debug, Default)]
+struct CopyAge {
+    /// Index that was committed at that time, and is not applied here yet.
+    awaited: Option<(u64, Instant)>,
+    /// Latest time of which this node has applied all that was committed.
+    level_at: Option<Instant>,
+}
+
+impl CopyAge {
+    /// Notes the present indices. Returns true when the copy is too old, or was never level.
+    fn is_too_old(&mut self, applied: u64, committed: u64, now: Instant) -> bool {
+        if applied >= committed {
+            *self = CopyAge { awaited: None, level_at: Some(now) };
+            return false;
+        }
+        if let Some((_, at)) = self.awaited.take_if(|(index, _)| *index <= applied) {
+            self.level_at = Some(at);
+        }
+        self.awaited.get_or_insert((committed, now));
+        self.level_at.is_none_or(|at| now - at > BEHIND_MAX)
+    }
+}
+
 #[derive(Clone, Debug)]
 struct Contact {
     answered: Option<Instant>,
@@ -45,13 +72,14 @@ pub(super) struct Diagnosis {
     /// Last leader that this node heard, and when.
     heard: Mutex<Option<(NodeId, Instant)>>,
     contacts: Mutex<BTreeMap<NodeId, Contact>>,
+    copy_age: Mutex<CopyAge>,
     began: Instant,
 }
 
 impl Default for Diagnosis {
     fn default() -> Diagnosis {
         let (heard, contacts) = (Mutex::default(), Mutex::default());
-        Diagnosis { heard, contacts, began: Instant::now() }
+        Diagnosis { heard, contacts, copy_age: Mutex::default(), began: Instant::now() }
     }
 }
 
@@ -133,6 +161,35 @@ impl Member {
                 self.refusal_reason().map(|why| format!("it accepts no clients yet: {why}"))
             })
             .or_else(|| self.what_is_damaged())
+            .or_else(|| self.what_is_full())
+            .or_else(|| self.what_is_missing())
+    }
+
+    fn what_is_full(&self) -> Option<String> {
+        if self.catalog.room().is_short() {
+            return Some("its disk is full up to the reserve: free some space".to_owned());
+        }
+        self.check_room().err().map(|why| format!("it refuses writes: {why}"))
+    }
+
+    fn what_is_missing(&self) -> Option<String> {
+        if let Some(progress) = self.catalog.incoming_progress() {
+            let (pages, total) = (progress.pages, progress.pages_total);
+            return Some(format!(
+                "its copy is behind: it receives a snapshot, and has {pages} of {total} pages"
+            ));
+        }
+        let entries = self.entries_behind()?;
+        Some(format!("its copy is behind: it lacks {entries} log entries, and catches up"))
+    }
+
+    /// Returns the number of committed entries that this node lacks, if its copy is too old.
+    fn entries_behind(&self) -> Option<u64> {
+        let (applied, committed) =
+            (self.core.applied_index().unwrap_or(0), self.core.committed_index()?);
+        let is_too_old =
+            self.diagnosis.copy_age.lock().is_too_old(applied, committed, Instant::now());
+        is_too_old.then(|| committed - applied)
     }
 
     fn what_is_damaged(&self) -> Option<String> {
@@ -231,6 +288,8 @@ pub(super) fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
         let mut logged: Option<String> = None;
         loop {
             look.tick().await;
+            // Keeps the copy's age up to date.
+            member.entries_behind();
             let view = member.core.view();
             if !member.is_leaderless(&view) || !member.speaks() {
                 if logged.take().is_some() {
@@ -277,5 +336,19 @@ mod tests {
         for (error, expected) in cases {
             assert_eq!(trouble(error).as_deref(), expected);
         }
+    }
+
+    /// Past bug: a follower that lacked gigabytes said that it was healthy.
+    #[test]
+    fn a_copy_is_judged_by_its_age() {
+        let (mut age, start) = (CopyAge::default(), Instant::now());
+        let mut is_too_old = |applied, committed, seconds| {
+            age.is_too_old(applied, committed, start + Duration::from_secs(seconds))
+        };
+        assert!(is_too_old(10, 1000, 0), "it has just started");
+        assert!(is_too_old(1000, 3000, 20), "it has what was committed 20 s ago");
+        assert!(!is_too_old(3000, 9000, 21), "under load it always lacks some entries");
+        assert!(is_too_old(3000, 9000, 30));
+        assert!(!is_too_old(9000, 9000, 90));
     }
 }

@@ -111,7 +111,7 @@ impl Member {
     }
 
     /// Returns the page with the given hash, or nothing. Other pages of this copy may be damaged.
-    async fn piece(&self, mut reader: Reader<'_>) -> Result<Bytes, Refusal> {
+    async fn piece(&self, mut reader: Reader<&[u8]>) -> Result<Bytes, Refusal> {
         let database = reader.u64().map_err(Refusal::new)?;
         let (page, hash) =
             (reader.u32().map_err(Refusal::new)?, reader.u128().map_err(Refusal::new)?);

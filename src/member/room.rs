@@ -146,8 +146,12 @@ impl Member {
     /// Returns an error while writes are refused because disks are full.
     pub(super) fn check_room(&self) -> Result<(), Failure> {
         if self.short_of_room.load(Ordering::Relaxed) {
-            let message = "database or disk is full";
-            return Err(Failure::Sql(SqlError::new(ffi::SQLITE_FULL, message)));
+            let mut full = self.others_with(|room_bytes| room_bytes == 0);
+            full.extend(self.catalog.room().is_short().then_some(self.id));
+            full.sort_unstable();
+            let message =
+                format!("database or disk is full: free some space on the nodes {full:?}");
+            return Err(Failure::Sql(SqlError::new(ffi::SQLITE_FULL, &message)));
         }
         Ok(())
     }

@@ -8,7 +8,7 @@
 //! when its debts are settled. If a version was dropped, an error replaces the answer.
 //!
 //! A large result is read slice by slice. [`Session::query`] returns [`Answer::More`] when the sink
-//! is full, and [`Session::go_on`] reads the next slice. Between them the query holds no thread.
+//! is full, and [`Session::next_rows`] reads the next slice. Between them the query holds no thread.
 //!
 //! *Invariant*: no answer leaves before its debts are settled. After every statement, also a failed
 //! one, slot and connection follow SQLite's own autocommit flag. The holder of the write slot also
@@ -174,6 +174,10 @@ impl Session {
 
     pub fn in_transaction(&self) -> bool {
         self.own.as_ref().is_some_and(|own| !own.borrowed.connection.is_autocommit())
+    }
+
+    pub fn holds_write_slot(&self) -> bool {
+        self.own.as_ref().is_some_and(|own| own.slot.is_some())
     }
 
     /// True if `sql` can be repeated when it was not executed: one statement, no transaction.

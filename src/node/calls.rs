@@ -17,7 +17,7 @@ use crate::raft::messages::{Question, Refusal, put_entry, read_entry};
 use crate::raft::peers::PeerHooks;
 use crate::raft::snapshot::SnapshotSink;
 use crate::raft::view::IncomingSink;
-use crate::raft::{Command, command, fields};
+use crate::raft::{Command, command};
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{Executor, NodeId, address, limits};
 use quire_disk::{Disk, Room};
@@ -63,7 +63,7 @@ fn decode_join(body: &[u8]) -> Result<(NodeId, Past, &str), Malformed> {
     Ok((id, past, address))
 }
 
-const MALFORMED: Malformed = Malformed { offset: 0, what: "a join" };
+const MALFORMED: Malformed = Malformed::expected("a join");
 
 /// Answer to [`Question::Join`].
 #[derive(Debug, PartialEq, Eq)]
@@ -122,8 +122,8 @@ fn encode_entries(entries: &[log::Entry]) -> Bytes {
     out.freeze()
 }
 
-pub fn decode_entries(bytes: Bytes) -> Result<Vec<log::Entry>, fields::Malformed> {
-    let mut reader = fields::Reader::new(bytes);
+pub fn decode_entries(bytes: Bytes) -> Result<Vec<log::Entry>, Malformed> {
+    let mut reader = Reader::shared(bytes);
     let mut entries = Vec::new();
     while !reader.is_empty() {
         entries.push(read_entry(&mut reader)?);

@@ -98,6 +98,8 @@ pub struct Schema {
     pub dir: Option<PathBuf>,
     /// Database that has this schema. Default `main`.
     pub database: String,
+    /// Number of updates that a database from before the gate already contains. Default 0.
+    pub baseline: u32,
     /// Reaction when this node's schema is older than another node's. Default `exit`.
     pub when_behind: WhenBehind,
 }
@@ -278,7 +280,12 @@ impl Default for Roles {
 
 impl Default for Schema {
     fn default() -> Schema {
-        Schema { dir: None, database: "main".to_owned(), when_behind: WhenBehind::Exit }
+        Schema {
+            dir: None,
+            database: "main".to_owned(),
+            baseline: 0,
+            when_behind: WhenBehind::Exit,
+        }
     }
 }
 

@@ -11,12 +11,13 @@ use bytes::{BufMut, Bytes, BytesMut};
 use tokio::sync::watch;
 
 use crate::raft::calls::{CallClient, CallError};
-use crate::raft::connection::{ConnectError, Dialer, Identity};
+use crate::raft::connection::{ConnectError, Identity};
 use crate::raft::messages::{Question, Request};
 use quire_base::NodeId;
 use quire_base::codec::{Malformed, Reader};
 
 use super::calls::Hooks;
+use quire_client::Dial;
 
 const CALL_EVERY: Duration = Duration::from_secs(5);
 
@@ -65,7 +66,7 @@ pub fn old_member(cluster: u64, address: &str) -> String {
 pub async fn tell(
     hooks: Arc<Hooks>,
     id: NodeId,
-    dialer: Arc<dyn Dialer>,
+    dialer: Arc<dyn Dial>,
     mut stopping: watch::Receiver<bool>,
 ) {
     loop {
@@ -90,7 +91,7 @@ pub async fn tell(
 }
 
 /// Calls one member. True when it needs no more calls.
-async fn tell_one(hooks: &Hooks, id: NodeId, dialer: &Arc<dyn Dialer>, member: &str) -> bool {
+async fn tell_one(hooks: &Hooks, id: NodeId, dialer: &Arc<dyn Dial>, member: &str) -> bool {
     let Some((cluster, address)) = member.split_once(' ') else { return true };
     let Ok(old) = u64::from_str_radix(cluster, 16) else { return true };
     let (new, own) = hooks.cluster_and_address();

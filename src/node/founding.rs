@@ -24,7 +24,7 @@ use futures::future::join_all;
 
 use crate::raft::Core;
 use crate::raft::calls::CallClient;
-use crate::raft::connection::{Dialer, Identity};
+use crate::raft::connection::Identity;
 use crate::raft::messages::{Question, Request};
 use crate::raft::network::Network;
 use crate::raft::peers::PeerHooks as _;
@@ -33,6 +33,7 @@ use quire_base::{Env, NodeId, limits};
 
 use super::calls::Hooks;
 use super::{Config, NodeError};
+use quire_client::Dial;
 
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
@@ -74,7 +75,7 @@ impl NodeStatus {
     }
 
     pub fn decode(bytes: &[u8]) -> Result<NodeStatus, Malformed> {
-        let malformed = Malformed { offset: 0, what: "a founder's word" };
+        let malformed = Malformed::expected("a founder's word");
         let mut reader = Reader::new(bytes);
         let standing = match reader.u8()? {
             0 => Standing::Empty,
@@ -196,7 +197,7 @@ impl Founding {
 /// Asks for the id of this node in its cluster. `None` if no node that answers has a cluster.
 pub async fn known_as(
     config: &Config,
-    dialer: &Arc<dyn Dialer>,
+    dialer: &Arc<dyn Dial>,
     env: &Env,
 ) -> Option<Option<NodeId>> {
     let own = NodeStatus {

@@ -9,25 +9,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::NodeError;
 use super::config::{Config, WhenBehind};
+use super::in_process::KnownServers;
 use crate::member::{Leadership, Member};
-use crate::raft::connection::{Dialer, Identity, connect};
+use crate::raft::connection::{Identity, connect};
 use crate::raft::frames::Channel;
 use crate::raft::messages::Question;
 use crate::raft::network::Network;
 use crate::server::SchemaReporter;
 use quire_base::{DatabaseName, NodeId};
-use quire_client::params;
-use quire_client::{Client, Dial, Options, ReadLevel, Server, ServerStore, Stream};
+use quire_client::wire::code;
+use quire_client::{Client, Dial, DriverError, Options, ReadLevel, Stream};
 use quire_disk::Disk;
 use quire_schema::nodes::{self, NodeRow};
 use quire_schema::{
@@ -47,7 +49,7 @@ const HEARTBEAT_EVERY: Duration = Duration::from_secs(4);
 /// Longest silence of a member that still gets a heartbeat.
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 
-/// Shortest time until a node counts as offline, even if the table `config` has less. A heartbeat
+/// Shortest time until a node counts as offline, even if `quire_config` has less. A heartbeat
 /// may be this late when the leader changes.
 const OFFLINE_MIN: Duration = Duration::from_secs(10);
 
@@ -74,6 +76,8 @@ impl Program {
         };
         let module = Module::read(MODULE, dir).map_err(|error| wrong(&error))?;
         let extensions = read_extensions(&dir.join(EXTENSIONS)).map_err(|error| wrong(&error))?;
+        let module = module.with_baseline(config.schema.baseline.into());
+        quire_schema::Schema::of([module.clone()]).map_err(|error| wrong(&error))?;
         Ok(Some(Program { module, extensions }))
     }
 }
@@ -100,7 +104,7 @@ pub struct Parts<'a> {
     pub program: Program,
     pub member: &'a Arc<Member>,
     pub network: &'a Network,
-    pub dialer: &'a Arc<dyn Dialer>,
+    pub dialer: &'a Arc<dyn Dial>,
     pub identity: &'a Arc<Identity>,
     pub disk: &'a Arc<dyn Disk>,
 }
@@ -125,7 +129,7 @@ impl NodeGate {
         let Parts { config, program, member, network, dialer, identity, disk } = parts;
         let dial = PeerDial { dialer: dialer.clone(), identity: identity.clone() };
         let given = [vec![config.address.clone()], config.known_addresses()].concat();
-        let known = Known { member: Arc::downgrade(member), given };
+        let known = KnownServers::new(member, given);
         let random = member.env().random.clone();
         let options = Options { dial: Arc::new(dial), random, ..Options::default() };
         let client = Client::with_store(Arc::new(known), options);
@@ -170,7 +174,7 @@ impl NodeGate {
     }
 
     /// Handler for clients' requests about the schema gate.
-    pub fn desk(&self) -> Arc<SchemaReporter> {
+    pub fn reporter(&self) -> Arc<SchemaReporter> {
         Arc::new(SchemaReporter {
             node: self.member.id(),
             cluster: self.cluster.clone(),
@@ -264,10 +268,22 @@ impl NodeGate {
 
     /// Reads the schema's version on this replica, after it has caught up with the leader.
     async fn version_here(&self) -> Option<u64> {
-        const SQL: &str = "SELECT coalesce(max(version), 0) FROM schema";
+        const SQL: &str = "SELECT coalesce(max(version), 0) FROM quire_schema";
+        self.read_here(ReadLevel::Linearizable, SQL).await?.pop()
+    }
+
+    /// Reads a table of the gate on this replica.
+    async fn read_here<T: DeserializeOwned>(&self, level: ReadLevel, sql: &str) -> Option<Vec<T>> {
         let here = self.client.at(&self.address).ok()?;
-        let read = here.database(&self.database).timeout(LOOK_MAX);
-        read.query_as::<(u64,)>(SQL, params![]).await.ok()?.first().map(|(version,)| *version)
+        let database = here.database(&self.database).read_level(level).timeout(LOOK_MAX);
+        let rows = match database.query(sql, ()).await {
+            // In a database of Quire 0.1 the table has no prefix.
+            Err(DriverError::Sqlite { code: code::ERROR, .. }) => {
+                database.query(&sql.replace("quire_", ""), ()).await
+            }
+            rows => rows,
+        };
+        rows.ok()?.to().ok()
     }
 
     /// Waits until this member has no row any more. Then other nodes may migrate without it.
@@ -279,8 +295,8 @@ impl NodeGate {
             let rows = self.nodes_here().await.filter(|_| belongs).unwrap_or_default();
             if !rows.is_empty() && rows.iter().all(|(node, ..)| node.cast_unsigned() != id) {
                 return format!(
-                    "node {id} has lost its row in the table nodes of database {}, so other nodes \
-                     do not wait for it: start it again to restore the row",
+                    "node {id} has lost its row in the table quire_nodes of database {}, so other \
+                     nodes do not wait for it: start it again to restore the row",
                     self.database
                 );
             }
@@ -352,11 +368,8 @@ impl NodeGate {
     }
 
     async fn nodes_here(&self) -> Option<Vec<(i64, i64, i64, i64)>> {
-        const SQL: &str = "SELECT id, schema, api_extensions, pending FROM nodes ORDER BY id";
-        let here = self.client.at(&self.address).ok()?;
-        let database = here.database(&self.database).read_level(ReadLevel::Local);
-        let rows = database.timeout(LOOK_MAX).query_as(SQL, params![]).await;
-        rows.ok()
+        const SQL: &str = "SELECT id, schema, api_extensions, pending FROM quire_nodes ORDER BY id";
+        self.read_here(ReadLevel::Local, SQL).await
     }
 
     /// Writes heartbeats and removes the rows of removed members, while this node leads.
@@ -445,7 +458,7 @@ async fn keep_rows(
 
 /// Connects the gate to members' databases, even where clients are not let in.
 struct PeerDial {
-    dialer: Arc<dyn Dialer>,
+    dialer: Arc<dyn Dial>,
     identity: Arc<Identity>,
 }
 
@@ -460,29 +473,6 @@ impl Dial for PeerDial {
 
     fn needs_callers_runtime(&self) -> bool {
         true
-    }
-}
-
-/// Addresses of the members that this node knows, and those from the configuration.
-struct Known {
-    member: Weak<Member>,
-    given: Vec<String>,
-}
-
-impl ServerStore for Known {
-    fn get(&self) -> BoxFuture<'_, io::Result<Vec<Server>>> {
-        let members = self.member.upgrade().map(|member| member.leadership().members);
-        let members = members.unwrap_or_default().into_iter().map(|member| member.address);
-        let mut all: Vec<String> = members.collect();
-        let given = self.given.iter().filter(|given| !all.contains(given));
-        let given: Vec<String> = given.cloned().collect();
-        all.extend(given);
-        Box::pin(std::future::ready(Ok(all.into_iter().map(Server::at).collect())))
-    }
-
-    fn set(&self, _: Vec<Server>) -> BoxFuture<'_, io::Result<()>> {
-        // The list comes from the membership.
-        Box::pin(std::future::ready(Ok(())))
     }
 }
 

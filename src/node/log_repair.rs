@@ -17,7 +17,7 @@ use futures::future::BoxFuture;
 
 use crate::member::membership::{Admission, Past};
 use crate::raft::calls::{CallClient, CallError};
-use crate::raft::connection::{Dialer, Identity};
+use crate::raft::connection::Identity;
 use crate::raft::messages::{Question, Request};
 use crate::server::Listener;
 use quire_base::{Env, NodeId, limits};
@@ -29,6 +29,7 @@ use quire_store::pages::Catalog;
 use super::calls::{self, Joined, decode_entries, encode_entries_wanted};
 use super::identity::StoredIdentity;
 use super::{Config, NodeError, REJOIN_ADVICE, silence};
+use quire_client::Dial;
 
 /// Limit for repairs of the log at one start.
 const DAMAGES_MAX: usize = 100;
@@ -43,7 +44,7 @@ pub async fn open_log(
     disk: &Arc<dyn Disk>,
     config: &Config,
     stored: &mut StoredIdentity,
-    dialer: &Arc<dyn Dialer>,
+    dialer: &Arc<dyn Dial>,
     env: &Env,
 ) -> Result<Log, NodeError> {
     let failed = |error: LogError| NodeError::Failed(error.to_string());
@@ -147,7 +148,7 @@ async fn give_vote_up(
     disk: &dyn Disk,
     config: &Config,
     stored: &StoredIdentity,
-    dialer: &Arc<dyn Dialer>,
+    dialer: &Arc<dyn Dial>,
 ) -> Result<(), NodeError> {
     let identity = Identity::new(stored.id, stored.cluster_id());
     let peers = peers(disk, config, stored)?;
@@ -213,7 +214,7 @@ impl LogRepair<'_> {
     async fn run(
         &self,
         stored: &StoredIdentity,
-        dialer: &Arc<dyn Dialer>,
+        dialer: &Arc<dyn Dial>,
     ) -> Result<Result<Repaired, String>, NodeError> {
         let identity = Identity::new(stored.id, stored.cluster_id());
         let clients: Vec<_> = self

@@ -4,7 +4,7 @@
 //! A start binds the address first, because an address in use must leave no trace. It locks the
 //! directory, recovers the log, and opens the databases at their last checkpoint. Consensus applies
 //! the rest of the log. Then the node accepts connections, founds or joins a cluster
-//! ([`belonging`]), and passes its schema gate ([`gate`]).
+//! ([`registration`]), and passes its schema gate ([`gate`]).
 //!
 //! *Invariant*: nothing is written before the configuration is valid and the address is bound. No
 //! connection is accepted before the earlier state is applied. A dropped node or start releases
@@ -17,6 +17,7 @@ mod ended;
 mod founding;
 mod gate;
 mod identity;
+mod in_process;
 mod log_repair;
 mod machine;
 pub mod offline;
@@ -38,7 +39,7 @@ use tokio::time::Instant;
 use crate::member::roles::Targets;
 use crate::member::{Member, MemberOptions, MemberParts, RoleOptions};
 use crate::raft::config::{Timeouts, raft_config, without_drift};
-use crate::raft::connection::{ConnectError, Dialer, Identity, connect};
+use crate::raft::connection::{ConnectError, Identity, NodeDial, connect};
 use crate::raft::frames::Channel;
 use crate::raft::holds::PurgeHolds;
 use crate::raft::lease::LeaseGuard;
@@ -47,11 +48,12 @@ use crate::raft::machine::{Machine, purge as purge_log};
 use crate::raft::network::Network;
 use crate::raft::peers::PeerHandler;
 use crate::raft::{Core, Raft};
-use crate::server::listen::{AnyDialer, ConnectionContext};
+use crate::server::listen::ConnectionContext;
 use crate::server::{self, Listener, Sockets};
 use crate::sqlite::TempSpace;
 use quire_base::threads::{self, Threads, enter_consensus};
 use quire_base::{Env, Executor, Memory, NodeEnd, limits};
+use quire_client::{Client, Dial, Options};
 use quire_disk::{Disk, RealDisk};
 use quire_schema::Gate;
 use quire_store::log::{Log, LogId};
@@ -61,6 +63,7 @@ use calls::Hooks;
 use founding::Founding;
 use gate::{NodeGate, Parts, Program};
 use identity::StoredIdentity;
+use in_process::InProcess;
 use registration::Belonging;
 
 pub use config::{Config, ConfigError};
@@ -110,7 +113,7 @@ fn failed(what: &str) -> impl Fn(std::io::Error) -> NodeError {
 /// Parts of the machine that a node uses. Tests and applications may pass their own.
 pub struct Surroundings {
     pub listener: Listener,
-    pub dialer: Arc<dyn Dialer>,
+    pub dialer: Arc<dyn Dial>,
     pub disk: Arc<dyn Disk>,
     pub env: Env,
 }
@@ -121,6 +124,7 @@ pub struct Node {
     member: Arc<Member>,
     disk: Arc<dyn Disk>,
     gate: Option<Arc<NodeGate>>,
+    in_process: InProcess,
     stopping: watch::Sender<bool>,
     serving: JoinHandle<()>,
     tasks: Vec<JoinHandle<()>>,
@@ -174,7 +178,7 @@ impl Node {
         on_own_threads(|clients| async move {
             Program::read(&config)?;
             let (listener, disk) = claim(&config).await?;
-            let on = Surroundings { listener, dialer: Arc::new(AnyDialer), disk, env: Env::real() };
+            let on = Surroundings { listener, dialer: Arc::new(NodeDial), disk, env: Env::real() };
             Node::assemble(config, on, Some(clients)).await
         })
         .await
@@ -305,10 +309,10 @@ impl Node {
         });
         core.raft().run();
         let (stopping, _) = watch::channel(false);
-        let doors = ConnectionContext {
+        let context = ConnectionContext {
             member: member.clone(),
             peers,
-            schema: gate.as_ref().map(|gate| gate.desk()),
+            schema: gate.as_ref().map(|gate| gate.reporter()),
             sessions: Arc::default(),
             sockets: sockets(&config),
             closings: Arc::default(),
@@ -316,7 +320,9 @@ impl Node {
             frame_timeout: config.timeouts.frame,
             clients: clients.clone(),
         };
-        let serving = tokio::spawn(server::serve(listener, doors, stopping.subscribe()));
+        let (in_process, arriving) = InProcess::new(&config);
+        let serving =
+            tokio::spawn(server::serve(listener, arriving, context, stopping.subscribe()));
         let mut tasks = vec![tokio::spawn(checkpoints::keep(
             member.clone(),
             log.clone(),
@@ -350,12 +356,18 @@ impl Node {
             let _clients = clients.as_ref().map(Handle::enter);
             tasks.extend(gate.iter().flat_map(NodeGate::spawn));
         }
-        Ok(Node { address, member, disk, gate, stopping, serving, tasks, running })
+        Ok(Node { address, member, disk, gate, in_process, stopping, serving, tasks, running })
     }
 
     /// Address that other nodes use for this node.
     pub fn address(&self) -> &str {
         &self.address
+    }
+
+    /// Makes a client of the cluster that calls this node in the process, without a socket. While
+    /// another node leads, the client connects to that node through [`Options::dial`].
+    pub fn client(&self, options: Options) -> Client {
+        self.in_process.client(&self.member, options)
     }
 
     /// Returns the member, for an application that embeds the node.
@@ -542,7 +554,7 @@ fn refuse_newer_formats(disk: &dyn Disk) -> Result<(), NodeError> {
 async fn identify(
     config: &Config,
     known: Option<StoredIdentity>,
-    dialer: &Arc<dyn Dialer>,
+    dialer: &Arc<dyn Dial>,
     env: &Env,
 ) -> Result<StoredIdentity, NodeError> {
     let wrong = |what: String| Err(NodeError::Configuration(what));
@@ -606,7 +618,7 @@ fn finish_install(log: &Log, catalog: &Catalog) -> Result<(), NodeError> {
 async fn check_same_cluster(
     config: &Config,
     stored: &StoredIdentity,
-    dialer: &Arc<dyn Dialer>,
+    dialer: &Arc<dyn Dial>,
 ) -> Result<(), NodeError> {
     let known = config.known_addresses();
     if stored.cluster_id() == 0 || known.is_empty() {
@@ -637,7 +649,7 @@ async fn check_same_cluster(
 async fn check_not_running(
     before: Option<String>,
     stored: &StoredIdentity,
-    dialer: &Arc<dyn Dialer>,
+    dialer: &Arc<dyn Dial>,
 ) -> Result<(), NodeError> {
     let Some(before) = before.filter(|before| *before != stored.address) else { return Ok(()) };
     // A node refuses connections with its own id.

@@ -29,12 +29,13 @@ use openraft::raft::StreamAppendResult;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, Sleep};
 
-use super::connection::{ConnectError, Connection, Dialer, Identity, PeerAddress, connect};
+use super::connection::{ConnectError, Connection, Identity, PeerAddress, connect};
 use super::frames::{Channel, kind};
 use super::messages::{decode_appended, encode_append};
 use super::promises::Promise;
 use super::types::{AppendAnswer, AppendRequest, RaftLogId, TypeConfig, log_id, log_vote};
 use quire_base::{NodeId, limits};
+use quire_client::Dial;
 
 /// Unsent bytes that a dropped session may leave on an open connection.
 const LEFTOVER_BYTES_MAX: usize = 256 << 10;
@@ -72,6 +73,8 @@ struct AppendLink {
     /// Request without entries, and the time when it is sent.
     lingering: Option<(AppendRequest, Instant)>,
     linger: Pin<Box<Sleep>>,
+    /// Time from which a request with entries reports the commit again.
+    next_commit_at: Instant,
     room_bytes: Arc<AtomicU64>,
     identity: Arc<Identity>,
     target: NodeId,
@@ -97,6 +100,7 @@ impl AppendLink {
             heard: now,
             alarm: Box::pin(tokio::time::sleep(limits::PEER_SILENCE_MAX)),
             lingering: None,
+            next_commit_at: now,
             linger: Box::pin(tokio::time::sleep(LINGER)),
             room_bytes: client.room_bytes.clone(),
             identity: client.identity.clone(),
@@ -127,11 +131,19 @@ impl AppendLink {
             && self.deadline().is_none_or(|deadline| Instant::now() < deadline)
     }
 
-    /// Sends `request`, or lets it linger. It replaces a lingering request, because it reports the
-    /// same commit. Its answer counts for both.
-    fn take(&mut self, request: AppendRequest) {
+    /// Sends `request`, or lets it linger. It replaces a lingering request, and its answer counts
+    /// for both.
+    fn take(&mut self, mut request: AppendRequest) {
         self.lingering = None;
-        if !request.entries.is_empty() {
+        if let Some(last) = request.entries.last() {
+            // A follower wakes its apply thread for each new commit, so it hears of several at once. The
+            // last one reaches it in a request without entries.
+            let now = Instant::now();
+            if now < self.next_commit_at && request.leader_commit < Some(last.log_id) {
+                request.leader_commit = None;
+            } else {
+                self.next_commit_at = now + LINGER;
+            }
             return self.push(request);
         }
         let until = Instant::now() + LINGER;
@@ -284,7 +296,7 @@ pub enum AppendError {
 
 /// Append connection to one peer, opened when it is needed.
 pub struct AppendClient {
-    dialer: Arc<dyn Dialer>,
+    dialer: Arc<dyn Dial>,
     identity: Arc<Identity>,
     target: NodeId,
     address: PeerAddress,
@@ -295,7 +307,7 @@ pub struct AppendClient {
 impl AppendClient {
     /// Creates a client of node `target`. `room_bytes` receives the peer's free space.
     pub fn new(
-        dialer: Arc<dyn Dialer>,
+        dialer: Arc<dyn Dial>,
         identity: Arc<Identity>,
         target: u64,
         address: impl Into<PeerAddress>,

@@ -16,10 +16,11 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use super::connection::{ConnectError, Connection, Dialer, Identity, PeerAddress, connect};
+use super::connection::{ConnectError, Connection, Identity, PeerAddress, connect};
 use super::frames::{Channel, kind};
 use super::messages::{Question, Refusal, Request, decode_answer, encode_request};
 use quire_base::{Fate, limits};
+use quire_client::Dial;
 
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
@@ -72,7 +73,7 @@ impl CallClient {
     /// Creates a client of node `target` at `address`. With 0 any node may answer. Must be called
     /// on the asynchronous runtime.
     pub fn new(
-        dialer: Arc<dyn Dialer>,
+        dialer: Arc<dyn Dial>,
         identity: Arc<Identity>,
         target: u64,
         address: impl Into<PeerAddress>,

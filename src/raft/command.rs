@@ -80,7 +80,7 @@ fn put_delta(database: DatabaseId, id: DeltaId, out: &mut Vec<u8>) {
     out.extend_from_slice(&id.sequence.to_le_bytes());
 }
 
-fn read_delta(reader: &mut Reader<'_>) -> Result<(DatabaseId, DeltaId), Malformed> {
+fn read_delta(reader: &mut Reader<&[u8]>) -> Result<(DatabaseId, DeltaId), Malformed> {
     Ok((reader.u64()?, DeltaId { term: reader.u64()?, sequence: reader.u64()? }))
 }
 
@@ -121,7 +121,7 @@ pub fn decode(bytes: &[u8]) -> Result<Decoded<'_>, Malformed> {
             Decoded::Discard { database, id }
         }
         _ => {
-            return Err(Malformed { offset: 0, what: "a command of a known kind" });
+            return Err(Malformed::expected("a command of a known kind"));
         }
     };
     reader.finish()?;

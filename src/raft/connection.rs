@@ -19,7 +19,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rustix::net::sockopt;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 
 use super::config::Timeouts;
@@ -29,24 +29,19 @@ use super::frames::{
 };
 use super::promises::Promises;
 use quire_base::{MemberInfo, NodeId, address, limits};
+use quire_client::{Dial, PlainDial, Stream};
 
-/// Byte stream to another node: TCP, TLS over TCP, or a pipe in a test.
-pub trait PeerStream: AsyncRead + AsyncWrite + Send + Sync + Unpin + Any {}
-impl<S: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static> PeerStream for S {}
+/// Connects as a client does, and sets TCP connections up with [`prepare_tcp`].
+pub struct NodeDial;
 
-pub trait Dialer: Send + Sync + 'static {
-    /// Connects to `address` (`host:port`). The caller sets the time limit.
-    fn dial(&self, address: String) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>>;
-}
-
-pub struct TcpDialer;
-
-impl Dialer for TcpDialer {
-    fn dial(&self, address: String) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> {
+impl Dial for NodeDial {
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
-            let stream = TcpStream::connect(address).await?;
-            prepare_tcp(&stream)?;
-            Ok(Box::new(stream) as Box<dyn PeerStream>)
+            let stream = PlainDial.dial(address).await?;
+            if let Some(tcp) = (&*stream as &dyn Any).downcast_ref::<TcpStream>() {
+                prepare_tcp(tcp)?;
+            }
+            Ok(stream)
         })
     }
 }
@@ -192,7 +187,7 @@ const READ_BYTES: usize = 64 << 10;
 const WRITE_SLICES: usize = 64;
 
 pub struct FrameReader {
-    stream: ReadHalf<Box<dyn PeerStream>>,
+    stream: ReadHalf<Box<dyn Stream>>,
     buffer: BytesMut,
     partial: Option<(Header, BytesMut)>,
     body_bytes_max: usize,
@@ -250,7 +245,7 @@ impl FrameReader {
 }
 
 pub struct FrameWriter {
-    stream: WriteHalf<Box<dyn PeerStream>>,
+    stream: WriteHalf<Box<dyn Stream>>,
     queue: FrameQueue,
     unflushed: bool,
 }
@@ -308,7 +303,7 @@ pub struct Connection {
 
 impl Connection {
     /// Wraps `stream` after the preamble. Accepts only short frames until [`Connection::admit`].
-    pub fn new(stream: Box<dyn PeerStream>) -> Connection {
+    pub fn new(stream: Box<dyn Stream>) -> Connection {
         let (read, write) = tokio::io::split(stream);
         let reader = FrameReader {
             stream: read,
@@ -336,7 +331,7 @@ impl Connection {
     }
 
     /// Returns the stream, for another protocol after the hello.
-    pub fn into_stream(self) -> io::Result<Box<dyn PeerStream>> {
+    pub fn into_stream(self) -> io::Result<Box<dyn Stream>> {
         let Connection { reader, writer } = self;
         if !reader.buffer.is_empty() || reader.partial.is_some() || writer.pending() {
             let what = "unexpected bytes after the hello";
@@ -365,18 +360,17 @@ pub enum ConnectError {
 /// Connects to node `to` at `address`, within [`limits::PEER_CONNECT_TIMEOUT`]. With 0 any node may
 /// answer. Makes one attempt: the caller decides about retries.
 pub fn connect(
-    dialer: &Arc<dyn Dialer>,
+    dialer: &Arc<dyn Dial>,
     identity: &Arc<Identity>,
     to: u64,
     address: &str,
     channel: Channel,
 ) -> impl Future<Output = Result<Connection, ConnectError>> + Send + 'static {
     let address = address::for_members(address).to_owned();
-    let dialing = dialer.dial(address.clone());
-    let identity = identity.clone();
+    let (dialer, identity) = (dialer.clone(), identity.clone());
     async move {
         let handshake = async {
-            let mut stream = dialing.await?;
+            let mut stream = dialer.dial(&address).await?;
             stream.write_all(&PREAMBLE).await?;
             let mut connection = Connection::new(stream);
             let (cluster, from) = (identity.cluster(), identity.node());

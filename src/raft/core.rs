@@ -254,6 +254,11 @@ impl Core {
         self.metrics.borrow_watched().last_applied.as_ref().map(|id| id.index)
     }
 
+    /// Index of the last entry that the leader has reported as committed.
+    pub fn committed_index(&self) -> Option<u64> {
+        self.metrics.borrow_watched().cluster_committed.as_ref().map(|id| id.index)
+    }
+
     /// Index of the last log entry, and id of the last applied entry.
     pub fn progress(&self) -> (Option<u64>, Option<LogId>) {
         let metrics = self.metrics.borrow_watched();

@@ -13,8 +13,10 @@ use std::io::IoSlice;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::fields::{Malformed, Reader, put_text};
+use super::fields::ReadFields as _;
+use super::fields::put_text;
 use super::promises::Promise;
+use quire_base::codec::{Malformed, Reader};
 use quire_base::limits;
 
 /// First bytes of a connection between nodes. The listener distinguishes it from clients by them.
@@ -89,7 +91,7 @@ impl Header {
         let mut fields = &bytes[..];
         let body_bytes = fields.get_u32_le() as usize;
         if body_bytes > body_bytes_max {
-            return Err(Malformed("frame length"));
+            return Err(Malformed::expected("a valid frame length"));
         }
         let kind = fields.get_u8();
         Ok(Header { body_bytes, kind, crc: fields.get_u32_le() })
@@ -101,7 +103,7 @@ impl Header {
         if body.len() == self.body_bytes && crc == self.crc {
             Ok(())
         } else {
-            Err(Malformed("frame checksum"))
+            Err(Malformed::expected("a valid frame checksum"))
         }
     }
 }
@@ -295,16 +297,16 @@ impl Hello {
     /// Reads the body of a frame. Ignores unknown extra bytes, so that a node of a later version
     /// gets an answer about its version. Earlier builds send no standing and no promise.
     pub fn decode(body: Bytes) -> Result<Hello, Malformed> {
-        let mut reader = Reader::new(body);
+        let mut reader = Reader::shared(body);
         Ok(Hello {
-            version: reader.u32("hello's version")?,
-            cluster: reader.u64("hello's cluster")?,
-            from: reader.u64("hello's sender")?,
-            to: reader.u64("hello's receiver")?,
-            channel: reader.u8("hello's channel")?,
+            version: reader.u32()?,
+            cluster: reader.u64()?,
+            from: reader.u64()?,
+            to: reader.u64()?,
+            channel: reader.u8()?,
             standing: match reader.is_empty() {
                 true => Standing::Unknown,
-                false => Standing::of(reader.u8("hello's standing")?),
+                false => Standing::of(reader.u8()?),
             },
             promise: Promise::take(&mut reader.rest()),
         })
@@ -359,19 +361,19 @@ impl Admission {
     }
 
     pub fn decode(frame_kind: u8, body: Bytes) -> Result<Admission, Malformed> {
-        let mut reader = Reader::new(body);
+        let mut reader = Reader::shared(body);
         match frame_kind {
             kind::ADMITTED => {
-                let cluster = reader.u64("admission's cluster")?;
-                let node = reader.u64("admission's node")?;
+                let cluster = reader.u64()?;
+                let node = reader.u64()?;
                 // Earlier builds send neither promise nor lease.
                 let mut rest = reader.rest();
                 let promise = Promise::take(&mut rest);
                 let lease_ms = rest.try_get_u32_le().unwrap_or_default();
                 Ok(Admission::Admitted { cluster, node, promise, lease_ms })
             }
-            kind::REFUSED => Ok(Admission::Refused { reason: reader.text("refusal")? }),
-            _ => Err(Malformed("answer to a hello")),
+            kind::REFUSED => Ok(Admission::Refused { reason: reader.text()? }),
+            _ => Err(Malformed::expected("a valid answer to a hello")),
         }
     }
 }
@@ -383,7 +385,8 @@ mod tests {
     use super::*;
 
     fn parse(bytes: &[u8]) -> Result<(u8, Bytes), Malformed> {
-        let header: &[u8; HEADER_BYTES] = bytes.first_chunk().ok_or(Malformed("short header"))?;
+        let header: &[u8; HEADER_BYTES] =
+            bytes.first_chunk().ok_or(Malformed::expected("a whole header"))?;
         let header = Header::parse(header, limits::PEER_FRAME_BYTES_MAX)?;
         let body = bytes[HEADER_BYTES..].to_vec();
         header.check(&body)?;

@@ -33,7 +33,6 @@ use quire_store::pages::{
 
 use super::command::{Decoded, decode};
 use super::core::members_of;
-use super::fields;
 use super::holds::PurgeHolds;
 use super::membership::{put_stored_membership, read_stored_membership};
 use super::snapshot::{ReadySnapshot, SnapshotHandle};
@@ -399,7 +398,7 @@ fn stored_membership(bytes: &[u8]) -> io::Result<StoredMembership> {
     if bytes.is_empty() {
         return Ok(StoredMembership::default());
     }
-    let mut reader = fields::Reader::new(Bytes::copy_from_slice(bytes));
+    let mut reader = Reader::shared(Bytes::copy_from_slice(bytes));
     Ok(read_stored_membership(&mut reader)?)
 }
 

@@ -8,8 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::fields::{Malformed, Reader, put_log_id_option, put_text};
+use super::fields::ReadFields as _;
+use super::fields::{put_log_id_option, put_text};
 use super::types::{Membership, Peer, StoredMembership, log_id, raft_log_id};
+use quire_base::codec::{Malformed, Reader};
 use quire_base::{NodeId, Role};
 use quire_store::log::LogId;
 
@@ -29,9 +31,9 @@ pub fn encode_membership(membership: &Membership) -> Bytes {
 }
 
 pub fn decode_membership(bytes: Bytes) -> Result<Membership, Malformed> {
-    let mut reader = Reader::new(bytes);
+    let mut reader = Reader::shared(bytes);
     let membership = read_membership(&mut reader)?;
-    reader.finish("membership")?;
+    reader.finish()?;
     Ok(membership)
 }
 
@@ -41,8 +43,8 @@ pub fn put_stored_membership(out: &mut impl BufMut, stored: &StoredMembership) {
     put_membership(out, stored.membership());
 }
 
-pub fn read_stored_membership(reader: &mut Reader) -> Result<StoredMembership, Malformed> {
-    let id = reader.log_id_option("membership log id")?;
+pub fn read_stored_membership(reader: &mut Reader<Bytes>) -> Result<StoredMembership, Malformed> {
+    let id = reader.log_id_option()?;
     let membership = read_membership(reader)?;
     Ok(StoredMembership::new(id.map(raft_log_id), membership))
 }
@@ -66,7 +68,7 @@ impl Members {
         if bytes.is_empty() {
             return Ok((None, Members::default()));
         }
-        let stored = read_stored_membership(&mut Reader::new(bytes))?;
+        let stored = read_stored_membership(&mut Reader::shared(bytes))?;
         Ok((stored.log_id().as_ref().map(log_id), Members::of(stored.membership())))
     }
 
@@ -117,27 +119,27 @@ fn put_membership(out: &mut impl BufMut, membership: &Membership) {
     }
 }
 
-fn read_membership(reader: &mut Reader) -> Result<Membership, Malformed> {
-    let with_roles = match reader.u8("membership layout")? {
+fn read_membership(reader: &mut Reader<Bytes>) -> Result<Membership, Malformed> {
+    let with_roles = match reader.u8()? {
         LAYOUT => true,
         LAYOUT_WITHOUT_ROLES => false,
-        _ => return Err(Malformed("membership layout")),
+        _ => return Err(Malformed::expected("a valid membership layout")),
     };
     let mut configs = Vec::new();
-    for _ in 0..reader.count(4, "membership configurations")? {
+    for _ in 0..reader.count(4)? {
         let mut voters = BTreeSet::new();
-        for _ in 0..reader.count(8, "voters")? {
-            let id = reader.u64("voter")?;
+        for _ in 0..reader.count(8)? {
+            let id = reader.u64()?;
             ascending(voters.last(), id)?;
             voters.insert(id);
         }
         configs.push(voters);
     }
     let mut nodes = BTreeMap::new();
-    for _ in 0..reader.count(10, "members")? {
-        let id = reader.u64("member")?;
+    for _ in 0..reader.count(10)? {
+        let id = reader.u64()?;
         ascending(nodes.keys().next_back(), id)?;
-        let address = reader.text("member's address")?;
+        let address = reader.text()?;
         let role = match with_roles {
             true => read_role(reader)?,
             false => Role::Spare,
@@ -148,20 +150,20 @@ fn read_membership(reader: &mut Reader) -> Result<Membership, Malformed> {
         // This is a node without a cluster. openraft knows its membership only as the default.
         return Ok(Membership::default());
     }
-    Membership::new(configs, nodes).map_err(|_| Malformed("membership"))
+    Membership::new(configs, nodes).map_err(|_| Malformed::expected("a valid membership"))
 }
 
-fn read_role(reader: &mut Reader) -> Result<Role, Malformed> {
-    match reader.u8("member's role")? {
+fn read_role(reader: &mut Reader<Bytes>) -> Result<Role, Malformed> {
+    match reader.u8()? {
         STANDBY => Ok(Role::Standby),
         SPARE => Ok(Role::Spare),
-        _ => Err(Malformed("member's role")),
+        _ => Err(Malformed::expected("a valid member role")),
     }
 }
 
 fn ascending(last: Option<&u64>, next: u64) -> Result<(), Malformed> {
     match last {
-        Some(last) if *last >= next => Err(Malformed("order of members")),
+        Some(last) if *last >= next => Err(Malformed::expected("a valid order of members")),
         _ => Ok(()),
     }
 }

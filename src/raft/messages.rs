@@ -6,13 +6,15 @@
 
 use bytes::{BufMut, Bytes};
 
-use super::fields::{Malformed, Reader, put_log_id, put_log_id_option, put_text, put_vote};
+use super::fields::ReadFields as _;
+use super::fields::{put_log_id, put_log_id_option, put_text, put_vote};
 use super::frames::{Frame, FrameBuilder, kind};
 use super::types::{
     AppendAnswer, AppendRequest, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
     log_entry, log_id, log_vote, raft_entry, raft_log_id, raft_vote,
 };
 use quire_base::Fate;
+use quire_base::codec::{Malformed, Reader};
 use quire_store::log::{Entry, EntryKind};
 
 /// Bytes of an entry without its payload: term, index, kind, length.
@@ -51,30 +53,31 @@ pub fn put_entry(out: &mut impl BufMut, entry: &Entry) {
     out.put_slice(&entry.payload);
 }
 
-pub fn read_entry(reader: &mut Reader) -> Result<Entry, Malformed> {
-    let id = reader.log_id("entry")?;
-    let kind = match reader.u8("entry's kind")? {
+pub fn read_entry(reader: &mut Reader<Bytes>) -> Result<Entry, Malformed> {
+    let id = reader.log_id()?;
+    let kind = match reader.u8()? {
         0 => EntryKind::Blank,
         1 => EntryKind::Command,
         2 => EntryKind::Membership,
-        _ => return Err(Malformed("entry's kind")),
+        _ => return Err(Malformed::expected("a valid entry kind")),
     };
-    Ok(Entry { id, kind, payload: reader.sized_bytes("entry's payload")? })
+    Ok(Entry { id, kind, payload: reader.bytes_u32()? })
 }
 
 pub fn decode_append(body: Bytes) -> Result<(u64, AppendRequest), Malformed> {
-    let mut reader = Reader::new(body);
-    let sequence = reader.u64("append's number")?;
-    let vote = raft_vote(reader.vote("append's vote")?);
-    let prev_log_id = reader.log_id_option("append's previous entry")?.map(raft_log_id);
-    let leader_commit = reader.log_id_option("append's commit")?.map(raft_log_id);
-    let count = reader.count(ENTRY_FIELD_BYTES, "append's entries")?;
+    let mut reader = Reader::shared(body);
+    let sequence = reader.u64()?;
+    let vote = raft_vote(reader.vote()?);
+    let prev_log_id = reader.log_id_option()?.map(raft_log_id);
+    let leader_commit = reader.log_id_option()?.map(raft_log_id);
+    let count = reader.count(ENTRY_FIELD_BYTES)?;
     let mut entries = Vec::with_capacity(count.min(ENTRIES_RESERVED_MAX));
     for _ in 0..count {
         let entry = read_entry(&mut reader)?;
-        entries.push(raft_entry(entry).map_err(|_| Malformed("membership entry"))?);
+        entries
+            .push(raft_entry(entry).map_err(|_| Malformed::expected("a valid membership entry"))?);
     }
-    reader.finish("append")?;
+    reader.finish()?;
     Ok((sequence, AppendRequest { vote, prev_log_id, entries, leader_commit }))
 }
 
@@ -100,19 +103,17 @@ pub fn encode_appended(sequence: u64, room_bytes: u64, answer: &AppendAnswer) ->
 }
 
 pub fn decode_appended(body: Bytes) -> Result<(u64, u64, AppendAnswer), Malformed> {
-    let mut reader = Reader::new(body);
-    let sequence = reader.u64("answer's number")?;
-    let room_bytes = reader.u64("answer's room")?;
-    let answer = match reader.u8("answer's kind")? {
+    let mut reader = Reader::shared(body);
+    let sequence = reader.u64()?;
+    let room_bytes = reader.u64()?;
+    let answer = match reader.u8()? {
         0 => AppendAnswer::Success,
-        1 => AppendAnswer::PartialSuccess(
-            reader.log_id_option("answer's last entry")?.map(raft_log_id),
-        ),
+        1 => AppendAnswer::PartialSuccess(reader.log_id_option()?.map(raft_log_id)),
         2 => AppendAnswer::Conflict,
-        3 => AppendAnswer::HigherVote(raft_vote(reader.vote("answer's vote")?)),
-        _ => return Err(Malformed("answer's kind")),
+        3 => AppendAnswer::HigherVote(raft_vote(reader.vote()?)),
+        _ => return Err(Malformed::expected("a valid answer kind")),
     };
-    reader.finish("answer")?;
+    reader.finish()?;
     Ok((sequence, room_bytes, answer))
 }
 
@@ -231,29 +232,29 @@ pub fn encode_request(id: u64, request: &Request) -> Frame {
 }
 
 pub fn decode_request(body: Bytes) -> Result<(u64, Request), Malformed> {
-    let mut reader = Reader::new(body);
-    let id = reader.u64("request's id")?;
-    let request = match reader.u8("request's kind")? {
+    let mut reader = Reader::shared(body);
+    let id = reader.u64()?;
+    let request = match reader.u8()? {
         which @ (1 | 2) => {
-            let vote = raft_vote(reader.vote("vote")?);
-            let last = reader.log_id_option("candidate's last entry")?.map(raft_log_id);
+            let vote = raft_vote(reader.vote()?);
+            let last = reader.log_id_option()?.map(raft_log_id);
             let mut request = VoteRequest::new(vote, last);
-            request.leadership_transfer = reader.flag("leadership transfer")?;
+            request.leadership_transfer = reader.flag()?;
             if which == 1 { Request::Vote(request) } else { Request::PreVote(request) }
         }
         3 => {
-            let from = raft_vote(reader.vote("transfer's vote")?);
-            let to = reader.u64("transfer's target")?;
-            let last = reader.log_id_option("leader's last entry")?.map(raft_log_id);
+            let from = raft_vote(reader.vote()?);
+            let to = reader.u64()?;
+            let last = reader.log_id_option()?.map(raft_log_id);
             Request::Transfer(TransferRequest::new(from, to, last))
         }
         4 => {
-            let kind = reader.u8("call's kind")?;
+            let kind = reader.u8()?;
             return Ok((id, Request::Call { kind, body: reader.rest() }));
         }
-        _ => return Err(Malformed("request's kind")),
+        _ => return Err(Malformed::expected("a valid request kind")),
     };
-    reader.finish("request")?;
+    reader.finish()?;
     Ok((id, request))
 }
 
@@ -278,17 +279,17 @@ pub fn encode_answer(id: u64, answer: &Result<Bytes, Refusal>) -> Frame {
 }
 
 pub fn decode_answer(body: Bytes) -> Result<(u64, Result<Bytes, Refusal>), Malformed> {
-    let mut reader = Reader::new(body);
-    let id = reader.u64("answer's id")?;
-    match reader.u8("answer's status")? {
+    let mut reader = Reader::shared(body);
+    let id = reader.u64()?;
+    match reader.u8()? {
         0 => Ok((id, Ok(reader.rest()))),
         1 => {
-            let reason = reader.text("refusal")?;
+            let reason = reader.text()?;
             // Earlier builds send no fate.
             let fate = reader.rest().first().and_then(|number| FATES.get(usize::from(*number)));
             Ok((id, Err(Refusal { reason, fate: fate.copied().unwrap_or(Fate::Reject) })))
         }
-        _ => Err(Malformed("answer's status")),
+        _ => Err(Malformed::expected("a valid answer status")),
     }
 }
 
@@ -301,11 +302,11 @@ pub fn encode_vote_answer(answer: &VoteAnswer) -> Bytes {
 }
 
 pub fn decode_vote_answer(body: Bytes) -> Result<VoteAnswer, Malformed> {
-    let mut reader = Reader::new(body);
-    let vote = raft_vote(reader.vote("vote")?);
-    let granted = reader.flag("vote's grant")?;
-    let last = reader.log_id_option("voter's last entry")?.map(raft_log_id);
-    reader.finish("vote")?;
+    let mut reader = Reader::shared(body);
+    let vote = raft_vote(reader.vote()?);
+    let granted = reader.flag()?;
+    let last = reader.log_id_option()?.map(raft_log_id);
+    reader.finish()?;
     Ok(VoteAnswer::new(vote, last, granted))
 }
 
@@ -330,20 +331,20 @@ pub fn encode_transfer_answer(answer: &TransferAnswer) -> Bytes {
 
 pub fn decode_transfer_answer(body: Bytes) -> Result<TransferAnswer, Malformed> {
     use openraft::raft::TransferLeaderError as Error;
-    let mut reader = Reader::new(body);
-    let answer = match reader.u8("transfer's answer")? {
+    let mut reader = Reader::shared(body);
+    let answer = match reader.u8()? {
         0 => Ok(()),
         1 => Err(Error::VoteChanged {
-            expected: raft_vote(reader.vote("expected vote")?),
-            actual: raft_vote(reader.vote("actual vote")?),
+            expected: raft_vote(reader.vote()?),
+            actual: raft_vote(reader.vote()?),
         }),
         2 => Err(Error::LogNotFlushed {
-            expected: reader.log_id_option("expected entry")?.map(raft_log_id),
-            actual: reader.log_id_option("actual entry")?.map(raft_log_id),
+            expected: reader.log_id_option()?.map(raft_log_id),
+            actual: reader.log_id_option()?.map(raft_log_id),
         }),
-        _ => return Err(Malformed("transfer's answer")),
+        _ => return Err(Malformed::expected("a valid transfer answer")),
     };
-    reader.finish("transfer's answer")?;
+    reader.finish()?;
     Ok(answer)
 }
 

@@ -27,7 +27,7 @@ use tokio::runtime::Handle;
 
 use super::append::{Answer, AppendClient, AppendError};
 use super::calls::{CallClient, CallError};
-use super::connection::{Dialer, Identity, PeerAddress, connect};
+use super::connection::{Identity, PeerAddress, connect};
 use super::frames::Channel;
 use super::lease::LeaseGuard;
 use super::messages::{Question, Request, decode_transfer_answer, decode_vote_answer};
@@ -39,6 +39,7 @@ use super::types::{
     TypeConfig, VoteAnswer, VoteRequest,
 };
 use quire_base::{Executor, MemberInfo, NodeId};
+use quire_client::Dial;
 
 type RpcError = RPCError<TypeConfig>;
 type Failure = StreamingError<TypeConfig>;
@@ -54,7 +55,7 @@ pub struct Network {
 }
 
 struct Shared {
-    dialer: Arc<dyn Dialer>,
+    dialer: Arc<dyn Dial>,
     identity: Arc<Identity>,
     lease: Arc<LeaseGuard>,
     executor: Executor,
@@ -77,7 +78,7 @@ struct Known {
 impl Network {
     /// Creates the network of the node `identity`. Its connections run on the current runtime.
     pub fn new(
-        dialer: Arc<dyn Dialer>,
+        dialer: Arc<dyn Dial>,
         identity: Arc<Identity>,
         lease: Arc<LeaseGuard>,
         executor: Executor,

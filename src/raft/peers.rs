@@ -22,9 +22,7 @@ use openraft::EntryPayload;
 use openraft::storage::RaftStateMachine;
 use parking_lot::Mutex;
 
-use super::connection::{
-    Connection, Identity, NOT_LISTED, PeerStream, admit, lost_its_data, read_hello,
-};
+use super::connection::{Connection, Identity, NOT_LISTED, admit, lost_its_data, read_hello};
 use super::frames::{Admission, Channel, Hello, Standing, kind};
 use super::lease::LeaseGuard;
 use super::messages::{
@@ -39,6 +37,7 @@ use super::types::{
     TransferRequest, TypeConfig, VoteAnswer, VoteRequest, log_vote,
 };
 use quire_base::{Executor, NodeId, limits};
+use quire_client::Stream;
 
 /// Error: consensus has stopped on this node permanently. The text gives the reason.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -181,10 +180,10 @@ pub struct PeerHandler {
 /// Serves one connection until the peer closes it (`Ok`) or an error occurs. Calls `admitted` when
 /// the channel is known. Returns the stream if the peer is going to use the client protocol.
 pub async fn serve(
-    stream: impl PeerStream,
+    stream: impl Stream,
     handler: Arc<PeerHandler>,
     admitted: impl FnOnce(Channel),
-) -> Result<Option<Box<dyn PeerStream>>, TransferError> {
+) -> Result<Option<Box<dyn Stream>>, TransferError> {
     let mut connection = Connection::new(Box::new(stream));
     let handshake = admit_peer(&mut connection, &handler);
     let limited = tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, handshake).await;
@@ -266,7 +265,8 @@ impl PeerHandler {
     }
 
     fn note_refused(&self, from: NodeId, reason: &str) {
-        if reason == NOT_LISTED {
+        // A starting node asks all addresses of its list, also its own.
+        if reason == NOT_LISTED || from == self.identity.node() {
             return tracing::debug!(from, reason, "refused a connection from another node");
         }
         let mut last = self.refused.lock();
@@ -422,7 +422,7 @@ async fn serve_requests(
 /// Serves one connection while this node repairs its log and has no consensus yet. It only sends
 /// log entries to other members with damaged logs. The preamble has been read from `stream`.
 pub async fn lend_entries(
-    stream: Box<dyn PeerStream>,
+    stream: Box<dyn Stream>,
     identity: &Identity,
     read: impl Fn(Bytes) -> BoxFuture<'static, Result<Bytes, Refusal>>,
 ) -> io::Result<()> {

@@ -18,13 +18,15 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes};
 
 use super::connection::Connection;
-use super::fields::{Malformed, Reader, put_log_id_option, put_text, put_vote};
+use super::fields::ReadFields as _;
+use super::fields::{put_log_id_option, put_text, put_vote};
 use super::frames::{Frame, FrameBuilder, kind};
 use super::membership::{put_stored_membership, read_stored_membership};
 use super::snapshot::{
     DatabaseOffer, PageHash, PageRange, ReadySnapshot, SnapshotOffer, SnapshotSink, SnapshotSource,
 };
 use super::types::{RaftVote, SnapshotMeta, log_id, log_vote, raft_log_id, raft_vote};
+use quire_base::codec::{Malformed, Reader};
 use quire_base::{DatabaseId, Executor, limits};
 use quire_store::pages::is_page_size;
 
@@ -47,7 +49,7 @@ impl From<Malformed> for TransferError {
 }
 
 fn invalid(what: &'static str) -> TransferError {
-    Malformed(what).into()
+    Malformed::expected(what).into()
 }
 
 /// Runs a call of a source or a sink on a thread that may block.
@@ -59,11 +61,11 @@ async fn local<T: Send + 'static>(
     executor.blocking(work).await.unwrap_or_else(|| Err(stopping())).map_err(TransferError::Local)
 }
 
-async fn next(connection: &mut Connection) -> Result<(u8, Reader), TransferError> {
+async fn next(connection: &mut Connection) -> Result<(u8, Reader<Bytes>), TransferError> {
     let silence = limits::SNAPSHOT_SILENCE_MAX;
     let frame = tokio::time::timeout(silence, connection.expect()).await;
     let (frame_kind, body) = frame.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
-    Ok((frame_kind, Reader::new(body)))
+    Ok((frame_kind, Reader::shared(body)))
 }
 
 async fn put(connection: &mut Connection, frame: Frame) -> Result<(), TransferError> {
@@ -230,7 +232,7 @@ impl Sender<'_> {
                 }
             };
             let (frame_kind, body) = frame.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?;
-            self.heard(frame_kind, Reader::new(body))?;
+            self.heard(frame_kind, Reader::shared(body))?;
         }
         Ok(())
     }
@@ -240,23 +242,25 @@ impl Sender<'_> {
         self.heard(frame_kind, reader)
     }
 
-    fn heard(&mut self, frame_kind: u8, mut reader: Reader) -> Result<(), TransferError> {
+    fn heard(&mut self, frame_kind: u8, mut reader: Reader<Bytes>) -> Result<(), TransferError> {
         match frame_kind {
             kind::MISSING => {
                 let mut missing = Vec::new();
-                for _ in 0..reader.count(8, "missing pages")? {
-                    let first = reader.u32("first missing page")?;
-                    missing.push(PageRange { first, count: reader.u32("missing pages")? });
+                for _ in 0..reader.count(8)? {
+                    let first = reader.u32()?;
+                    missing.push(PageRange { first, count: reader.u32()? });
                 }
                 self.answers.push_back(missing);
             }
             kind::TAKEN => {
-                self.in_flight =
-                    self.in_flight.checked_sub(1).ok_or(Malformed("taken without pages"))?;
+                self.in_flight = self
+                    .in_flight
+                    .checked_sub(1)
+                    .ok_or(Malformed::expected("an acknowledgement of sent pages"))?;
             }
             kind::ALIVE => {}
-            kind::INSTALLED => self.installed = Some(raft_vote(reader.vote("receiver's vote")?)),
-            kind::FAILED => return Err(TransferError::Failed(reader.text("failure")?)),
+            kind::INSTALLED => self.installed = Some(raft_vote(reader.vote()?)),
+            kind::FAILED => return Err(TransferError::Failed(reader.text()?)),
             _ => return Err(invalid("frame of a snapshot's receiver")),
         }
         Ok(())
@@ -302,22 +306,22 @@ async fn read_offer(
 ) -> Result<Option<(RaftVote, SnapshotOffer)>, TransferError> {
     let mut reader = match connection.reader.next().await? {
         None => return Ok(None),
-        Some((kind::OFFER, body)) => Reader::new(body),
+        Some((kind::OFFER, body)) => Reader::shared(body),
         Some(_) => return Err(invalid("offer of a snapshot")),
     };
-    let vote = raft_vote(reader.vote("sender's vote")?);
-    let last_log_id = reader.log_id_option("snapshot's last entry")?.map(raft_log_id);
+    let vote = raft_vote(reader.vote()?);
+    let last_log_id = reader.log_id_option()?.map(raft_log_id);
     let last_membership = read_stored_membership(&mut reader)?;
-    let count = reader.u32("databases")?;
-    reader.finish("offer")?;
+    let count = reader.u32()?;
+    reader.finish()?;
     let mut databases = Vec::new();
     for _ in 0..count {
         let (kind::DATABASE, mut reader) = next(connection).await? else {
             return Err(invalid("database of an offer"));
         };
-        let id = reader.u64("database id")?;
-        let page_bytes = reader.u32("page size")?;
-        let page_count = reader.u32("page count")?;
+        let id = reader.u64()?;
+        let page_bytes = reader.u32()?;
+        let page_count = reader.u32()?;
         let about = reader.rest();
         let sound = is_page_size(page_bytes as usize);
         // `u32::MAX` pages are refused, so that the end of a range fits into a `u32`.
@@ -406,7 +410,7 @@ impl Receiver<'_> {
     /// Returns the database `id`. Fails unless `pages` are pages of it.
     fn offered(&self, id: DatabaseId, pages: PageRange) -> Result<DatabaseOffer, TransferError> {
         let database = self.offer.databases.iter().find(|database| database.id == id);
-        let database = database.ok_or(Malformed("database that was not offered"))?;
+        let database = database.ok_or(Malformed::expected("a database that was offered"))?;
         let end = u64::from(pages.first) + u64::from(pages.count);
         if pages.first == 0 || pages.count == 0 || end > u64::from(database.page_count) + 1 {
             return Err(invalid("page that was not offered"));
@@ -414,15 +418,15 @@ impl Receiver<'_> {
         Ok(database.clone())
     }
 
-    async fn hashes(&mut self, mut reader: Reader) -> Result<(), TransferError> {
-        let id = reader.u64("database id")?;
-        let first = reader.u32("first page")?;
-        let count = reader.count(16, "hashes")?;
+    async fn hashes(&mut self, mut reader: Reader<Bytes>) -> Result<(), TransferError> {
+        let id = reader.u64()?;
+        let first = reader.u32()?;
+        let count = reader.count(16)?;
         let pages = PageRange { first, count: count as u32 };
         let database = self.offered(id, pages)?.id;
         let mut hashes: Vec<PageHash> = Vec::with_capacity(count);
         for _ in 0..count {
-            hashes.push(reader.u128("hash")?);
+            hashes.push(reader.u128()?);
         }
         let missing = self.with_sink(move |sink| sink.missing(database, first, &hashes)).await?;
         let mut frame = FrameBuilder::new(kind::MISSING, 4 + missing.len() * 8);
@@ -435,10 +439,10 @@ impl Receiver<'_> {
         put(self.connection, frame.finish()).await
     }
 
-    async fn pages(&mut self, mut reader: Reader) -> Result<(), TransferError> {
-        let id = reader.u64("database id")?;
-        let first = reader.u32("first page")?;
-        let count = reader.u32("pages")?;
+    async fn pages(&mut self, mut reader: Reader<Bytes>) -> Result<(), TransferError> {
+        let id = reader.u64()?;
+        let first = reader.u32()?;
+        let count = reader.u32()?;
         let database = self.offered(id, PageRange { first, count })?;
         let bytes = u64::from(count) * u64::from(database.page_bytes);
         if bytes > limits::SNAPSHOT_CHUNK_BYTES_MAX as u64 {
@@ -449,7 +453,7 @@ impl Receiver<'_> {
             let raw = lz4_flex::block::decompress(&compressed, bytes as usize);
             match raw {
                 Ok(raw) if raw.len() as u64 == bytes => sink.receive(id, first, &raw),
-                _ => Err(Malformed("chunk").into()),
+                _ => Err(Malformed::expected("a valid chunk").into()),
             }
         });
         taken.await?;

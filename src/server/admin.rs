@@ -10,7 +10,7 @@ use quire_base::address;
 use quire_client::wire::response::{NEVER_MS, Status, StatusMember, UNKNOWN};
 use quire_client::wire::{Response, Text, code};
 
-use super::request::Refusal;
+use super::refusal::Refusal;
 use super::schema::SchemaReporter;
 use super::sessions::SessionRecords;
 
@@ -40,9 +40,11 @@ pub(super) fn status(member: &Member) -> Status {
     }
 }
 
-pub(super) async fn tell_schema(desk: Option<Arc<SchemaReporter>>) -> Result<Response, Refusal> {
-    match desk {
-        Some(desk) => Ok(Response::SchemaOk(desk.report().await)),
+pub(super) async fn tell_schema(
+    reporter: Option<Arc<SchemaReporter>>,
+) -> Result<Response, Refusal> {
+    match reporter {
+        Some(reporter) => Ok(Response::SchemaOk(reporter.report().await)),
         None => Err(Refusal::new(code::ERROR, "this node has no schema gate")),
     }
 }

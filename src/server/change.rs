@@ -8,7 +8,7 @@ use crate::raft::ChangeFailure;
 use quire_base::{Role, address};
 use quire_client::wire::{Request, Text, code};
 
-use super::request::Refusal;
+use super::refusal::Refusal;
 
 /// Time limit for resolving the host name of a new member.
 const RESOLVE_MAX: Duration = Duration::from_secs(5);

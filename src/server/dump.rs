@@ -20,7 +20,7 @@ use quire_client::wire::files::{FILES_BYTES_MAX, put_file_head, put_files_head};
 use quire_client::wire::{Text, code};
 use quire_store::pages::{PageNo, PagesError, Snapshot};
 
-use super::request::Refusal;
+use super::refusal::Refusal;
 
 /// Reason why a dump failed.
 pub(super) enum Ended {

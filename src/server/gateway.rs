@@ -27,6 +27,7 @@ use super::listen::{CLOSED_FOR_ANOTHER, ConnectionContext};
 use super::request::{Client, Origin, Said};
 use super::sessions::{self, SessionRecord};
 use super::sockets::{SocketPlace, SocketState, WatchedStream};
+use quire_client::Polling;
 
 struct Socket {
     read: ReadHalf<WatchedStream>,
@@ -143,6 +144,17 @@ impl Socket {
         self.take_frames()
     }
 
+    /// Reads like [`Socket::read_more`], and polls first if the caller allows that.
+    async fn read_request(&mut self, polling: Option<&mut Polling>) -> io::Result<()> {
+        let mut read = std::pin::pin!(self.read_more());
+        if let Some(polling) = polling
+            && let Some(done) = polling.poll(read.as_mut()).await
+        {
+            return done;
+        }
+        read.await
+    }
+
     /// Charges the memory of the next read to the connection's account, before the read.
     fn take_memory(&mut self) -> Result<(), Exhausted> {
         let ahead: usize = self.ahead.iter().map(frame_bytes).sum();
@@ -201,12 +213,12 @@ pub async fn serve(
     place: SocketPlace,
     handshake: Handshake,
     origin: Origin,
-    doors: ConnectionContext,
+    context: ConnectionContext,
     stopping: watch::Receiver<bool>,
     serving: mpsc::Sender<()>,
 ) {
     let (from, is_member) = (sessions::name_of(&stream), origin == Origin::Member);
-    let record = doors.sessions.add(&doors.member, from, is_member);
+    let record = context.sessions.add(&context.member, from, is_member);
     let (read, write) = split(stream);
     let account = record.account().clone();
     let mut socket = Socket {
@@ -215,20 +227,20 @@ pub async fn serve(
         decoder: FrameDecoder::new(limits::FRAME_BYTES_BEFORE_OPEN_MAX),
         ahead: VecDeque::new(),
         ended: false,
-        frame_bytes_max: doors.frame_bytes_max,
+        frame_bytes_max: context.frame_bytes_max,
         held: account.hold_nothing(),
         running_bytes: 0,
         waits_since: None,
-        frame_timeout: doors.frame_timeout,
+        frame_timeout: context.frame_timeout,
         progress: None,
         place: place.state().clone(),
     };
-    let mut client = Client::new(&doors, handshake, origin, place, record.clone());
-    let requests_max = doors.clients.as_ref().map(|_| REQUESTS_BEFORE_MOVE_MAX);
+    let mut client = Client::new(&context, handshake, origin, place, record.clone());
+    let requests_max = context.clients.as_ref().map(|_| REQUESTS_BEFORE_MOVE_MAX);
     let ended =
         answer_requests(&mut socket, &mut client, &record, stopping.clone(), requests_max).await;
-    let (Ok(Ended::Moves), Some(clients)) = (&ended, doors.clients.clone()) else {
-        return part(socket, client, ended, &doors).await;
+    let (Ok(Ended::Moves), Some(clients)) = (&ended, context.clients.clone()) else {
+        return part(socket, client, ended, &context).await;
     };
     clients.spawn(async move {
         let _serving = serving;
@@ -236,10 +248,10 @@ pub async fn serve(
             Ok(mut socket) => {
                 let ended =
                     answer_requests(&mut socket, &mut client, &record, stopping, None).await;
-                part(socket, client, ended, &doors).await;
+                part(socket, client, ended, &context).await;
             }
             Err(error) => {
-                doors.closings.note(format!("it could not move to the clients' threads: {error}"))
+                context.closings.note(format!("it could not move to the clients' threads: {error}"))
             }
         }
     });
@@ -250,12 +262,12 @@ async fn part(
     mut socket: Socket,
     mut client: Client,
     ended: io::Result<Ended>,
-    doors: &ConnectionContext,
+    context: &ConnectionContext,
 ) {
     match ended {
         Ok(Ended::ByClient | Ended::Moves) => {}
         Ok(Ended::Stopping | Ended::ByOperator) => answer_ahead(&mut socket).await,
-        Ok(Ended::ClosedForAnother) => doors.closings.note(CLOSED_FOR_ANOTHER),
+        Ok(Ended::ClosedForAnother) => context.closings.note(CLOSED_FOR_ANOTHER),
         Ok(Ended::Refused) => {
             client.close();
             let_read(socket).await;
@@ -264,12 +276,12 @@ async fn part(
             io::ErrorKind::OutOfMemory => {
                 client.close();
                 refuse(socket, &Response::failure(code::NOMEM, &error.to_string())).await;
-                doors.closings.note(format!("no memory for a request: {error}"));
+                context.closings.note(format!("no memory for a request: {error}"));
             }
             io::ErrorKind::InvalidData => {
-                doors.closings.note(format!("a client broke the protocol: {error}"));
+                context.closings.note(format!("a client broke the protocol: {error}"));
             }
-            io::ErrorKind::TimedOut => doors.closings.note(error.to_string()),
+            io::ErrorKind::TimedOut => context.closings.note(error.to_string()),
             _ => tracing::debug!(%error, "a client's connection ended"),
         },
     }
@@ -323,6 +335,7 @@ async fn answer_requests(
 ) -> io::Result<Ended> {
     let place = socket.place.clone();
     let mut answered = 0;
+    let mut polling = client.may_poll().then(Polling::default);
     // Set when the last request was stopped for an operator.
     let mut interrupted = false;
     loop {
@@ -343,9 +356,10 @@ async fn answer_requests(
             if socket.ended {
                 return Ok(Ended::ByClient);
             }
+            let polling = polling.as_mut().filter(|_| client.holds_write_slot());
             tokio::select! {
                 biased;
-                read = socket.read_more() => read?,
+                read = socket.read_request(polling) => read?,
                 () = stopped_and_quiet(&mut stopping) => return Ok(Ended::Stopping),
                 () = record.asked_to_end() => {}
                 () = client.in_the_way() => client.expire(),
@@ -398,7 +412,8 @@ async fn answer(
         }
         send_part(socket, client, record, &cancel, &out).await?;
         out.clear();
-        said = run_while_reading(socket, record, &cancel, client.go_on(&cancel, &mut out)).await?;
+        said = run_while_reading(socket, record, &cancel, client.answer_more(&cancel, &mut out))
+            .await?;
     }
 }
 

@@ -10,7 +10,6 @@ use std::convert::Infallible;
 use std::io;
 use std::net::IpAddr;
 use std::os::fd::AsRawFd;
-use std::os::linux::net::SocketAddrExt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,12 +18,12 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use rustix::process::{Resource, getrlimit};
 use tokio::io::AsyncReadExt;
-use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 
 use crate::member::Member;
-use crate::raft::connection::{Dialer, Identity, PeerStream, prepare_tcp};
+use crate::raft::connection::{Identity, prepare_tcp};
 use crate::raft::frames::{Channel, PREAMBLE};
 use crate::raft::messages::Refusal;
 use crate::raft::peers::{self, PeerHandler};
@@ -37,6 +36,8 @@ use super::request::Origin;
 use super::schema::SchemaReporter;
 use super::sessions::SessionRecords;
 use super::sockets::{SocketPlace, Sockets, WatchedStream, unbox};
+use quire_base::address::Kind;
+use quire_client::Stream;
 
 /// Pause after a failed accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -56,11 +57,11 @@ pub enum Listener {
     /// A Unix socket with a path or an abstract name.
     Unix(UnixListener),
     /// Streams from the application. None come after the sender is dropped.
-    Streams(mpsc::Receiver<Box<dyn PeerStream>>),
+    Streams(mpsc::Receiver<Box<dyn Stream>>),
 }
 
 struct Accepted {
-    stream: Box<dyn PeerStream>,
+    stream: Box<dyn Stream>,
     /// Address of the other side. `None` for Unix sockets and streams from the application.
     from: Option<IpAddr>,
     /// Set when few file descriptors are left.
@@ -75,40 +76,17 @@ fn is_scarce(socket: &impl AsRawFd) -> bool {
     max.is_some_and(|max| number >= max - limits::DESCRIPTORS_RESERVED.min(max / 4))
 }
 
-/// An address without its prefix.
-enum Address<'a> {
-    Tcp(&'a str),
-    Path(&'a str),
-    Abstract(&'a str),
-}
-
-fn parse(address: &str) -> Address<'_> {
-    if let Some(name) = address.strip_prefix('@') {
-        Address::Abstract(name)
-    } else if let Some(path) = address.strip_prefix("unix:") {
-        Address::Path(path)
-    } else if address.starts_with('/') {
-        Address::Path(address)
-    } else {
-        Address::Tcp(address)
-    }
-}
-
-fn abstract_address(name: &str) -> io::Result<std::os::unix::net::SocketAddr> {
-    std::os::unix::net::SocketAddr::from_abstract_name(name)
-}
-
 impl Listener {
     /// Listens at `address`. Replaces the Unix socket that a crashed node has left.
     pub async fn bind(address: &str) -> io::Result<Listener> {
-        match parse(address) {
-            Address::Tcp(address) => {
+        match Kind::of(address) {
+            Kind::Tcp => {
                 let listener = TcpListener::bind(address).await?;
                 // The socket already listens, but with a shorter queue.
                 rustix::net::listen(&listener, limits::CONNECTING_MAX)?;
                 Ok(Listener::Tcp(listener))
             }
-            Address::Path(path) => {
+            Kind::Path(path) => {
                 if UnixStream::connect(path).await.is_ok() {
                     return Err(io::ErrorKind::AddrInUse.into());
                 }
@@ -118,12 +96,7 @@ impl Listener {
                 }
                 Ok(Listener::Unix(UnixListener::bind(path)?))
             }
-            Address::Abstract(name) => {
-                let listener =
-                    std::os::unix::net::UnixListener::bind_addr(&abstract_address(name)?)?;
-                listener.set_nonblocking(true)?;
-                Ok(Listener::Unix(UnixListener::from_std(listener)?))
-            }
+            Kind::Abstract(name) => Ok(Listener::Unix(UnixListener::bind(format!("\0{name}"))?)),
         }
     }
 
@@ -142,7 +115,7 @@ impl Listener {
         identity: &Identity,
         read: impl Fn(Bytes) -> BoxFuture<'static, Result<Bytes, Refusal>>,
     ) -> Infallible {
-        let serve = async |mut stream: Box<dyn PeerStream>| {
+        let serve = async |mut stream: Box<dyn Stream>| {
             let mut word = [0; Handshake::BYTES];
             let read_word =
                 tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, stream.read_exact(&mut word));
@@ -192,29 +165,6 @@ impl Listener {
     }
 }
 
-pub struct AnyDialer;
-
-impl Dialer for AnyDialer {
-    fn dial(&self, address: String) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> {
-        Box::pin(async move {
-            Ok(match parse(&address) {
-                Address::Tcp(address) => {
-                    let stream = TcpStream::connect(address).await?;
-                    prepare_tcp(&stream)?;
-                    Box::new(stream) as Box<dyn PeerStream>
-                }
-                Address::Path(path) => Box::new(UnixStream::connect(path).await?),
-                Address::Abstract(name) => {
-                    let stream =
-                        std::os::unix::net::UnixStream::connect_addr(&abstract_address(name)?)?;
-                    stream.set_nonblocking(true)?;
-                    Box::new(UnixStream::from_std(stream)?)
-                }
-            })
-        })
-    }
-}
-
 #[derive(Clone)]
 pub struct ConnectionContext {
     pub member: Arc<Member>,
@@ -237,6 +187,7 @@ pub struct ConnectionContext {
 /// their connections have ended.
 pub async fn serve(
     mut listener: Listener,
+    mut in_process: Listener,
     context: ConnectionContext,
     mut stopping: watch::Receiver<bool>,
 ) {
@@ -251,6 +202,7 @@ pub async fn serve(
                 context.closings.log_repeated();
                 continue;
             }
+            accepted = in_process.accept() => accepted,
             accepted = listener.accept() => accepted,
         };
         match accepted {
@@ -277,7 +229,7 @@ pub async fn serve(
             }
         }
     }
-    drop((listener, serving));
+    drop((listener, in_process, serving));
     // Connections that are still open after this time are cut off.
     let _ = tokio::time::timeout(limits::SHUTDOWN_CLOSE_MAX, served.recv()).await;
     context.closings.log_repeated();
@@ -287,20 +239,20 @@ pub async fn serve(
 async fn welcome(
     stream: WatchedStream,
     place: SocketPlace,
-    doors: ConnectionContext,
+    context: ConnectionContext,
     stopping: watch::Receiver<bool>,
     serving: mpsc::WeakSender<()>,
 ) {
     let state = place.state().clone();
     let client = tokio::select! {
         biased;
-        () = state.closed() => return doors.closings.note(CLOSED_FOR_ANOTHER),
-        client = identify(stream, &place, &doors) => client,
+        () = state.closed() => return context.closings.note(CLOSED_FOR_ANOTHER),
+        client = identify(stream, &place, &context) => client,
     };
     let Some((stream, handshake, origin)) = client else { return };
     // `None` means that the node stops.
     let Some(serving) = serving.upgrade() else { return };
-    gateway::serve(stream, place, handshake, origin, doors, stopping, serving).await;
+    gateway::serve(stream, place, handshake, origin, context, stopping, serving).await;
 }
 
 /// Reads the first eight bytes of a connection. Also serves a member until its connection ends or
@@ -308,16 +260,16 @@ async fn welcome(
 async fn identify(
     mut stream: WatchedStream,
     place: &SocketPlace,
-    doors: &ConnectionContext,
+    context: &ConnectionContext,
 ) -> Option<(WatchedStream, Handshake, Origin)> {
-    let mut word = first_word(&mut stream, doors).await?;
+    let mut word = first_word(&mut stream, context).await?;
     let mut origin = Origin::Client;
     if word == PREAMBLE {
         // Only members append and send snapshots. Other nodes also send requests.
         let admitted = |channel| {
             place.state().keep(matches!(channel, Channel::Append | Channel::Snapshot));
         };
-        match peers::serve(stream, doors.peers.clone(), admitted).await {
+        match peers::serve(stream, context.peers.clone(), admitted).await {
             Ok(served) => stream = *unbox::<WatchedStream>(served?).ok()?,
             Err(error) => {
                 tracing::debug!(%error, "a peer's connection ended");
@@ -325,12 +277,12 @@ async fn identify(
             }
         }
         origin = Origin::Member;
-        word = first_word(&mut stream, doors).await?;
+        word = first_word(&mut stream, context).await?;
     }
     let handshake = Handshake::from_word(u64::from_le_bytes(word));
     if handshake.is_none() {
         let word = u64::from_le_bytes(word);
-        doors.closings.note(format!(
+        context.closings.note(format!(
             "unknown protocol {word:016x}: only dqlite clients and Quire nodes can connect"
         ));
     }
@@ -340,14 +292,14 @@ async fn identify(
 /// Reads the eight bytes that name the protocol. `None` if they do not come in time.
 async fn first_word(
     stream: &mut WatchedStream,
-    doors: &ConnectionContext,
+    context: &ConnectionContext,
 ) -> Option<[u8; Handshake::BYTES]> {
     let mut word = [0; Handshake::BYTES];
     match tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, stream.read_exact(&mut word)).await {
         Ok(Ok(_)) => return Some(word),
         // The other side has closed the connection.
         Ok(Err(_)) => {}
-        Err(_) => doors.closings.note("no protocol number arrived in time"),
+        Err(_) => context.closings.note("no protocol number arrived in time"),
     }
     None
 }

@@ -8,6 +8,7 @@
 //! | `closings` | log lines about closed connections |
 //! | [`gateway`] | one client's connection: requests in, answers out |
 //! | `request` | the answer to each request; `request::batch`: several statements in one |
+//! | `refusal` | the code and the text of each error |
 //! | `change` | requests that change the members of the cluster |
 //! | `admin` | requests of operators that change no member |
 //! | `statements` | the texts of a client's prepared statements |
@@ -26,6 +27,7 @@ mod closings;
 mod dump;
 pub mod gateway;
 pub mod listen;
+mod refusal;
 mod request;
 mod schema;
 mod sessions;

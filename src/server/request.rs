@@ -14,7 +14,7 @@ use bytes::BytesMut;
 use crate::member::{Failure, Member, Session, session};
 use crate::sqlite::{Cancel, Ran};
 use quire_base::memory::{Account, Held};
-use quire_base::{DatabaseName, Freshness, ReadLevel, RequestId, address, limits, sql};
+use quire_base::{DatabaseName, Executor, Freshness, ReadLevel, RequestId, address, limits, sql};
 use quire_client::wire::error::Answer;
 use quire_client::wire::request::{DIGEST_DEEP, HELLO_FOLLOWER_READS, HELLO_NO_TIME_LIMIT};
 use quire_client::wire::response::{self, Digest, NodeInfo};
@@ -26,6 +26,7 @@ use super::change::change;
 use super::closings::Closings;
 use super::dump::{self, Dumping};
 use super::listen::ConnectionContext;
+use super::refusal::Refusal;
 use super::schema::SchemaReporter;
 use super::sessions::{SessionRecord, SessionRecords};
 use super::sink::RowsSink;
@@ -41,7 +42,7 @@ const DATABASE_ID: u64 = 0;
 /// Progress of an answer.
 pub enum Said {
     All,
-    /// A part is written, and [`Client::go_on`] writes the next one.
+    /// A part is written, and [`Client::answer_more`] writes the next one.
     Part,
     /// Nothing is written. The answer to the Interrupt replaces this answer.
     Interrupted,
@@ -61,37 +62,6 @@ enum Served {
 enum More {
     Rows(RowsSink),
     Dump(Dumping),
-}
-
-pub(super) struct Refusal {
-    pub(super) code: u64,
-    pub(super) text: String,
-}
-
-impl Refusal {
-    pub(super) fn new(code: u64, text: &str) -> Refusal {
-        Refusal { code, text: text.to_owned() }
-    }
-}
-
-impl From<Failure> for Refusal {
-    fn from(failure: Failure) -> Refusal {
-        let code = match &failure {
-            Failure::Sql(error) => u64::try_from(error.code).unwrap_or(code::ERROR),
-            Failure::NotLeader => code::NOT_LEADER,
-            Failure::LeadershipLost => code::OUTCOME_UNKNOWN,
-            Failure::TransactionEnded(_) => code::TRANSACTION_ENDED,
-            Failure::Busy => code::BUSY,
-            Failure::EmptyStatement => code::NONE,
-            Failure::Interrupted => code::INTERRUPT,
-            Failure::BindParameters | Failure::RowsYielded | Failure::NonemptyTail => code::ERROR,
-            Failure::Once(_) | Failure::AlreadyExecuted { .. } => code::ERROR,
-            Failure::TooManyDatabases(_) => code::ERROR,
-            Failure::Damaged(_) => code::CORRUPT,
-            Failure::Stopped(_) => code::IOERR,
-        };
-        Refusal { code, text: failure.to_string() }
-    }
 }
 
 struct Open {
@@ -163,20 +133,20 @@ struct Once {
 
 impl Client {
     pub fn new(
-        doors: &ConnectionContext,
+        context: &ConnectionContext,
         handshake: Handshake,
         origin: Origin,
         place: SocketPlace,
         record: Arc<SessionRecord>,
     ) -> Client {
-        let answered = doors.member.env().clock.monotonic();
+        let answered = context.member.env().clock.monotonic();
         Client {
-            member: doors.member.clone(),
-            schema: doors.schema.clone(),
-            sessions: doors.sessions.clone(),
+            member: context.member.clone(),
+            schema: context.schema.clone(),
+            sessions: context.sessions.clone(),
             account: record.account().clone(),
             record,
-            closings: doors.closings.clone(),
+            closings: context.closings.clone(),
             origin,
             place,
             refused: false,
@@ -195,6 +165,15 @@ impl Client {
 
     pub fn has_database(&self) -> bool {
         self.open.is_some()
+    }
+
+    pub fn holds_write_slot(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.session.holds_write_slot())
+    }
+
+    /// False in a simulation, where real time must not matter.
+    pub fn may_poll(&self) -> bool {
+        self.member.env().executor == Executor::Threads
     }
 
     /// True when the client was refused because there is no place for it.
@@ -399,7 +378,7 @@ impl Client {
     }
 
     /// Writes the next part of an answer.
-    pub async fn go_on(&mut self, cancel: &Cancel, out: &mut BytesMut) -> Said {
+    pub async fn answer_more(&mut self, cancel: &Cancel, out: &mut BytesMut) -> Said {
         let said = self.write_next(cancel, out).await;
         self.note_end(said)
     }

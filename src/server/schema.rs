@@ -8,7 +8,7 @@ use std::time::Duration;
 use quire_base::{Clock, NodeId};
 use quire_client::wire::{SchemaNode, SchemaStatus};
 use quire_client::{Begin, Client, Text};
-use quire_schema::{Cluster, Error, Gate, NodeStatus, nodes};
+use quire_schema::{Cluster, Error, Gate, NodeStatus, nodes, with_present_names};
 
 /// Time limit for reading the table.
 const READ_MAX: Duration = Duration::from_secs(5);
@@ -33,7 +33,7 @@ impl SchemaReporter {
     pub async fn report(&self) -> SchemaStatus {
         let gate = self.cluster.gate().borrow().clone();
         let level = self.cluster.level().unwrap_or_default();
-        let (nodes, trouble) = match tokio::time::timeout(READ_MAX, self.nodes()).await {
+        let (nodes, trouble) = match tokio::time::timeout(READ_MAX, self.nodes(&gate)).await {
             Ok(Ok(nodes)) => (nodes, String::new()),
             Ok(Err(error)) => (Vec::new(), error.to_string()),
             Err(_) => (Vec::new(), "the leader did not answer in time".to_owned()),
@@ -50,16 +50,23 @@ impl SchemaReporter {
         }
     }
 
-    async fn nodes(&self) -> Result<Vec<SchemaNode>, Error> {
+    async fn nodes(&self, gate: &Gate) -> Result<Vec<SchemaNode>, Error> {
         let database = self.client.database(&self.database).timeout(READ_MAX);
         let begun = database.begin_with(Begin::Deferred).await;
-        let mut tx = begun.map_err(|error| Error::Database(error.into()))?;
-        let all = nodes::all(&mut tx).await?;
-        let pending = nodes::pending(&mut tx).await?;
-        let threshold = nodes::offline_threshold(&mut tx).await?.max(self.offline_min);
+        let tx = begun.map_err(|error| Error::Database(error.into()))?;
+        let mut tx = with_present_names(Box::new(tx)).await?;
+        let all = nodes::all(&mut *tx).await?;
+        let pending = nodes::pending(&mut *tx).await?;
+        let threshold = nodes::offline_threshold(&mut *tx).await?.max(self.offline_min);
         let now = i64::try_from(self.clock.unix().as_secs()).unwrap_or(i64::MAX);
-        let statuses = NodeStatus::of(&all, now, threshold);
+        let migrating =
+            if let Gate::Migrating(since) = gate { Some(since.elapsed()) } else { None };
+        // A migration holds the write lock, so the leader cannot write heartbeats meanwhile.
+        let statuses =
+            NodeStatus::of(&all, now, threshold.saturating_add(migrating.unwrap_or_default()));
         let told = all.into_iter().zip(statuses).map(|(node, status)| {
+            let own = migrating.filter(|_| node.id == self.node);
+            let status = own.map_or(status, NodeStatus::Migrating);
             let words = (status.to_string(), status.message());
             line(node, words)
         });

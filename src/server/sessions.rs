@@ -18,7 +18,6 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::member::Member;
 use crate::member::write::SlotUse;
-use crate::raft::connection::PeerStream;
 use quire_base::memory::Account;
 use quire_base::{Clock, limits};
 use quire_client::wire::response::NEVER_MS;
@@ -29,6 +28,7 @@ use quire_client::wire::sessions::{
 use quire_client::wire::{SessionInfo, Sessions, Text};
 
 use super::sockets::WatchedStream;
+use quire_client::Stream;
 
 #[derive(Default)]
 pub struct SessionRecords {
@@ -285,7 +285,7 @@ fn in_one_line(sql: &str) -> String {
 }
 
 /// Describes the origin of a connection.
-pub fn name_of(stream: &dyn PeerStream) -> String {
+pub fn name_of(stream: &dyn Stream) -> String {
     let stream: &dyn Any = stream;
     if let Some(tcp) = stream.downcast_ref::<TcpStream>() {
         tcp.peer_addr().map_or_else(|_| "gone".to_owned(), |address| address.to_string())

@@ -21,8 +21,8 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::raft::connection::PeerStream;
 use quire_base::limits;
+use quire_client::Stream;
 
 pub struct Sockets {
     clients_max: usize,
@@ -225,16 +225,16 @@ impl Drop for SocketPlace {
 
 /// A socket that records its activity.
 pub struct WatchedStream {
-    stream: Box<dyn PeerStream>,
+    stream: Box<dyn Stream>,
     state: Arc<SocketState>,
 }
 
 impl WatchedStream {
-    pub fn new(stream: Box<dyn PeerStream>, place: &SocketPlace) -> WatchedStream {
+    pub fn new(stream: Box<dyn Stream>, place: &SocketPlace) -> WatchedStream {
         WatchedStream { stream, state: place.state.clone() }
     }
 
-    pub fn stream(&self) -> &dyn PeerStream {
+    pub fn stream(&self) -> &dyn Stream {
         &*self.stream
     }
 
@@ -242,7 +242,7 @@ impl WatchedStream {
     /// accepted it, and wait for both.
     pub fn move_here(self) -> io::Result<WatchedStream> {
         let WatchedStream { stream, state } = self;
-        let stream: Box<dyn PeerStream> = match unbox::<TcpStream>(stream) {
+        let stream: Box<dyn Stream> = match unbox::<TcpStream>(stream) {
             Ok(tcp) => Box::new(TcpStream::from_std(tcp.into_std()?)?),
             Err(other) => match unbox::<UnixStream>(other) {
                 Ok(unix) => Box::new(UnixStream::from_std(unix.into_std()?)?),
@@ -255,7 +255,7 @@ impl WatchedStream {
 }
 
 /// Returns the content of the box if it is a `T`, or else the box.
-pub fn unbox<T: 'static>(stream: Box<dyn PeerStream>) -> Result<Box<T>, Box<dyn PeerStream>> {
+pub fn unbox<T: 'static>(stream: Box<dyn Stream>) -> Result<Box<T>, Box<dyn Stream>> {
     let content: &dyn Any = &*stream;
     if !content.is::<T>() {
         return Err(stream);

@@ -279,15 +279,16 @@ impl Connection {
             return Err(SqlError::new(ffi::SQLITE_ERROR, "the virtual file system is missing"));
         }
         let link = Link::new(store, options.view, options.transaction_bytes_max);
-        let name = vfs::announce(link.clone());
+        // `PRAGMA database_list` shows this name.
+        let name = format!("{}.db", link.store().name());
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE
             | OpenFlags::SQLITE_OPEN_CREATE
             | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let heap = Heap::new();
         options.space.enter();
         heap.enter();
-        let opened = rusqlite::Connection::open_with_flags_and_vfs(&name, flags, vfs::VFS_NAME);
-        vfs::withdraw(&name);
+        let open = || rusqlite::Connection::open_with_flags_and_vfs(&name, flags, vfs::VFS_NAME);
+        let opened = vfs::with_link(link.clone(), open);
         // SQLite reads the header of the file during this call.
         let raw = opened.map_err(|error| with_cause(&link, error.into()))?;
         let mut connection = Connection {

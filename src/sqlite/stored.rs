@@ -91,7 +91,7 @@ impl Stored {
         let mut reader = Reader::new(bytes);
         let (layout, kind) = (reader.u8()?, reader.u8()?);
         if layout != LAYOUT {
-            return Err(Malformed { offset: 0, what: "the layout of a stored result" });
+            return Err(Malformed::expected("the layout of a stored result"));
         }
         let stored = match kind {
             STATEMENT => {
@@ -231,7 +231,7 @@ pub fn replay(rows: &[u8], sink: &mut dyn RowSink) -> Result<(usize, u64), SqlEr
     Ok((columns, count))
 }
 
-fn replay_columns(reader: &mut Reader<'_>, sink: &mut dyn RowSink) -> Result<usize, SqlError> {
+fn replay_columns(reader: &mut Reader<&[u8]>, sink: &mut dyn RowSink) -> Result<usize, SqlError> {
     let count = reader.u32().map_err(from_malformed)?;
     let mut columns = Vec::new();
     for _ in 0..count {
@@ -246,7 +246,7 @@ fn replay_columns(reader: &mut Reader<'_>, sink: &mut dyn RowSink) -> Result<usi
     Ok(columns.len())
 }
 
-fn read_value(reader: &mut Reader<'_>) -> Result<Value, SqlError> {
+fn read_value(reader: &mut Reader<&[u8]>) -> Result<Value, SqlError> {
     let mut read = || {
         Ok(match reader.u8()? {
             1 => Value::Integer(i64::from_le_bytes(reader.u64()?.to_le_bytes())),

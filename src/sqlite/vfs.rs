@@ -15,14 +15,11 @@
 #![allow(unsafe_code)]
 
 use std::cell::RefCell;
-use std::collections::HashMap;
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime};
 
-use parking_lot::Mutex;
 use rusqlite::ffi;
 
 use quire_base::planted::{Bug, planted};
@@ -51,22 +48,19 @@ pub fn set_thread_clock(clock: Arc<dyn Clock>) {
     CLOCK.set(Some(clock));
 }
 
-static LINKS: LazyLock<Mutex<HashMap<u64, Arc<Link>>>> = LazyLock::new(Mutex::default);
-static NEXT_LINK: AtomicU64 = AtomicU64::new(1);
-static REGISTERED: LazyLock<bool> = LazyLock::new(register);
-
-/// Registers a link, so that SQLite can open it once. Returns its file name.
-pub fn announce(link: Arc<Link>) -> String {
-    let id = NEXT_LINK.fetch_add(1, Ordering::Relaxed);
-    LINKS.lock().insert(id, link);
-    id.to_string()
+thread_local! {
+    /// Link of the connection that this thread is opening.
+    static OPENING: std::cell::Cell<Option<Arc<Link>>> = const { std::cell::Cell::new(None) };
 }
 
-/// Removes a registered link that was not opened.
-pub fn withdraw(name: &str) {
-    if let Ok(id) = name.parse::<u64>() {
-        LINKS.lock().remove(&id);
-    }
+static REGISTERED: LazyLock<bool> = LazyLock::new(register);
+
+/// Runs `open`, in which SQLite can open the file of `link`, once. File names do not count.
+pub fn with_link<T>(link: Arc<Link>, open: impl FnOnce() -> T) -> T {
+    OPENING.set(Some(link));
+    let opened = open();
+    OPENING.set(None);
+    opened
 }
 
 /// Registers the VFS with SQLite, once in a process. Returns false when that failed.
@@ -453,10 +447,7 @@ unsafe extern "C" fn x_open(
     unsafe { (*raw).pMethods = std::ptr::null() };
     guard(|| {
         let opened = if flags & ffi::SQLITE_OPEN_MAIN_DB != 0 && !name.is_null() {
-            // SAFETY: as above.
-            let name = unsafe { CStr::from_ptr(name) };
-            let id = name.to_str().ok().and_then(|text| text.parse::<u64>().ok());
-            let link = id.and_then(|id| LINKS.lock().remove(&id));
+            let link = OPENING.take();
             File::Main(Box::new(MainFile::new(link.ok_or(ffi::SQLITE_CANTOPEN)?)))
         } else if flags & ffi::SQLITE_OPEN_MAIN_JOURNAL != 0 {
             // Only its own connection uses the journal.

@@ -197,17 +197,17 @@ fn a_record_has_page_sizes_that_pages_have() {
     }
 }
 
-/// Any client may write to `node_levels`. Past bug: module versions with a sum above `u64::MAX`
+/// Any client may write to `quire_node_levels`. Past bug: module versions with a sum above `u64::MAX`
 /// ended every node that read them.
 #[tokio::test]
 async fn a_level_may_add_up_to_anything() {
     let local = Local::in_memory().unwrap();
     let mut tx = local.begin().await.unwrap();
     for sql in [
-        "CREATE TABLE nodes(id, name, address, schema, api_extensions, heartbeat, pending)",
-        "CREATE TABLE node_levels(node_id, modules, extensions)",
-        "INSERT INTO nodes VALUES(1, 'n', 'a:1', 3, 1, NULL, 0)",
-        "INSERT INTO node_levels VALUES(1, '{\"a\": 18446744073709551615, \"b\": 4}', NULL)",
+        "CREATE TABLE quire_nodes(id, name, address, schema, api_extensions, heartbeat, pending)",
+        "CREATE TABLE quire_node_levels(node_id, modules, extensions)",
+        "INSERT INTO quire_nodes VALUES(1, 'n', 'a:1', 3, 1, NULL, 0)",
+        "INSERT INTO quire_node_levels VALUES(1, '{\"a\": 18446744073709551615, \"b\": 4}', NULL)",
     ] {
         tx.execute(sql, Vec::new()).await.unwrap();
     }

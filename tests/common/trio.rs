@@ -14,7 +14,6 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use quire::member::Member;
 use quire::node::{Config, Node, NodeError, Surroundings};
-use quire::raft::connection::{Dialer, PeerStream};
 use quire::server::Listener;
 use quire_base::{Clock, DatabaseName, Env, Executor, NodeId, SplitMix};
 use quire_client::{Client, Dial, Options, Stream};
@@ -43,7 +42,7 @@ impl Clock for Stopped {
 
 #[derive(Default)]
 pub struct Net {
-    doors: Mutex<BTreeMap<String, mpsc::Sender<Box<dyn PeerStream>>>>,
+    doors: Mutex<BTreeMap<String, mpsc::Sender<Box<dyn Stream>>>>,
     /// Nodes without a connection to their peers.
     cut: Mutex<BTreeSet<String>>,
     /// Pipes between peers: from, to, and the copying task.
@@ -98,10 +97,10 @@ impl Net {
 
 pub struct From(Arc<Net>, String);
 
-impl Dialer for From {
-    fn dial(&self, to: String) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> {
-        let stream = self.0.connect(Some(&self.1), &to);
-        async move { Ok(Box::new(stream?) as Box<dyn PeerStream>) }.boxed()
+impl Dial for From {
+    fn dial<'a>(&'a self, to: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
+        let stream = self.0.connect(Some(&self.1), to);
+        async move { Ok(Box::new(stream?) as Box<dyn Stream>) }.boxed()
     }
 }
 

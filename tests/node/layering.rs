@@ -1,6 +1,7 @@
 //! Checks the order of the node's modules, the places that some code is limited to, and forbidden
 //! words. Cargo checks the order of the crates.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -82,7 +83,7 @@ fn some_code_has_one_place() {
         };
         only("unsafe {", place == "sqlite");
         only("std::fs::File", place == "disk" || place == "cli");
-        only("Instant::now()", place != "store" && place != "sqlite");
+        only("Instant::now()", place != "store" && place != "sqlite" || path.ends_with("tests.rs"));
         only("tokio::", place != "store" && place != "sqlite" && !path.contains("/wire/"));
         only("rusqlite::", place != "raft");
     }
@@ -128,4 +129,57 @@ fn a_simulation_can_be_repeated() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// Returns the name of a file's module with its crate, such as `crates/client/src/wire/frame`.
+fn module_of(path: &str) -> &str {
+    path.trim_end_matches(".rs").trim_end_matches("/mod").trim_end_matches("/lib")
+}
+
+/// Returns the modules that a file names by `super::` or `crate::`. The modules around the file do
+/// not count: the file is a part of them.
+fn imports<'a>(source: &Source, modules: &BTreeSet<&'a str>) -> BTreeSet<&'a str> {
+    let own = module_of(&source.path);
+    let code = source.text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+    let code: String = code.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
+    let (parent, root) =
+        (own.rsplit_once('/').unwrap_or_default().0, &own[..own.find("src").unwrap() + 3]);
+    let mut found = BTreeSet::new();
+    for (keyword, from) in [("super::", parent), ("crate::", root)] {
+        for rest in code.split(keyword).skip(1) {
+            let list = rest.strip_prefix('{').map(|list| list.split('}').next().unwrap());
+            for path in list.map_or(vec![rest], |list| list.split(',').collect()) {
+                let path = path.trim().split(|c: char| !c.is_alphanumeric() && !"_:".contains(c));
+                let path = format!("{from}/{}", { path }.next().unwrap().replace("::", "/"));
+                found.extend(
+                    Path::new(&path)
+                        .ancestors()
+                        .find_map(|path| modules.get(path.to_str()?.trim_end_matches('/'))),
+                );
+            }
+        }
+    }
+    found.retain(|module: &&str| !Path::new(own).starts_with(module));
+    found
+}
+
+#[test]
+fn no_circle_of_imports_has_more_than_four_files() {
+    let sources = sources();
+    let modules: BTreeSet<&str> = sources.iter().map(|source| module_of(&source.path)).collect();
+    let mut reaches: BTreeMap<&str, BTreeSet<&str>> =
+        sources.iter().map(|source| (module_of(&source.path), imports(source, &modules))).collect();
+    assert!(reaches["src/server/gateway"].contains("src/server/request"));
+    for via in &modules {
+        let further = reaches[via].clone();
+        reaches
+            .values_mut()
+            .filter(|reached| reached.contains(via))
+            .for_each(|reached| reached.extend(&further));
+    }
+    let circle =
+        |module| reaches[module].iter().filter(|other| reaches[*other].contains(module)).collect();
+    let large: BTreeSet<Vec<_>> =
+        modules.iter().copied().map(circle).filter(|circle: &Vec<_>| circle.len() > 4).collect();
+    assert!(large.is_empty(), "{large:#?}");
 }

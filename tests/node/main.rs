@@ -14,6 +14,8 @@ mod power_cuts;
 mod random;
 mod refusals;
 mod rewind;
+mod schema_gate;
+mod scripts;
 mod semantics;
 mod statements;
 #[path = "../common/trio.rs"]

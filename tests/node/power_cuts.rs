@@ -12,8 +12,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use quire::node::{Config, Node, Surroundings};
+use quire::raft::connection::NodeDial;
 use quire::server::Listener;
-use quire::server::listen::AnyDialer;
 use quire_base::Env;
 use quire_client::wire::Value;
 use quire_client::{Client, Dial, Options, PlainDial, Stream};
@@ -45,7 +45,7 @@ async fn start(disk: FakeDisk) -> (Node, Client) {
     let config = config();
     let place = format!("{}-{}", *ADDRESS, NEXT.fetch_add(1, Ordering::Relaxed));
     let listener = Listener::bind(&place).await.expect("a fresh name");
-    let (dialer, disk) = (Arc::new(AnyDialer), Arc::new(disk));
+    let (dialer, disk) = (Arc::new(NodeDial), Arc::new(disk));
     let on = Surroundings { listener, dialer, disk, env: Env::real() };
     let node = Node::start_on(config, on).await;
     let options = Options { dial: Arc::new(Redirect(place)), ..Options::default() };

@@ -251,10 +251,10 @@ fn a_write_to_the_schema_table_or_a_shadow_table() {
 fn a_name_that_sqlite_is_given_opens_once_and_for_its_own_connection_only() {
     let member = Member::new(quire_fake_disk::FakeDisk::new(), 4096);
     drop(member);
-    // The first connection registers the VFS, and has already used the number that opens its file.
+    // The first connection registers the VFS.
     let replicas = Replicas::new();
     let _connection = replicas.writer();
-    for name in ["1", "2", "db", "file:1?vfs=quire", ""] {
+    for name in ["1", "db.db", "db", "file:1?vfs=quire", ""] {
         let flags = rusqlite::OpenFlags::default();
         let opened = rusqlite::Connection::open_with_flags_and_vfs(name, flags, "quire");
         let wrote = opened.and_then(|sqlite| sqlite.execute_batch("CREATE TABLE main.t(a)"));

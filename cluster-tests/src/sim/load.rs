@@ -294,7 +294,10 @@ impl Worker {
     async fn read_register(&self, key: u64) -> bool {
         let called = self.load.now();
         let sql = "SELECT value FROM registers WHERE key = ?";
-        let read = self.shop.query_as::<(i64,)>(sql, params![key as i64]).await;
+        // Simulated clocks run equally fast, so a lease read is linearizable too.
+        let level = if self.below(2) == 0 { ReadLevel::Lease } else { ReadLevel::Linearizable };
+        let read =
+            self.shop.clone().read_level(level).query_as::<(i64,)>(sql, params![key as i64]).await;
         let Some(value) = read.ok().and_then(|rows| rows.first().map(|(value,)| *value)) else {
             return false;
         };

@@ -16,7 +16,6 @@ use futures::future::BoxFuture;
 use quire::member::Member;
 use quire::node::config::WhenBehind;
 use quire::node::{Config, Node, Surroundings};
-use quire::raft::connection::{Dialer, PeerStream};
 use quire::server::Listener;
 use quire_base::{Clock, Env, Executor, NodeId, SplitMix};
 use quire_client::{Dial, Stream};
@@ -289,7 +288,7 @@ impl Place {
         self.stopping.set(false);
         let on = Surroundings {
             listener: listen().await?,
-            dialer: Arc::new(Peers),
+            dialer: Arc::new(Outside),
             disk: Arc::new(self.disk()),
             env: Env {
                 clock: Arc::new(Wall { begun: Instant::now(), off: self.off.clone() }),
@@ -335,7 +334,7 @@ async fn listen() -> io::Result<Listener> {
     let (sender, receiver) = mpsc::channel(BACKLOG);
     tokio::task::spawn_local(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let stream: Box<dyn PeerStream> = Box::new(stream);
+            let stream: Box<dyn Stream> = Box::new(stream);
             if sender.send(stream).await.is_err() {
                 return;
             }
@@ -344,17 +343,7 @@ async fn listen() -> io::Result<Listener> {
     Ok(Listener::Streams(receiver))
 }
 
-/// Connections from a node to its peers.
-struct Peers;
-
-impl Dialer for Peers {
-    fn dial(&self, address: String) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> {
-        async move { Ok(Box::new(TcpStream::connect(address).await?) as Box<dyn PeerStream>) }
-            .boxed()
-    }
-}
-
-/// Connections from a client to the nodes.
+/// Connections over the simulated network.
 pub struct Outside;
 
 impl Dial for Outside {

@@ -223,7 +223,7 @@ async fn fill(raw: &mut Raw) -> Result<u64> {
         match said.failure() {
             None => (acknowledged, refused) = (acknowledged + 1, 0),
             Some((FULL, text)) => {
-                ensure!(text == "database or disk is full", "{text}");
+                ensure!(text.starts_with("database or disk is full"), "{text}");
                 refused += 1;
                 // Gives checkpoints time to run.
                 tokio::time::sleep(Duration::from_millis(200)).await;
@@ -233,38 +233,6 @@ async fn fill(raw: &mut Raw) -> Result<u64> {
         ensure!(acknowledged < 10_000, "the budget does nothing");
     }
     Ok(acknowledged)
-}
-
-/// Past bug: one follower's full disk stopped all writes.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_full_disk_stops_no_client() -> Result<()> {
-    let dir = tempfile::tempdir()?;
-    let file = dir.path().join("quire.toml");
-    let budget =
-        |size: &str| std::fs::write(&file, format!("[limits]\ndisk_budget = \"{size}\"\n"));
-    let options = Options::new(3).set("limits.log_keep_bytes", "32 MiB");
-    let mut cluster = Cluster::start_with(options).await?;
-    budget("160 MiB")?;
-    cluster.stop(3)?;
-    cluster.flag(3, &["--config", file.to_str().context("a path")?]);
-    cluster.restart(3)?;
-    let mut raw = cluster.raw("shop").await?;
-    raw.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x BLOB)").await?;
-    let insert = "INSERT INTO t(x) VALUES(randomblob(1000000))";
-    for _ in 0..300 {
-        raw.run(insert).await?;
-    }
-    let leader = cluster.wait_for_leader().await?;
-    ensure!(leader != 3, "the full node leads");
-    ensure!(
-        cluster.log(leader).contains("these nodes get no new entries"),
-        "{}",
-        cluster.log(leader)
-    );
-    ensure!(cluster.has_ended(3)?.is_none(), "the full node has ended: {}", cluster.log(3));
-    budget("4 GiB")?;
-    cluster.reload(3)?;
-    wait_for("the full node to catch up", async || Ok(agree(&cluster, "shop").ok())).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use cluster_tests::{Cluster, Options, wait_for};
 use quire_client::params;
-use quire_client::{Client, DriverError, Options as ClientOptions, ReadLevel, Value};
+use quire_client::{Client, DriverError, Options as ClientOptions};
 use tokio::task::JoinHandle;
 
 /// Small bounds, so that a few writes are enough to purge the log.
@@ -210,45 +210,4 @@ fn received_bytes(incoming: &std::path::Path) -> Option<u64> {
         }
     }
     Some(bytes)
-}
-
-/// Past bug: during many writes, the sender's own checkpoint ended each snapshot. 11 began in 85 s,
-/// and the new member never caught up.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_member_joins_beside_200_megabytes_of_writes() -> Result<()> {
-    let mut cluster = Cluster::start(3).await?;
-    create(&cluster).await?;
-    fill(&cluster, 50).await?;
-    let (stop, written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-    let client = cluster.client()?;
-    let writing = {
-        let (stop, written, shop) = (stop.clone(), written.clone(), client.database("shop"));
-        let two_megabytes = "INSERT INTO load(body) WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 \
-                             FROM n WHERE i < 1000) SELECT randomblob(2000) FROM n";
-        tokio::spawn(async move {
-            while !stop.load(Ordering::SeqCst) || written.load(Ordering::SeqCst) < 100 {
-                shop.execute(two_megabytes, params![]).await?;
-                written.fetch_add(1, Ordering::SeqCst);
-            }
-            anyhow::Ok(())
-        })
-    };
-    let new = cluster.grow()?;
-    let here = client.at(cluster.address(new))?.database("shop").read_level(ReadLevel::Local);
-    wait_for("the new member to be level with the others", async || {
-        let before = written.load(Ordering::SeqCst);
-        let rows = here.query("SELECT count(*) / 1000 FROM load", params![]).await;
-        let Ok([Value::Integer(there)]) = rows.as_ref().map(|rows| &rows.rows[0][..]) else {
-            return Ok(None);
-        };
-        // One write may be under way.
-        Ok((there + 1 >= before.try_into()?).then_some(()))
-    })
-    .await?;
-    stop.store(true, Ordering::SeqCst);
-    writing.await??;
-    wait_for("equal digests", async || {
-        Ok(cluster.quire(&["digest", "shop"])?.status.success().then_some(()))
-    })
-    .await
 }

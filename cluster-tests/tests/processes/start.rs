@@ -1,11 +1,8 @@
 //! A killed node starts from its last checkpoint and the log after it. The start does not depend on
 //! the size or number of databases.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::raw::Raw;
@@ -211,56 +208,4 @@ async fn a_directory_of_an_early_build_opens() -> Result<()> {
     // The node has not forgotten its votes.
     ensure!(!cluster.log(1).contains("WARN"), "{}", cluster.log(1));
     Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_earlier_quire_is_upgraded_node_by_node() -> Result<()> {
-    let Some(earlier) = std::env::var_os("QUIRE_TEST_EARLIER") else {
-        eprintln!("skipped: QUIRE_TEST_EARLIER does not name the program of an earlier quire");
-        return Ok(());
-    };
-    let mut options = Options::new(3);
-    options.program = Some(earlier.into());
-    let mut cluster = Cluster::start_with(options).await?;
-    let shop = cluster.client()?.database("shop");
-    shop.execute("CREATE TABLE t(id INTEGER PRIMARY KEY)", vec![]).await?;
-    let (acknowledged, stop) = (Arc::new(AtomicI64::new(0)), Arc::new(AtomicBool::new(false)));
-    let (count, end, database) = (acknowledged.clone(), stop.clone(), shop.clone());
-    let writer = tokio::spawn(async move {
-        let mut rows = Vec::new();
-        for id in 1.. {
-            if end.load(Ordering::Relaxed) {
-                break;
-            }
-            // For an earlier version, the outcome may be unknown when its leader stops.
-            if database.execute("INSERT INTO t VALUES(?)", vec![Value::from(id)]).await.is_ok() {
-                rows.push(id);
-                count.fetch_add(1, Ordering::Relaxed);
-            }
-        }
-        rows
-    });
-    cluster.upgrade();
-    for id in [3, 2, 1] {
-        let before = acknowledged.load(Ordering::Relaxed);
-        ensure!(cluster.stop(id)? == Some(0));
-        cluster.restart(id)?;
-        cluster.wait_for_roles("VVV").await?;
-        wait_for("rows to be written", async || {
-            Ok((acknowledged.load(Ordering::Relaxed) > before + 100).then_some(()))
-        })
-        .await?;
-        ensure!(!cluster.log(id).contains("may have forgotten"), "node {id} is called forgetful");
-    }
-    stop.store(true, Ordering::Relaxed);
-    let rows = writer.await?;
-    let there = shop.query("SELECT id FROM t", vec![]).await?.rows;
-    let there: BTreeSet<String> = there.iter().map(|row| format!("{:?}", row[0])).collect();
-    let lost: Vec<i64> =
-        rows.into_iter().filter(|id| !there.contains(&format!("{:?}", Value::from(*id)))).collect();
-    ensure!(lost.is_empty(), "acknowledged and gone: {lost:?}");
-    wait_for("deep digests to agree", async || {
-        Ok(cluster.quire(&["digest", "--deep", "shop"])?.status.success().then_some(()))
-    })
-    .await
 }

@@ -1,8 +1,7 @@
 //! Votes after lost data, with a member that never catches up, and without a successor.
 
-use std::path::Path;
-
 use anyhow::{Context, Result, ensure};
+use cluster_tests::copy_dir;
 use cluster_tests::raw::Raw;
 use cluster_tests::{Cluster, Options, wait_for};
 use quire_client::wire::Request;
@@ -128,37 +127,6 @@ async fn a_directory_restored_from_a_copy_makes_no_leader() -> Result<()> {
     let client = patient(&cluster)?;
     assert_eq!(count(&client).await?, 2);
     all_vote_again(&cluster, 3).await
-}
-
-/// Past bug: a copy of a running member's directory started at another address. Two processes voted
-/// as one member, and the log said "a member moves".
-#[tokio::test]
-async fn a_copy_beside_its_original_does_not_start() -> Result<()> {
-    let cluster = Cluster::start_with(automatic(3)).await?;
-    create(&cluster.client()?).await?;
-    let copy = cluster.dir(3).with_extension("copy");
-    copy_dir(cluster.dir(3), &copy)?;
-    let mut node = tokio::process::Command::new(cluster_tests::program()?);
-    node.args(["serve", "--address", &cluster_tests::free_address()?, "--dir"]).arg(&copy);
-    node.stdin(std::process::Stdio::null()).kill_on_drop(true);
-    let output = tokio::time::timeout(cluster_tests::PATIENCE, node.output()).await??;
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    ensure!(output.status.code() == Some(2), "{said}");
-    let runs = format!("node 3 still runs at {}, and this is a copy", cluster.address(3));
-    ensure!(said.contains(&runs), "{said}");
-    insert(&patient(&cluster)?, 1).await
-}
-
-fn copy_dir(from: &Path, to: &Path) -> Result<()> {
-    std::fs::create_dir_all(to)?;
-    for entry in std::fs::read_dir(from)? {
-        let (path, name) = entry.map(|entry| (entry.path(), entry.file_name()))?;
-        match path.is_dir() {
-            true => copy_dir(&path, &to.join(name))?,
-            false => drop(std::fs::copy(&path, to.join(name))?),
-        }
-    }
-    Ok(())
 }
 
 /// Asserts that node `silent` gives this reason, and that there is no leader.

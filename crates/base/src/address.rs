@@ -12,6 +12,30 @@ const SOCKET_PATH_BYTES_MAX: usize = 107;
 /// The longest address: a host name of the greatest length (255), a colon, a port.
 const ADDRESS_BYTES_MAX: usize = 261;
 
+/// Form of an address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind<'a> {
+    /// `host:port`.
+    Tcp,
+    /// Path of a Unix socket: `/run/q.sock` or `unix:q.sock`.
+    Path(&'a str),
+    /// Abstract Unix name: `@name`.
+    Abstract(&'a str),
+}
+
+impl Kind<'_> {
+    pub fn of(address: &str) -> Kind<'_> {
+        let path = address.strip_prefix("unix:").unwrap_or(address);
+        if let Some(name) = path.strip_prefix('@') {
+            Kind::Abstract(name)
+        } else if path.len() < address.len() || path.starts_with('/') {
+            Kind::Path(path)
+        } else {
+            Kind::Tcp
+        }
+    }
+}
+
 /// Address for members, from the listed text.
 pub fn for_members(listed: &str) -> &str {
     listed.split_once(' ').map_or(listed, |(members, _)| members)
@@ -59,7 +83,7 @@ pub fn check_listen(address: &str) -> Result<(), String> {
     if address.is_empty() || address.contains(char::is_whitespace) || address.contains('\0') {
         return unclear("is not an address");
     }
-    if let Some(name) = address.strip_prefix('@') {
+    if let Kind::Path(name) | Kind::Abstract(name) = Kind::of(address) {
         return match name.len() {
             0 => unclear("has no name"),
             1..=SOCKET_PATH_BYTES_MAX => Ok(()),
@@ -67,11 +91,7 @@ pub fn check_listen(address: &str) -> Result<(), String> {
         };
     }
     if address.contains('/') {
-        return if address.len() <= SOCKET_PATH_BYTES_MAX {
-            Ok(())
-        } else {
-            unclear("is too long")
-        };
+        return unclear("is a path that does not begin with / or unix:");
     }
     let Some((host, port)) = address.rsplit_once(':') else { return unclear("has no port") };
     if host.is_empty() {
@@ -93,8 +113,5 @@ pub fn check_listen(address: &str) -> Result<(), String> {
 
 /// True when the host is a name, which a name service must resolve.
 pub fn has_host_name(address: &str) -> bool {
-    if address.starts_with('@') || address.contains('/') {
-        return false;
-    }
-    ip_of(address).is_none()
+    Kind::of(address) == Kind::Tcp && ip_of(address).is_none()
 }

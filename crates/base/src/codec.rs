@@ -3,81 +3,160 @@
 //! *Invariant*: no I/O. Any bytes give a value or [`Malformed`], never a panic. A [`Reader`] never
 //! reads or allocates more than its slice holds.
 
+use std::{fmt, io};
+
+use bytes::{Buf, Bytes};
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("malformed bytes at offset {offset}: expected {what}")]
 pub struct Malformed {
+    /// Place of the value, or 0 if it is not known.
     pub offset: usize,
     /// Description of the value that was expected there.
     pub what: &'static str,
 }
 
-#[derive(Clone, Debug)]
-pub struct Reader<'a> {
-    bytes: &'a [u8],
-    at: usize,
+impl Malformed {
+    pub const fn expected(what: &'static str) -> Malformed {
+        Malformed { offset: 0, what }
+    }
 }
 
-macro_rules! read_number {
-    ($name:ident, $type:ty, $doc:literal) => {
-        #[doc = $doc]
-        pub fn $name(&mut self) -> Result<$type, Malformed> {
-            let (head, _) = self
-                .rest()
-                .split_first_chunk()
-                .ok_or(Malformed { offset: self.at, what: stringify!($type) })?;
-            self.at += size_of::<$type>();
-            Ok(<$type>::from_le_bytes(*head))
+impl fmt::Display for Malformed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.offset {
+            0 => write!(f, "malformed bytes: expected {}", self.what),
+            offset => write!(f, "malformed bytes at offset {offset}: expected {}", self.what),
         }
-    };
+    }
 }
 
-impl<'a> Reader<'a> {
-    pub fn new(bytes: &'a [u8]) -> Reader<'a> {
-        Reader { bytes, at: 0 }
+impl From<Malformed> for io::Error {
+    fn from(error: Malformed) -> io::Error {
+        io::Error::new(io::ErrorKind::InvalidData, error)
     }
+}
 
-    pub fn offset(&self) -> usize {
-        self.at
+/// Bytes that can be split without a copy: borrowed, or shared.
+pub trait Input: Buf + Clone {
+    /// Returns the first `len` bytes, which must exist.
+    fn head(&self, len: usize) -> Self;
+}
+
+impl Input for &[u8] {
+    #[inline]
+    fn head(&self, len: usize) -> Self {
+        &self[..len]
     }
+}
 
-    /// Bytes that are not read yet.
-    pub fn rest(&self) -> &'a [u8] {
-        self.bytes.get(self.at..).unwrap_or_default()
+impl Input for Bytes {
+    fn head(&self, len: usize) -> Bytes {
+        self.slice(..len)
     }
+}
 
-    read_number!(u8, u8, "One byte.");
-    read_number!(u16, u16, "Two bytes.");
-    read_number!(u32, u32, "Four bytes.");
-    read_number!(u64, u64, "Eight bytes.");
-    read_number!(u128, u128, "Sixteen bytes.");
+#[derive(Clone, Copy, Debug)]
+pub struct Reader<B> {
+    rest: B,
+    offset: usize,
+}
 
-    pub fn take(&mut self, len: usize) -> Result<&'a [u8], Malformed> {
-        let malformed = Malformed { offset: self.at, what: "bytes" };
-        let taken = self.rest().get(..len).ok_or(malformed)?;
-        self.at += len;
-        Ok(taken)
-    }
-
-    /// Reads a `u32` length, then that many bytes.
-    pub fn bytes_u32(&mut self) -> Result<&'a [u8], Malformed> {
-        let len = self.u32()?;
-        self.take(usize::try_from(len).unwrap_or(usize::MAX))
+impl<'a> Reader<&'a [u8]> {
+    #[inline]
+    pub fn new(bytes: &'a [u8]) -> Self {
+        Reader { rest: bytes, offset: 0 }
     }
 
     /// Reads a `u32` length, then that many bytes of UTF-8 text.
     pub fn text_u32(&mut self) -> Result<&'a str, Malformed> {
-        let offset = self.at;
-        let bytes = self.bytes_u32()?;
-        std::str::from_utf8(bytes).map_err(|_| Malformed { offset, what: "UTF-8 text" })
+        let malformed = self.expected("UTF-8 text");
+        std::str::from_utf8(self.bytes_u32()?).map_err(|_| malformed)
+    }
+}
+
+impl Reader<Bytes> {
+    /// Makes a reader that returns parts of `bytes`, not copies.
+    pub fn shared(bytes: Bytes) -> Self {
+        Reader { rest: bytes, offset: 0 }
+    }
+}
+
+macro_rules! read_numbers {
+    ($($type:ident),*) => {$(
+        pub fn $type(&mut self) -> Result<$type, Malformed> {
+            self.array(stringify!($type)).map($type::from_le_bytes)
+        }
+    )*};
+}
+
+impl<B: Input> Reader<B> {
+    pub fn offset(&self) -> usize {
+        self.offset
+    }
+
+    /// Returns the bytes that are not read yet.
+    pub fn rest(&self) -> B {
+        self.rest.clone()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        !self.rest.has_remaining()
+    }
+
+    fn expected(&self, what: &'static str) -> Malformed {
+        Malformed { offset: self.offset, what }
+    }
+
+    fn advance(&mut self, len: usize) {
+        self.rest.advance(len);
+        self.offset += len;
+    }
+
+    pub fn array<const N: usize>(&mut self, what: &'static str) -> Result<[u8; N], Malformed> {
+        let head = *self.rest.chunk().first_chunk().ok_or(self.expected(what))?;
+        self.advance(N);
+        Ok(head)
+    }
+
+    read_numbers!(u8, u16, u32, u64, u128);
+
+    /// Reads a byte that must be 0 or 1.
+    pub fn flag(&mut self) -> Result<bool, Malformed> {
+        let malformed = self.expected("0 or 1");
+        match self.u8()? {
+            byte @ (0 | 1) => Ok(byte == 1),
+            _ => Err(malformed),
+        }
+    }
+
+    pub fn take(&mut self, len: usize) -> Result<B, Malformed> {
+        if len > self.rest.remaining() {
+            return Err(self.expected("bytes"));
+        }
+        let head = self.rest.head(len);
+        self.advance(len);
+        Ok(head)
+    }
+
+    /// Reads a `u32` count of items. Fails unless `item_bytes_min` bytes remain for each item.
+    pub fn count(&mut self, item_bytes_min: usize) -> Result<usize, Malformed> {
+        let malformed = self.expected("a count that fits the remaining bytes");
+        let count = usize::try_from(self.u32()?).map_err(|_| malformed)?;
+        if count.saturating_mul(item_bytes_min) > self.rest.remaining() {
+            return Err(malformed);
+        }
+        Ok(count)
+    }
+
+    /// Reads a `u32` length, then that many bytes.
+    pub fn bytes_u32(&mut self) -> Result<B, Malformed> {
+        let len = self.u32()?;
+        self.take(usize::try_from(len).unwrap_or(usize::MAX))
     }
 
     /// Fails when bytes are left.
     pub fn finish(self) -> Result<(), Malformed> {
-        if self.rest().is_empty() {
-            Ok(())
-        } else {
-            Err(Malformed { offset: self.at, what: "the end" })
-        }
+        if self.is_empty() { Ok(()) } else { Err(self.expected("the end")) }
     }
 }
 

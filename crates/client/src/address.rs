@@ -4,6 +4,7 @@
 //!
 //! *Invariant*: the client compares and shows an address exactly as it was given.
 
+use std::any::Any;
 use std::io;
 
 use futures_util::future::BoxFuture;
@@ -13,11 +14,12 @@ use tokio::net::TcpStream;
 use tokio::net::UnixStream;
 
 use super::error::DriverError;
+use quire_base::address::Kind;
 
 /// A connection that reads and writes.
-pub trait Stream: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
+pub trait Stream: AsyncRead + AsyncWrite + Send + Sync + Unpin + Any {}
 
-impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Stream for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin + Any> Stream for T {}
 
 /// Connects to servers.
 pub trait Dial: Send + Sync {
@@ -45,11 +47,11 @@ impl Dial for PlainDial {
                     Box::new(stream) as Box<dyn Stream>
                 }
                 #[cfg(unix)]
-                Kind::Unix(path) => Box::new(UnixStream::connect(path).await?),
+                Kind::Path(path) => Box::new(UnixStream::connect(path).await?),
                 #[cfg(unix)]
                 Kind::Abstract(name) => Box::new(UnixStream::connect(format!("\0{name}")).await?),
                 #[cfg(not(unix))]
-                Kind::Unix(_) | Kind::Abstract(_) => {
+                Kind::Path(_) | Kind::Abstract(_) => {
                     return Err(io::Error::other("only Unix has sockets with a path"));
                 }
             })
@@ -57,29 +59,10 @@ impl Dial for PlainDial {
     }
 }
 
-enum Kind<'a> {
-    Tcp,
-    Unix(&'a str),
-    Abstract(&'a str),
-}
-
-impl Kind<'_> {
-    fn of(address: &str) -> Kind<'_> {
-        let path = address.strip_prefix("unix:").unwrap_or(address);
-        if let Some(name) = path.strip_prefix('@') {
-            Kind::Abstract(name)
-        } else if path.len() < address.len() || path.starts_with('/') {
-            Kind::Unix(path)
-        } else {
-            Kind::Tcp
-        }
-    }
-}
-
 /// Refuses a malformed address, so that a typing error shows at once.
 pub(super) fn check(address: &str) -> Result<(), DriverError> {
     let good = match Kind::of(address) {
-        Kind::Unix(rest) | Kind::Abstract(rest) => !rest.is_empty() && !rest.contains('\0'),
+        Kind::Path(rest) | Kind::Abstract(rest) => !rest.is_empty() && !rest.contains('\0'),
         Kind::Tcp => address
             .rsplit_once(':')
             .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok()),

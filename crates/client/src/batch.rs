@@ -1,28 +1,16 @@
 //! Runs several statements as one transaction, in one request.
 //!
-//! An old server does not know this request. It gets one text instead: BEGIN, the statements,
-//! COMMIT. If a statement fails there, the client closes the connection, and the server rolls back.
-//!
 //! *Invariant*: a batch is kept as a whole or not at all. So it is retried like a single write.
 
-use tokio::time::Instant;
-
-use super::call::{Effect, Op};
-use super::connection::{Connection, Fault};
+use super::attempt::Effect;
 use super::database::Database;
 use super::error::DriverError;
-use super::once::{RequestId, Sending};
+use super::op::Op;
 use super::params::{IntoParams, encode};
+use super::request_id::RequestId;
 use super::rows::ExecResult;
 use super::sql;
-use crate::wire::{
-    self, EXTENSION_VERSION_BATCH, Params, Request, Response, RowsDecoder, Step, ValueRef,
-    WireError,
-};
-
-/// Takes the write lock at once, because a batch cannot be retried from its middle.
-const BEGIN: &str = "BEGIN IMMEDIATE;\n";
-const COMMIT: &str = "COMMIT";
+use crate::wire::{self, EXTENSION_VERSION_BATCH, Request};
 
 /// A statement of a [`Database::batch`]: its text and its parameters.
 #[derive(Clone, Debug, PartialEq)]
@@ -90,65 +78,6 @@ pub(super) fn check_all(
 /// Makes the request of a batch. The database of a connection is always 0.
 pub(super) fn op(statements: Vec<wire::BatchStatement>) -> Op {
     Op::Batch(Request::Batch { database: 0, statements })
-}
-
-fn join(statements: &[wire::BatchStatement]) -> (String, Params) {
-    let mut text = BEGIN.to_owned();
-    for statement in statements {
-        for piece in sql::pieces(statement.sql.as_str().unwrap_or_default()) {
-            text.push_str(piece.text);
-            // The line break ends a `--` comment before the semicolon.
-            text.push_str(if piece.complete { "\n" } else { "\n;\n" });
-        }
-    }
-    text.push_str(COMMIT);
-    let params = statements.iter().flat_map(|statement| &statement.params);
-    (text, Params::new(params.filter_map(Result::ok)))
-}
-
-/// Sends a batch and reads the whole answer. Returns the result of the last statement.
-pub(super) async fn perform(
-    batch: &Request,
-    connection: &mut Connection,
-    once: Option<&Sending<'_>>,
-    deadline: Instant,
-) -> Result<Response, Fault> {
-    if let Request::Batch { statements, .. } = batch
-        && !connection.supports_version(EXTENSION_VERSION_BATCH)
-    {
-        let (text, params) = join(statements);
-        let database = u64::from(connection.database_id());
-        connection.set_in_transaction(true);
-        let request = Request::ExecSql { database, sql: text.into(), params };
-        let response = connection.request(&request, deadline).await?;
-        // On success COMMIT ran, too.
-        connection.set_in_transaction(!matches!(response, Response::Result { .. }));
-        return Ok(response);
-    }
-    let mut response = match once {
-        Some(sending) => connection.request_once(sending, batch, deadline).await?,
-        None => connection.request(batch, deadline).await?,
-    };
-    loop {
-        let Response::Rows(body) = &response else { return Ok(response) };
-        let last = last_row(body).map_err(|error| Fault::Lost(error.to_string()))?;
-        if !connection.is_busy() {
-            return Ok(last);
-        }
-        response = connection.response(deadline).await?;
-    }
-}
-
-/// Reads the last row of a message as the result of one statement.
-fn last_row(body: &[u8]) -> Result<Response, WireError> {
-    let mut rows = RowsDecoder::new(body)?;
-    let (mut last, mut row) = ((0, 0), Vec::new());
-    while let Step::Row = rows.next_row(&mut row)? {
-        if let [ValueRef::Integer(rowid), ValueRef::Integer(changes)] = row[..] {
-            last = (rowid, changes.unsigned_abs());
-        }
-    }
-    Ok(Response::Result { last_insert_id: last.0, rows_affected: last.1 })
 }
 
 impl Database {

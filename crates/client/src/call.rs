@@ -1,4 +1,4 @@
-//! Runs one call with all its attempts, and decides which errors are retried.
+//! Runs one call with all its attempts.
 //!
 //! A call that was certainly not executed is retried on the next leader until its deadline. A read
 //! is retried after any failure. A write without an answer fails with
@@ -12,33 +12,23 @@ use tokio::time::Instant;
 use tracing::Instrument as _;
 
 use super::Inner;
+use super::attempt::{AttemptError, Effect, Fault, classify_failure, classify_fault, unexpected};
 use super::background::callers_runtime;
-use super::batch;
-use super::connection::{Connection, Fault};
+use super::connection::Connection;
 use super::error::{DriverError, Outcome};
 use super::leader::{Backoff, Leaders};
-use super::once::{RequestId, Sending};
+use super::op::Op;
 use super::pool::{Lent, Wanted};
+use super::request_id::{RequestId, Sending};
 use super::rows::{Collector, Rows};
 use super::spread::ReadFrom;
-use super::sql;
-use crate::wire::{EXTENSION_VERSION_ONCE, Params, Request, Response, Text, code};
+use crate::wire::{EXTENSION_VERSION_ONCE, Response, Text};
 use quire_base::Freshness;
 
 pub(super) enum Target {
     Leader(Arc<Leaders>),
     /// One member, leader or not.
     Member(Arc<str>),
-}
-
-/// Effect of a text, which decides if it can be repeated.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Effect {
-    Read,
-    /// One statement, which is executed or not.
-    Write,
-    /// Several statements. Even "not leader" may come after some of them were executed.
-    Script,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -64,8 +54,8 @@ impl<'a> Call<'a> {
     }
 
     /// Judges an attempt that sent nothing. An earlier attempt may have been executed all the same.
-    fn classify_unsent(&self, setback: AttemptError) -> AttemptError {
-        match setback {
+    fn classify_unsent(&self, failure: AttemptError) -> AttemptError {
+        match failure {
             AttemptError::Fail(error) if self.once.is_some_and(RequestId::may_be_executed) => {
                 AttemptError::Fail(DriverError::OutcomeUnknown { cause: error.to_string() })
             }
@@ -97,176 +87,6 @@ fn classify_attempt_fault(
     // A call with an id can be repeated like a read.
     let effect = if once.is_some() { Effect::Read } else { effect };
     classify_fault(effect, fault)
-}
-
-/// A request before it gets the ids of its connection.
-#[derive(Clone, Debug)]
-pub(super) enum Op {
-    /// A request without a database and a statement.
-    Plain(Request),
-    Exec(Text, Params),
-    Query(Text, Params),
-    Prepare(Arc<str>),
-    ExecPrepared(Arc<str>, Params),
-    QueryPrepared(Arc<str>, Params),
-    Batch(Request),
-}
-
-impl Op {
-    fn sql(&self) -> Option<&str> {
-        match self {
-            Op::Plain(_) | Op::Batch(_) => None,
-            Op::Exec(sql, _) | Op::Query(sql, _) => sql.as_str(),
-            Op::Prepare(sql) | Op::ExecPrepared(sql, _) | Op::QueryPrepared(sql, _) => Some(sql),
-        }
-    }
-
-    /// Makes the tracing span of a call. It has the operation, the database and a fingerprint of
-    /// the statement, but never its text or parameters.
-    fn span(&self, call: Call<'_>) -> tracing::Span {
-        let span = tracing::debug_span!(
-            "quire.call",
-            db.system.name = "sqlite",
-            db.namespace = call.database,
-            db.operation.name = tracing::field::Empty,
-            quire.fingerprint = tracing::field::Empty,
-            quire.effect = ?call.effect,
-        );
-        if !span.is_disabled()
-            && let Some(text) = self.sql()
-        {
-            span.record("db.operation.name", sql::operation(text));
-            let fingerprint = format!("{:016x}", sql::fingerprint(text));
-            span.record("quire.fingerprint", fingerprint.as_str());
-        }
-        span
-    }
-
-    /// Refuses requests that every server refuses.
-    fn check(&self) -> Result<(), DriverError> {
-        let (sql, params) = match self {
-            Op::Plain(request) | Op::Batch(request) => (request.encoded_bytes_max(), 0),
-            Op::Exec(sql, params) | Op::Query(sql, params) => {
-                if sql.has_nul() {
-                    return Err(DriverError::Invalid("a statement cannot hold a NUL".to_owned()));
-                }
-                (len_u64(sql.as_bytes().len()), params.encoded_bytes_max())
-            }
-            Op::Prepare(sql) => (len_u64(sql.len()), 0),
-            Op::ExecPrepared(sql, params) | Op::QueryPrepared(sql, params) => {
-                (len_u64(sql.len()), params.encoded_bytes_max())
-            }
-        };
-        const AROUND: u64 = 64;
-        let bytes = sql.saturating_add(params).saturating_add(AROUND);
-        if bytes > len_u64(quire_base::limits::FRAME_BYTES_MAX) {
-            let text = format!("a statement of {bytes} bytes is too large for one message");
-            return Err(DriverError::Invalid(text));
-        }
-        Ok(())
-    }
-
-    /// Sends the request and reads the first message of the answer.
-    pub(super) async fn perform(
-        &self,
-        connection: &mut Connection,
-        once: Option<&Sending<'_>>,
-        deadline: Instant,
-    ) -> Result<Response, Fault> {
-        let database = u64::from(connection.database_id());
-        // A repeated statement may no longer be valid, for example DROP TABLE. Preparing it would
-        // fail. As text it is safe, because the server looks for its id first.
-        let as_text = once.is_some_and(Sending::is_in_doubt);
-        let request = match self {
-            Op::Plain(request) => return connection.request(request, deadline).await,
-            Op::Batch(batch) => return batch::perform(batch, connection, once, deadline).await,
-            Op::ExecPrepared(sql, params) if as_text => {
-                Request::ExecSql { database, sql: (&**sql).into(), params: params.clone() }
-            }
-            Op::QueryPrepared(sql, params) if as_text => {
-                Request::QuerySql { database, sql: (&**sql).into(), params: params.clone() }
-            }
-            Op::Exec(sql, params) => {
-                Request::ExecSql { database, sql: sql.clone(), params: params.clone() }
-            }
-            Op::Query(sql, params) => {
-                Request::QuerySql { database, sql: sql.clone(), params: params.clone() }
-            }
-            Op::Prepare(sql) | Op::ExecPrepared(sql, _) | Op::QueryPrepared(sql, _) => {
-                let prepared = match connection.prepare(sql, deadline).await {
-                    Ok(Ok(prepared)) => prepared,
-                    Ok(Err(response)) => return Ok(response),
-                    // Preparing executes nothing.
-                    Err(fault) => return Err(Fault::NotSent(fault.cause().to_owned())),
-                };
-                let (database, statement) = (connection.database_id(), prepared.id);
-                match self {
-                    Op::ExecPrepared(_, params) => {
-                        Request::Exec { database, statement, params: params.clone() }
-                    }
-                    Op::QueryPrepared(_, params) => {
-                        Request::Query { database, statement, params: params.clone() }
-                    }
-                    _ => {
-                        let params = prepared.params;
-                        return Ok(Response::Stmt { database, statement, params, tail: None });
-                    }
-                }
-            }
-        };
-        match once {
-            Some(sending) => connection.request_once(sending, &request, deadline).await,
-            None => connection.request(&request, deadline).await,
-        }
-    }
-}
-
-fn len_u64(len: usize) -> u64 {
-    u64::try_from(len).unwrap_or(u64::MAX)
-}
-
-/// Result of a failed attempt.
-#[derive(Debug)]
-pub(super) enum AttemptError {
-    /// Try again, with another server if possible.
-    Again(Outcome),
-    /// Return the error to the caller.
-    Fail(DriverError),
-}
-
-/// Decides the consequence of a failure answer for a call.
-pub(super) fn classify_failure(effect: Effect, code: u64, message: &Text) -> AttemptError {
-    let text = message.to_string();
-    let lost = |cause: String| AttemptError::Fail(DriverError::OutcomeUnknown { cause });
-    match code {
-        code::NOT_LEADER if text.contains(code::NO_CLIENTS) => {
-            AttemptError::Again(Outcome::ClientsRefused(text))
-        }
-        code::NOT_LEADER | code::NOT_LEADER_OLD if effect == Effect::Script => {
-            lost("the leader changed while the statements ran".to_owned())
-        }
-        code::NOT_LEADER | code::NOT_LEADER_OLD => AttemptError::Again(Outcome::NotLeader),
-        code::NOTFOUND if text.starts_with(code::NO_DATABASE) || text == code::NO_STATEMENT => {
-            AttemptError::Again(Outcome::NotLeader)
-        }
-        code if code::is_outcome_unknown(code) => match effect {
-            Effect::Read => AttemptError::Again(Outcome::NotLeader),
-            Effect::Write | Effect::Script => lost(text),
-        },
-        code::IOERR if text == code::EXEC_FAILED && effect != Effect::Read => lost(text),
-        code => AttemptError::Fail(DriverError::Sqlite { code, message: text }),
-    }
-}
-
-/// Decides the consequence of a broken connection for a call.
-pub(super) fn classify_fault(effect: Effect, fault: &Fault) -> AttemptError {
-    let cause = fault.cause().to_owned();
-    match fault {
-        Fault::Lost(_) if effect != Effect::Read => {
-            AttemptError::Fail(DriverError::OutcomeUnknown { cause })
-        }
-        Fault::NotSent(_) | Fault::Lost(_) => AttemptError::Again(Outcome::Broke(cause)),
-    }
 }
 
 pub(super) enum Answer {
@@ -305,7 +125,8 @@ impl Inner {
         callers_runtime()?;
         op.check()?;
         self.counters.calls.add();
-        let answer = self.repeat(call, op, collect).instrument(op.span(call)).await;
+        let answer =
+            self.repeat(call, op, collect).instrument(op.span(call.database, call.effect)).await;
         let answer = answer.map_err(|error| match error {
             DriverError::NoLeader { .. }
             | DriverError::TimedOut(_)
@@ -399,19 +220,19 @@ impl Inner {
         collect: Option<usize>,
     ) -> Result<Answer, AttemptError> {
         let connected = self.connect(address, follower, call).await;
-        let mut lent = connected.map_err(|setback| call.classify_unsent(setback))?;
+        let mut lent = connected.map_err(|failure| call.classify_unsent(failure))?;
         let result = self.exchange(&mut lent, call, op, collect).await;
         match result {
             Ok(Exchanged::First(response)) => Ok(Answer::First(lent, response)),
             Ok(Exchanged::Rows(rows)) => Ok(Answer::Rows(rows)),
-            Err(setback) => {
+            Err(failure) => {
                 // The server may have lost the state of this connection, too.
                 let unknown =
-                    matches!(setback, AttemptError::Fail(DriverError::OutcomeUnknown { .. }));
-                if unknown || matches!(setback, AttemptError::Again(_)) {
+                    matches!(failure, AttemptError::Fail(DriverError::OutcomeUnknown { .. }));
+                if unknown || matches!(failure, AttemptError::Again(_)) {
                     lent.give_up();
                 }
-                Err(setback)
+                Err(failure)
             }
         }
     }
@@ -476,7 +297,7 @@ impl Inner {
         let faulty = |fault: Fault| classify_fault(Effect::Read, &fault);
         let connection = lent.get().map_err(faulty)?;
         let answer = connection.prepare_for(database, level, deadline).await;
-        let setback = match answer.map_err(faulty)? {
+        let failure = match answer.map_err(faulty)? {
             None if !connection.supports_version(call.version_min) => {
                 let what = match call.version_min {
                     EXTENSION_VERSION_ONCE => "request ids",
@@ -492,17 +313,11 @@ impl Inner {
             Some(_) => AttemptError::Fail(unexpected("another answer to Open")),
         };
         lent.discard();
-        Err(setback)
+        Err(failure)
     }
 }
 
 enum Exchanged {
     First(Response),
     Rows(Rows),
-}
-
-/// Makes the error for a server that breaks the protocol.
-pub(super) fn unexpected(what: &str) -> DriverError {
-    let cause = format!("the server broke the protocol: {what}");
-    DriverError::OutcomeUnknown { cause }
 }

@@ -8,43 +8,30 @@
 //! While one is pending, only an Interrupt is sent, and no other caller gets the connection.
 
 use std::collections::VecDeque;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use futures_util::FutureExt;
+use futures_util::future::{Either, select};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, Sleep, sleep_until, timeout_at};
 
 use super::address::{Dial, Stream};
+use super::attempt::Fault;
 use super::background::callers_runtime;
 use super::error::Outcome;
 use super::metrics::{Counters, OpenMark};
-use super::once::Sending;
+use super::polling::Polling;
+use super::request_id::Sending;
 use crate::wire::request::{HELLO_FOLLOWER_READS, HELLO_NO_TIME_LIMIT};
 use crate::wire::{
     EXTENSION_VERSION, End, Frame, FrameDecoder, Handshake, Request, Response, Text, WireError,
     code,
 };
 use quire_base::{Freshness, limits};
-
-/// The reason for a missing answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Fault {
-    /// The server did not get the whole request, so it did not execute it.
-    NotSent(String),
-    /// The whole request was sent, and its outcome is unknown.
-    Lost(String),
-}
-
-impl Fault {
-    pub(super) fn cause(&self) -> &str {
-        match self {
-            Fault::NotSent(cause) | Fault::Lost(cause) => cause,
-        }
-    }
-}
 
 /// A server's answer to Hello.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,6 +72,10 @@ pub(super) struct Connection {
     statements: VecDeque<Prepared>,
     /// Time of the last answer.
     last_answer_at: Instant,
+    /// Deadline of the next answer. Moving one timer is cheap; a new one wakes the runtime.
+    timer: Pin<Box<Sleep>>,
+    /// `None` on a simulated network, where real time must not matter.
+    polling: Option<Polling>,
     _open: OpenMark,
 }
 
@@ -146,6 +137,8 @@ impl Connection {
             level: Freshness::default(),
             statements: VecDeque::new(),
             last_answer_at: Instant::now(),
+            timer: Box::pin(sleep_until(deadline)),
+            polling: (!dial.needs_callers_runtime()).then(Polling::default),
             _open: OpenMark::new(counters),
         }))
     }
@@ -314,18 +307,34 @@ impl Connection {
     }
 
     async fn frame(&mut self, deadline: Instant) -> Result<Frame, Fault> {
-        callers_runtime().map_err(|error| Fault::Lost(error.to_string()))?;
+        let runtime = callers_runtime().map_err(|error| Fault::Lost(error.to_string()))?;
         loop {
             match self.decoder.next_frame() {
                 Ok(Some(frame)) => return Ok(frame),
                 Ok(None) => {}
                 Err(error) => return Err(Fault::Lost(error.to_string())),
             }
-            match timeout_at(deadline, self.stream.read_buf(self.decoder.space())).await {
-                Ok(Ok(0)) => return Err(Fault::Lost("the server closed the connection".into())),
-                Ok(Ok(_)) => {}
-                Ok(Err(error)) => return Err(Fault::Lost(error.to_string())),
-                Err(_) => {
+            let mut read = pin!(self.stream.read_buf(self.decoder.space()));
+            let read = if self.in_transaction
+                && let Some(polling) = &mut self.polling
+                && let Some(read) = polling.poll(read.as_mut()).await
+            {
+                Some(read)
+            } else if self.runtime == Some(runtime) {
+                self.timer.as_mut().reset(deadline);
+                match select(read, self.timer.as_mut()).await {
+                    Either::Left((read, _)) => Some(read),
+                    Either::Right(_) => None,
+                }
+            } else {
+                // The timer's runtime may have ended.
+                timeout_at(deadline, read).await.ok()
+            };
+            match read {
+                Some(Ok(0)) => return Err(Fault::Lost("the server closed the connection".into())),
+                Some(Ok(_)) => {}
+                Some(Err(error)) => return Err(Fault::Lost(error.to_string())),
+                None => {
                     self.answer_overdue = true;
                     return Err(Fault::Lost("no answer in time".into()));
                 }

@@ -16,14 +16,14 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Client;
-use super::call::{Call, Effect, Op, unexpected};
+use super::attempt::{Effect, unexpected};
+use super::call::Call;
 use super::error::DriverError;
+use super::op::Op;
 use super::rows::{ExecResult, RowStream, Rows, Source};
-use super::session::Session;
 use super::spread::ReadFrom;
 use super::sql;
 use super::statements::statement_methods;
-use super::transaction::{Begin, Transaction};
 use crate::wire::{Params, Response};
 use quire_base::{Freshness, ReadLevel};
 
@@ -190,21 +190,6 @@ impl Database {
             }
             _ => Err(unexpected("no statement")),
         }
-    }
-
-    /// Begins a transaction that takes its locks when it needs them.
-    pub async fn begin(&self) -> Result<Transaction, DriverError> {
-        self.begin_with(Begin::Deferred).await
-    }
-
-    /// Begins a transaction that takes its locks as `begin` says.
-    pub async fn begin_with(&self, begin: Begin) -> Result<Transaction, DriverError> {
-        Transaction::begin(self.session(), begin).await
-    }
-
-    /// Makes a session: it runs statements in order, BEGIN and COMMIT among them.
-    pub fn session(&self) -> Session {
-        Session::new(self.clone())
     }
 }
 

@@ -12,8 +12,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Client;
 use super::address::Stream;
+use super::attempt::{AttemptError, Effect, classify_failure, unexpected};
 use super::background::callers_runtime;
-use super::call::{AttemptError, Effect, Target, classify_failure, unexpected};
+use super::call::Target;
 use super::connection::open_stream;
 use super::error::{Attempt, DriverError, Outcome};
 use super::leader::Backoff;

@@ -24,11 +24,13 @@
 //! | `members` | the known servers, and the reason why none of them leads |
 //! | `leader` | the search for the leader, shared by all callers; refreshes the list |
 //! | `pool` | lends connections; interrupts abandoned statements |
-//! | `call` | a call with its retries: the rule of what may be repeated |
+//! | `op`, `call` | a request, and a call with its retries |
+//! | `attempt` | the rule of what may be repeated |
+//! | `polling` | short waits within a transaction, without sleeping |
 //! | `spread` | reads served by other members |
 //! | `database`, `batch` | databases, statements, and batches of statements |
 //! | `session`, `transaction`, `closure` | transactions by hand, with savepoints, as closures |
-//! | `once` | writes and transactions that are executed once |
+//! | `once`, `request_id` | writes and transactions that are executed once |
 //! | `params`, `statements` | parameters, and the methods that run statements |
 //! | `rows`, `typed` | results, and rows as Rust types |
 //! | `dump` | copies a whole database out |
@@ -57,6 +59,7 @@ macro_rules! debug_fields {
 }
 
 mod address;
+mod attempt;
 mod background;
 mod batch;
 #[cfg(feature = "blocking")]
@@ -72,8 +75,11 @@ mod leader;
 mod members;
 mod metrics;
 mod once;
+mod op;
 mod params;
+mod polling;
 mod pool;
+mod request_id;
 mod rows;
 mod session;
 mod spread;
@@ -98,11 +104,14 @@ pub use database::{Database, Statement};
 pub use dump::Dump;
 pub use error::{Attempt, DriverError, Outcome};
 pub use metrics::Metrics;
-pub use once::{BeginOnce, RequestId};
+pub use once::BeginOnce;
 #[cfg(feature = "serde_json")]
 pub use params::from_json;
 pub use params::{IntoParams, NamedParams};
+#[doc(hidden)]
+pub use polling::Polling;
 pub use quire_base::sql;
+pub use request_id::RequestId;
 pub use rows::{ExecResult, RowStream, Rows};
 pub use session::Session;
 pub use spread::ReadFrom;
@@ -119,10 +128,12 @@ pub use crate::wire::{NodeInfo, SchemaNode, SchemaStatus, SessionInfo, Sessions,
 pub use quire_base::ReadLevel;
 
 use crate::wire::{Request, Response};
+use attempt::{Effect, unexpected};
 use background::Background;
-use call::{Call, Effect, Op, Target, unexpected};
+use call::{Call, Target};
 use leader::Leaders;
 use metrics::Counters;
+use op::Op;
 use pool::Pool;
 use quire_base::{Freshness, Randomness, SplitMix};
 

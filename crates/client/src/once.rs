@@ -4,127 +4,22 @@
 //! *Invariant*: a call with an id fails with [`DriverError::OutcomeUnknown`] only at its deadline,
 //! or when the server has forgotten the id. It is never sent to a server that does not know ids.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::Client;
-use super::call::{AttemptError, Effect, Op, classify_failure};
+use super::attempt::Effect;
 use super::closure::take;
 use super::database::{Database, Shape, refuse_control};
-use super::error::{DriverError, Outcome};
+use super::error::DriverError;
 use super::leader::Backoff;
+use super::op::Op;
 use super::params::{IntoParams, encode};
+use super::request_id::RequestId;
 use super::rows::{ExecResult, Rows};
 use super::transaction::{Begin, ClosureTransaction, Transaction};
-use crate::wire::{Text, code};
 use quire_base::Fate;
-
-/// Identifies one write or one transaction over all its attempts. Clones are the same id.
-///
-/// An id has an age. The server refuses ids that it may have forgotten.
-#[derive(Clone, Debug)]
-pub struct RequestId {
-    bytes: [u8; 16],
-    /// Age of the id when this value was made.
-    age: Duration,
-    sent: Arc<Mutex<Sent>>,
-}
-
-#[derive(Debug, Default)]
-struct Sent {
-    first: Option<Instant>,
-    /// Number of attempts that may have been executed.
-    maybe_executed: usize,
-}
-
-impl RequestId {
-    /// Makes an id from elsewhere, such as a message or a form. `age` is the longest possible time
-    /// since its first use by any client. It is zero if the id is certainly new.
-    pub fn given(bytes: [u8; 16], age: Duration) -> RequestId {
-        RequestId { bytes, age, sent: Arc::default() }
-    }
-
-    /// Returns the bytes of the id.
-    pub fn bytes(&self) -> [u8; 16] {
-        self.bytes
-    }
-
-    /// Returns true when an attempt without an answer may have been executed.
-    pub(super) fn may_be_executed(&self) -> bool {
-        self.sent.lock().maybe_executed > 0
-    }
-}
-
-/// One attempt at a call with an id.
-pub(super) struct Sending<'a> {
-    id: &'a RequestId,
-    /// Set while this attempt may have been executed.
-    in_doubt: AtomicBool,
-}
-
-impl<'a> Sending<'a> {
-    pub(super) fn new(id: &'a RequestId) -> Sending<'a> {
-        Sending { id, in_doubt: AtomicBool::new(false) }
-    }
-
-    pub(super) fn bytes(&self) -> [u8; 16] {
-        self.id.bytes
-    }
-
-    /// Returns true when any attempt with this id may have been executed.
-    pub(super) fn is_in_doubt(&self) -> bool {
-        self.id.may_be_executed()
-    }
-
-    /// Notes that the attempt is being sent. Returns the id's age in milliseconds, 0 for a new one.
-    pub(super) fn note_sent(&self) -> u64 {
-        let mut sent = self.id.sent.lock();
-        if !self.in_doubt.swap(true, Ordering::Relaxed) {
-            sent.maybe_executed += 1;
-        }
-        let since = match sent.first {
-            Some(first) => first.elapsed().max(Duration::from_millis(1)),
-            None => {
-                sent.first = Some(Instant::now());
-                Duration::ZERO
-            }
-        };
-        u64::try_from((self.id.age + since).as_millis()).unwrap_or(u64::MAX)
-    }
-
-    /// Notes that this attempt was certainly not executed. Earlier attempts may have been.
-    pub(super) fn note_not_executed(&self) {
-        let mut sent = self.id.sent.lock();
-        if self.in_doubt.swap(false, Ordering::Relaxed) {
-            sent.maybe_executed -= 1;
-        }
-    }
-
-    /// Decides the consequence of a failure answer for this attempt.
-    pub(super) fn judge(&self, number: u64, message: &Text) -> AttemptError {
-        if number == code::REQUEST_FORGOTTEN {
-            return AttemptError::Fail(DriverError::OutcomeUnknown { cause: message.to_string() });
-        }
-        // These errors can precede the search for the id. An earlier attempt may have run.
-        const FULL: u64 = 13;
-        let early = [code::BUSY, FULL, code::INTERRUPT, code::CORRUPT, code::IOERR];
-        if !code::is_outcome_unknown(number) {
-            self.note_not_executed();
-        }
-        match classify_failure(Effect::Read, number, message) {
-            AttemptError::Fail(DriverError::Sqlite { .. })
-                if early.contains(&(number & 0xFF)) && self.is_in_doubt() =>
-            {
-                AttemptError::Again(Outcome::Broke(message.to_string()))
-            }
-            setback => setback,
-        }
-    }
-}
 
 /// Result of [`Database::begin_once`].
 #[derive(Debug)]

@@ -22,8 +22,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
 use super::Options;
+use super::attempt::Fault;
 use super::background::{Background, callers_runtime};
-use super::connection::{Connection, Fault};
+use super::connection::Connection;
 use super::error::DriverError;
 use super::metrics::Counters;
 use quire_base::Freshness;

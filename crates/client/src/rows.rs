@@ -9,8 +9,8 @@ use std::time::Duration;
 use futures_util::stream::{BoxStream, try_unfold};
 use tokio::time::Instant;
 
-use super::call::{AttemptError, Effect, classify_failure, classify_fault, unexpected};
-use super::connection::{Connection, Fault};
+use super::attempt::{AttemptError, Effect, Fault, classify_failure, classify_fault, unexpected};
+use super::connection::Connection;
 use super::error::DriverError;
 use super::pool::Lent;
 use super::typed::Row;
@@ -208,7 +208,7 @@ impl<'a> RowStream<'a> {
     async fn read(&mut self) -> Result<(), DriverError> {
         let deadline = Instant::now() + self.timeout;
         let effect = self.effect;
-        let tell = |setback| match setback {
+        let tell = |failure| match failure {
             AttemptError::Fail(error) => error,
             AttemptError::Again(outcome) => {
                 DriverError::StreamBroken { cause: outcome.to_string() }

@@ -14,13 +14,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::attempt::{AttemptError, Effect, Fault, classify_failure, unexpected};
 use super::batch;
-use super::call::{AttemptError, Effect, Op, classify_failure, unexpected};
-use super::connection::Fault;
 use super::database::{Database, Shape};
 use super::error::DriverError;
-use super::once::RequestId;
+use super::op::Op;
 use super::pool::Lent;
+use super::request_id::RequestId;
 use super::rows::{ExecResult, RowStream, Rows, Source};
 use super::sql::{self, Control};
 use super::statements::statement_methods;
@@ -88,6 +88,13 @@ pub struct Session {
 
 debug_fields!(Session { database, begun, certain });
 
+impl Database {
+    /// Makes a session: it runs statements in order, BEGIN and COMMIT among them.
+    pub fn session(&self) -> Session {
+        Session::new(self.clone())
+    }
+}
+
 impl Session {
     pub(super) fn new(database: Database) -> Session {
         Session {
@@ -116,7 +123,8 @@ impl Session {
         self.begun != OpenTransaction::No
     }
 
-    pub(super) fn is_lost(&self) -> bool {
+    /// Returns true when the caller's transaction has ended on the server.
+    pub fn is_lost(&self) -> bool {
         self.in_transaction() && self.open.is_none()
     }
 
@@ -136,11 +144,13 @@ impl Session {
         if self.is_lost() {
             return self.end_lost(sql);
         }
+        if let Some(lent) = self.open.take() {
+            return ExecResult::from_response(&self.within(lent, sql, &op).await?);
+        }
         let shape = Shape::of(sql);
-        let response = match self.open.take() {
-            Some(lent) => self.within(lent, sql, &op).await?,
-            None if shape.controls => self.begin(sql, shape.effect, &op).await?,
-            None => {
+        let response = match shape.controls {
+            true => self.begin(sql, shape.effect, &op).await?,
+            false => {
                 let call = self.database.call(shape.effect, false);
                 self.database.client().inner.run(call, &op).await?.1
             }
@@ -270,7 +280,7 @@ impl Session {
             Some(Control::Release) => ends,
             _ => false,
         };
-        let commits = sql::pieces(sql).any(commits);
+        let commits = || sql::pieces(sql).any(commits);
         let (code, message) = match self.exchange(&mut lent, op).await {
             Ok(Response::Failure { code, message }) => (code, message),
             Ok(response) => {
@@ -278,16 +288,16 @@ impl Session {
                 return Ok(response);
             }
             Err(Fault::NotSent(cause)) => return Err(self.lose(self.certain, cause)),
-            Err(Fault::Lost(cause)) => return Err(self.lose(self.certain && !commits, cause)),
+            Err(Fault::Lost(cause)) => return Err(self.lose(self.certain && !commits(), cause)),
         };
         let alone = Shape::of(sql).effect != Effect::Script;
         match classify_failure(Effect::Write, code, &message) {
             // The server refused the text. If a COMMIT was alone, it was not executed either.
             AttemptError::Again(_) => {
-                Err(self.lose(self.certain && (alone || !commits), message.to_string()))
+                Err(self.lose(self.certain && (alone || !commits()), message.to_string()))
             }
             AttemptError::Fail(DriverError::OutcomeUnknown { cause }) => {
-                Err(self.lose(self.certain && !commits, cause))
+                Err(self.lose(self.certain && !commits(), cause))
             }
             // The server had rolled the transaction back before.
             AttemptError::Fail(DriverError::Sqlite {
@@ -296,7 +306,7 @@ impl Session {
             }) => Err(self.lose(true, message)),
             AttemptError::Fail(error) => {
                 self.certain = false;
-                if ends && !commits {
+                if ends && !commits() {
                     // ROLLBACK fails if SQLite has already ended the transaction.
                 } else if ends && alone {
                     // A dqlite server keeps the transaction open after a failed COMMIT.
@@ -304,7 +314,7 @@ impl Session {
                     if self.exchange(&mut lent, &rollback).await.is_ok() {
                         self.keep(lent, OpenTransaction::No);
                     }
-                } else if alone || (after == before && !commits) {
+                } else if alone || (after == before && !commits()) {
                     self.keep(lent, before);
                 } else {
                     // A script that begins or ends a transaction may have stopped at any statement.

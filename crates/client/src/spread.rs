@@ -11,8 +11,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Inner;
-use super::call::{Answer, AttemptError, Call, Effect, Op, Target};
+use super::attempt::{AttemptError, Effect};
+use super::call::{Answer, Call, Target};
 use super::error::DriverError;
+use super::op::Op;
 use crate::wire::code;
 use quire_base::ReadLevel;
 
@@ -20,7 +22,7 @@ use quire_base::ReadLevel;
 const TRIES: usize = 2;
 
 /// Time limit for one of these members, if the call has more time left.
-const PATIENCE: Duration = Duration::from_secs(5);
+const MEMBER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Choice of the members that serve the reads of a database.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,8 +36,8 @@ pub enum ReadFrom {
 }
 
 /// Returns true when another member may succeed.
-fn elsewhere(setback: &AttemptError) -> bool {
-    match setback {
+fn elsewhere(failure: &AttemptError) -> bool {
+    match failure {
         AttemptError::Again(_) => true,
         AttemptError::Fail(DriverError::Sqlite { code, .. }) => {
             // CORRUPT: a damaged copy. CANTOPEN: too many clients, or no such database yet.
@@ -66,16 +68,16 @@ impl Inner {
         for _ in 0..TRIES {
             let Some(member) = leaders.pick(spares, call.deadline).await else { return Ok(None) };
             self.counters.spread_reads.add();
-            let deadline = call.deadline.min(Instant::now() + PATIENCE);
+            let deadline = call.deadline.min(Instant::now() + MEMBER_TIMEOUT);
             let call = Call { deadline, ..call };
-            let setback = match self.attempt(&member, true, call, op, collect).await {
+            let failure = match self.attempt(&member, true, call, op, collect).await {
                 Ok(answer) => return Ok(Some(answer)),
-                Err(setback) if elsewhere(&setback) => setback,
+                Err(failure) if elsewhere(&failure) => failure,
                 Err(AttemptError::Fail(error)) => return Err(error),
                 Err(AttemptError::Again(_)) => return Ok(None),
             };
             self.counters.spread_fallbacks.add();
-            self.leave_out(leaders, &member, &setback);
+            self.leave_out(leaders, &member, &failure);
         }
         Ok(None)
     }

@@ -13,8 +13,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::batch::{BatchStatement, check_all};
+use super::database::Database;
 use super::error::DriverError;
-use super::once::{BeginOnce, RequestId};
+use super::once::BeginOnce;
+use super::request_id::RequestId;
 use super::rows::{ExecResult, RowStream, Rows};
 use super::session::Session;
 use super::sql::{self, Control};
@@ -75,6 +77,18 @@ debug_fields!(Transaction { session, depth, undo });
 /// Returns the name of the savepoint at a depth. Depths begin at 1.
 fn name(depth: usize) -> String {
     format!("quire_savepoint_{depth}")
+}
+
+impl Database {
+    /// Begins a transaction that takes its locks when it needs them.
+    pub async fn begin(&self) -> Result<Transaction, DriverError> {
+        self.begin_with(Begin::Deferred).await
+    }
+
+    /// Begins a transaction that takes its locks as `begin` says.
+    pub async fn begin_with(&self, begin: Begin) -> Result<Transaction, DriverError> {
+        Transaction::begin(self.session(), begin).await
+    }
 }
 
 impl Transaction {

@@ -18,12 +18,17 @@ const TEMPORARY: &str = "global.bak.new";
 
 pub(super) async fn write(database: &dyn Database, disk: &Arc<dyn Disk>) -> Result<(), Error> {
     let mut pieces = database.copy().await?;
+    let mut next = pieces.next().await?;
+    if next.is_none() {
+        return Ok(());
+    }
     let file = blocking(disk, |disk| disk.create(TEMPORARY)).await?;
     let mut at = 0;
-    while let Some(bytes) = pieces.next().await? {
+    while let Some(bytes) = next {
         let (len, to) = (bytes.len() as u64, file.clone());
         blocking(disk, move |_| to.write_at(&bytes, at)).await?;
         at += len;
+        next = pieces.next().await?;
     }
     blocking(disk, move |disk| finish(disk, &*file)).await
 }

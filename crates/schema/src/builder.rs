@@ -5,14 +5,15 @@
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::database::{Database, Replicated};
 use super::error::Error;
 use super::handle::{Cluster, Parts};
 use super::join::Registration;
 use super::level::{ApiExtensions, BasicApiExtensions};
-use super::retry::{RealSleeper, Sleeper};
-use super::schema::{Module, Schema};
+use super::retry::{CALL_TIMEOUT, RealSleeper, Sleeper};
+use super::schema::{Module, OWN_MODULE, Schema};
 use super::wait::Notify;
 use quire_base::DatabaseName;
 use quire_client::{Client, Options, ServerStore};
@@ -57,13 +58,13 @@ pub trait SchemaProvider: Send + Sync + 'static {
     fn schema(&self) -> Result<Schema, Error>;
 }
 
-/// Quire's own updates in the module `quire`: the table `nodes` and the tables that depend on it.
+/// Quire's own updates in the module `quire`: the tables `quire_nodes` and `quire_config`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct StandardSchema;
 
 const STANDARD: [(&str, &str); 2] = [
     ("0001_nodes.sql", include_str!("../../../schema/0001_nodes.sql")),
-    ("0002_services.sql", include_str!("../../../schema/0002_services.sql")),
+    ("0002_config.sql", include_str!("../../../schema/0002_config.sql")),
 ];
 
 /// Returns the flattened schema of Quire's own updates.
@@ -77,7 +78,7 @@ pub fn fresh_schema() -> &'static str {
 ///
 /// None: a test checks the files.
 pub fn standard_module() -> Result<Module, Error> {
-    Module::files("quire", STANDARD)
+    Module::files(OWN_MODULE, STANDARD)
 }
 
 impl SchemaProvider for StandardSchema {
@@ -138,6 +139,7 @@ impl Default for Builder {
             name: DATABASE.to_owned(),
             registration: None,
             notify: None,
+            timeout: CALL_TIMEOUT,
         };
         Builder { parts, database: None }
     }
@@ -202,6 +204,13 @@ impl Builder {
     /// Sets the way to notify other nodes of a migration. Without it they find out by themselves.
     pub fn notify(mut self, notify: Arc<dyn Notify>) -> Builder {
         self.parts.notify = Some(notify);
+        self
+    }
+
+    /// Sets the time limit of a call with all its retries; 30 s by default. The time in which this
+    /// node runs updates does not count.
+    pub fn timeout(mut self, timeout: Duration) -> Builder {
+        self.parts.timeout = timeout;
         self
     }
 

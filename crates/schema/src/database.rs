@@ -1,19 +1,16 @@
 //! Database behind the schema gate: the traits [`Database`] and [`Tx`], its transaction.
-//! [`Replicated`] uses the driver, [`Local`](super::Local) an SQLite file of this machine. Tests
+//! [`Replicated`] uses the driver, `Local` an SQLite file of this machine. Tests
 //! use a scripted database.
 //!
 //! *Invariant*: a transaction holds the write lock from its beginning, so that its reads stay true
 //! until it commits. A dropped transaction is rolled back.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use parking_lot::Mutex;
 
 use super::error::{DatabaseError, Error};
-use super::retry::{Retries, Sleeper};
 use quire_client::{Begin, Client, Dump, Rows, Transaction, Value};
 
 /// Future result of a database call.
@@ -28,6 +25,7 @@ pub trait Database: Send + Sync + 'static {
     fn begin(&self) -> Answer<'_, Box<dyn Tx>>;
 
     /// Copies the committed state of the database, without the changes of an open transaction.
+    /// A database in memory has no pieces.
     fn copy(&self) -> Answer<'_, Box<dyn Pieces>>;
 }
 
@@ -122,109 +120,6 @@ impl Tx for Transaction {
 impl Pieces for Dump {
     fn next(&mut self) -> Answer<'_, Option<Bytes>> {
         Box::pin(async move { Ok(self.piece().await?) })
-    }
-}
-
-/// Place to which a closure's transaction returns.
-type Home = Arc<Mutex<Option<Box<dyn Tx>>>>;
-
-/// Transaction that a closure of [`Cluster::transaction`](super::Cluster::transaction) owns. The
-/// caller commits it or rolls it back after the closure has dropped it.
-pub struct Work {
-    tx: Box<dyn Tx>,
-    home: Home,
-}
-
-impl Work {
-    fn new(tx: Box<dyn Tx>) -> (Work, Home) {
-        let home = Home::default();
-        (Work { tx, home: Arc::clone(&home) }, home)
-    }
-}
-
-impl std::ops::Deref for Work {
-    type Target = dyn Tx;
-
-    fn deref(&self) -> &(dyn Tx + 'static) {
-        &*self.tx
-    }
-}
-
-impl std::ops::DerefMut for Work {
-    fn deref_mut(&mut self) -> &mut (dyn Tx + 'static) {
-        &mut *self.tx
-    }
-}
-
-impl Drop for Work {
-    fn drop(&mut self) {
-        let tx = std::mem::replace(&mut self.tx, Box::new(Gone));
-        *self.home.lock() = Some(tx);
-    }
-}
-
-/// Placeholder for a transaction that has ended.
-struct Gone;
-
-fn gone<T: Send + 'static>() -> Answer<'static, T> {
-    Box::pin(std::future::ready(Err(DatabaseError::refused("the transaction has ended"))))
-}
-
-impl Tx for Gone {
-    fn execute<'a>(&'a mut self, _: &'a str, _: Vec<Value>) -> Answer<'a, u64> {
-        gone()
-    }
-
-    fn query<'a>(&'a mut self, _: &'a str, _: Vec<Value>) -> Answer<'a, Rows> {
-        gone()
-    }
-
-    fn commit(self: Box<Self>) -> Answer<'static, ()> {
-        gone()
-    }
-
-    fn rollback(self: Box<Self>) -> Answer<'static, ()> {
-        gone()
-    }
-}
-
-/// Runs a closure in a transaction, without retries.
-pub(super) async fn run<T, F>(
-    database: &dyn Database,
-    work: impl FnOnce(Work) -> F,
-) -> Result<T, Error>
-where
-    F: Future<Output = Result<T, Error>>,
-{
-    let (given, home) = Work::new(database.begin().await?);
-    let done = work(given).await;
-    let Some(tx) = home.lock().take() else {
-        let text = "the closure kept its transaction, so nothing was committed; drop the \
-                    transaction before the closure returns";
-        return Err(done.err().unwrap_or_else(|| Error::other(text)));
-    };
-    end(tx, done).await
-}
-
-/// Runs a closure in a transaction, and retries after transient errors. A commit without an answer
-/// is not retried, because the closure may not be safe to run twice.
-pub(super) async fn run_with_retries<T, F>(
-    database: &dyn Database,
-    sleeper: &dyn Sleeper,
-    mut work: impl FnMut(Work) -> F,
-) -> Result<T, Error>
-where
-    F: Future<Output = Result<T, Error>>,
-{
-    let mut retries = Retries::default();
-    loop {
-        match run(database, &mut work).await {
-            Err(error) => {
-                let worth = error.is_transient();
-                retries.wait_to_retry(sleeper, error, worth).await?;
-            }
-            done => return done,
-        }
     }
 }
 

@@ -68,12 +68,18 @@ impl From<DriverError> for DatabaseError {
     }
 }
 
+#[cfg(feature = "local")]
 impl From<rusqlite::Error> for DatabaseError {
     fn from(error: rusqlite::Error) -> DatabaseError {
         use rusqlite::ErrorCode::{DatabaseBusy, DatabaseLocked};
         let busy = matches!(error.sqlite_error_code(), Some(DatabaseBusy | DatabaseLocked));
         let kind = if busy { DatabaseErrorKind::Busy } else { DatabaseErrorKind::Refused };
-        DatabaseError { kind, text: error.to_string() }
+        let text = match error {
+            // The caller names the statement itself.
+            rusqlite::Error::SqlInputError { msg, .. } => msg,
+            error => error.to_string(),
+        };
+        DatabaseError { kind, text }
     }
 }
 
@@ -95,7 +101,7 @@ pub enum Error {
         /// Number of nodes with a lower level.
         behind: usize,
     },
-    /// The table `nodes` has more than one row of an unclustered node.
+    /// The table `quire_nodes` has more than one row of an unclustered node.
     #[error("found more than one unclustered nodes")]
     Unclustered,
     /// The level belongs to this many rows instead of one.
@@ -122,7 +128,7 @@ pub enum Error {
     /// The local node has no row, or its row has no level.
     #[error("inconsistency: local node not found")]
     LocalNodeNotFound,
-    /// The versions in the table `schema` have a gap.
+    /// The versions in the table `quire_schema` have a gap.
     #[error("missing updates: {from} -> {to}")]
     MissingUpdates {
         /// Last version before the gap.
@@ -158,8 +164,19 @@ pub enum Error {
         /// Version of the schema.
         expected: u64,
     },
+    /// The text of an update differs from the text that was applied.
+    #[error(
+        "update {update} of module {module} was edited after it was applied: restore its text, and \
+         make the change in a new update"
+    )]
+    UpdateEdited {
+        /// Name of the module.
+        module: String,
+        /// Name of the update.
+        update: String,
+    },
     /// A statement of a file failed.
-    #[error("{file}: statement {number} (line {line}, `{statement}`): {source}")]
+    #[error("{file}: statement {number} (line {line}, `{statement}`): {cause}")]
     Statement {
         /// Name of the file.
         file: String,
@@ -170,7 +187,7 @@ pub enum Error {
         /// Text of that line.
         statement: String,
         /// Error of the database.
-        source: DatabaseError,
+        cause: DatabaseError,
     },
     /// The new node has other updates than the cluster.
     #[error("schema version mismatch: cluster has {cluster}, expects {own}")]
@@ -207,12 +224,12 @@ pub enum Error {
     #[error("the wait for other nodes was cancelled")]
     Cancelled,
     /// Error with the operation that failed.
-    #[error("{what}: {source}")]
+    #[error("{what}: {cause}")]
     Context {
         /// Operation that failed.
         what: String,
         /// Cause of the failure.
-        source: Box<Error>,
+        cause: Box<Error>,
     },
     /// A transaction failed, and its rollback failed too.
     #[error("{error}; and the rollback failed: {rollback}")]
@@ -226,7 +243,7 @@ pub enum Error {
     #[error("{0}")]
     Retries(Box<Error>),
     /// Error of the database.
-    #[error("{0}")]
+    #[error(transparent)]
     Database(#[from] DatabaseError),
     /// Error of a file.
     #[error("{0}")]
@@ -244,13 +261,13 @@ impl Error {
 
     /// Adds the operation that failed to the error.
     pub fn context(self, what: impl Into<String>) -> Error {
-        Error::Context { what: what.into(), source: Box::new(self) }
+        Error::Context { what: what.into(), cause: Box::new(self) }
     }
 
     /// Returns the innermost error, without the operations around it.
     pub fn root(&self) -> &Error {
         match self {
-            Error::Context { source: inner, .. }
+            Error::Context { cause: inner, .. }
             | Error::Rollback { error: inner, .. }
             | Error::Retries(inner) => inner.root(),
             error => error,
@@ -259,7 +276,7 @@ impl Error {
 
     fn database(&self) -> Option<&DatabaseError> {
         match self.root() {
-            Error::Database(error) | Error::Statement { source: error, .. } => Some(error),
+            Error::Database(error) | Error::Statement { cause: error, .. } => Some(error),
             _ => None,
         }
     }
@@ -279,7 +296,7 @@ impl Error {
     pub fn is_retries(&self) -> bool {
         match self {
             Error::Retries(_) => true,
-            Error::Context { source: inner, .. } | Error::Rollback { error: inner, .. } => {
+            Error::Context { cause: inner, .. } | Error::Rollback { error: inner, .. } => {
                 inner.is_retries()
             }
             _ => false,

@@ -12,13 +12,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering as Atomic};
 
-use super::backup;
-use super::database::{Database, Tx, run};
+use super::database::{Database, Tx};
 use super::error::{Context, Error};
 use super::join::{self, Registration};
 use super::level::{Detail, Level};
 use super::query::{count, has_table, rows};
-use super::schema::{BOOKKEEPING, Change, Schema};
+use super::retry::Deadline;
+use super::schema::{Change, Schema};
+use super::transaction::run;
+use super::{backup, old_names, tables};
 use quire_base::planted::{Bug, planted};
 use quire_client::Value;
 use quire_client::params;
@@ -42,19 +44,21 @@ pub(super) struct Own {
 pub(super) struct Tried {
     /// Version of the database before the attempt.
     pub(super) initial: u64,
-    /// True when the table `nodes` is empty: a crash came between the migration and the first row.
+    /// True when the table `quire_nodes` is empty: a crash came between the migration and the first row.
     pub(super) no_nodes: bool,
 }
 
-/// Makes one attempt. No state of an earlier attempt is used.
+/// Makes one attempt. No state of an earlier attempt is used. Calls `on_change` before the first
+/// change of the schema.
 pub(super) async fn attempt(
     mut schema: Schema,
     own: &Arc<Own>,
     database: &Arc<dyn Database>,
     disk: &Arc<dyn Disk>,
+    on_change: impl Fn() + Send + Sync + 'static,
 ) -> Result<Tried, Error> {
     schema.file(disk.clone(), PATCH_FILE, own.dir.join(PATCH_FILE).display().to_string());
-    let (no_nodes, asked) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
+    let (no_nodes, changed) = (Arc::new(AtomicBool::new(false)), AtomicBool::new(false));
     let (by, empty) = (own.clone(), no_nodes.clone());
     schema.check(Arc::new(move |current, tx| {
         let (own, empty) = (by.clone(), empty.clone());
@@ -66,22 +70,49 @@ pub(super) async fn attempt(
     let from = (database.clone(), disk.clone());
     schema.hook(Arc::new(move |change, tx| {
         // Only the first change still sees the old database.
-        let first = !asked.swap(true, Atomic::Relaxed);
+        let first = !changed.swap(true, Atomic::Relaxed);
+        if first {
+            on_change();
+        }
         let from = from.clone();
-        Box::pin(async move { if first { back_up(change, tx, &from).await } else { Ok(()) } })
+        Box::pin(async move {
+            if first {
+                back_up(change, tx, &from).await?;
+            }
+            if change == Change::Patch { Ok(()) } else { tables::drop_nodes_view(tx).await }
+        })
     }));
     let by = own.clone();
-    schema.finish(Arc::new(move |_, tx| {
+    schema.finish(Arc::new(move |initial, tx| {
         let own = by.clone();
         Box::pin(async move {
+            if initial < own.level.schema {
+                tables::create_nodes_view(tx).await?;
+            }
             match &own.registration {
                 Some(registration) => join::complete_own_row(tx, registration, &own.level).await,
                 None => Ok(()),
             }
         })
     }));
-    let initial = schema.ensure(&**database).await?;
+    let mut tx = Schema::begin(&**database).await?;
+    rename_old_tables(&mut *tx, &schema, own).await?;
+    let initial = schema.ensure_in(tx).await?;
     Ok(Tried { initial, no_nodes: no_nodes.load(Atomic::Relaxed) })
+}
+
+/// Renames the tables of Quire 0.1, if this node is the last one to know the present names.
+async fn rename_old_tables(tx: &mut dyn Tx, schema: &Schema, own: &Own) -> Result<(), Error> {
+    let id = own.registration.as_ref().map(|registration| registration.id);
+    if !(old_names::are_used(tx).await? && old_names::note_node(tx, id, &own.address).await?) {
+        return Ok(());
+    }
+    let applied: Vec<(String, usize)> =
+        rows(tx, "SELECT module, version FROM schema_modules", params![]).await?;
+    let is_named = |name: &str| {
+        applied.iter().any(|(module, version)| schema.mentions(module, *version, name))
+    };
+    old_names::rename(tx, is_named).await.within("failed to rename the gate's tables")
 }
 
 /// Publishes the level and compares it with all others. Returns true when there are no nodes.
@@ -91,10 +122,12 @@ async fn check(own: &Own, current: u64, tx: &mut dyn Tx) -> Result<bool, Error> 
     }
     let unclustered = unclustered(tx).await?;
     ensure_levels(tx).await?;
+    let restarts = current == own.level.schema && has_published(tx, own).await?;
     match &own.registration {
         Some(registration) => join::register(tx, registration, &own.level, unclustered).await?,
         None => {
-            if !unclustered && count(tx, "SELECT count(*) FROM nodes", params![]).await? == 0 {
+            if !unclustered && count(tx, "SELECT count(*) FROM quire_nodes", params![]).await? == 0
+            {
                 return Ok(true);
             }
             let address = if unclustered { UNCLUSTERED } else { &own.address };
@@ -102,14 +135,26 @@ async fn check(own: &Own, current: u64, tx: &mut dyn Tx) -> Result<bool, Error> 
             published.within("failed to update node version info")?;
         }
     }
-    let levels = levels(tx).await.within("failed to fetch current nodes versions")?;
+    let mut levels = levels(tx).await.within("failed to fetch current nodes versions")?;
+    if restarts {
+        // The nodes ahead wait for this node's row, so the schema stays as this node knows it.
+        levels.retain(|level| own.level.compare(level) != Some(Ordering::Less));
+    }
     decide(&own.level, &levels)?;
     Ok(false)
 }
 
+/// Returns true when the gate keeps this node's row, and the row already has this node's level.
+async fn has_published(tx: &mut dyn Tx, own: &Own) -> Result<bool, Error> {
+    let Some(registration) = &own.registration else { return Ok(false) };
+    let sql = format!("SELECT {LEVEL_COLUMNS} WHERE id = ? AND pending = 0");
+    let row = rows::<LevelRow>(tx, &sql, params![registration.id.cast_signed()]).await?.pop();
+    Ok(row.is_some_and(|row| level_of(row).compare(&own.level) == Some(Ordering::Equal)))
+}
+
 /// Returns true for the database of one unclustered node.
 async fn unclustered(tx: &mut dyn Tx) -> Result<bool, Error> {
-    let sql = "SELECT count(*) FROM nodes WHERE address = ?";
+    let sql = "SELECT count(*) FROM quire_nodes WHERE address = ?";
     let found = count(tx, sql, params![UNCLUSTERED]).await;
     match found.within("failed to fetch unclustered nodes count")? {
         0 => Ok(false),
@@ -137,9 +182,9 @@ pub(super) fn decide(own: &Level, all: &[Level]) -> Result<(), Error> {
 }
 
 pub(super) async fn ensure_levels(tx: &mut dyn Tx) -> Result<(), Error> {
-    if !has_table(tx, "node_levels").await? {
-        let sql = "CREATE TABLE node_levels(\
-                   node_id INTEGER PRIMARY KEY REFERENCES nodes(id) ON DELETE CASCADE, \
+    if !has_table(tx, "quire_node_levels").await? {
+        let sql = "CREATE TABLE quire_node_levels(\
+                   node_id INTEGER PRIMARY KEY REFERENCES quire_nodes(id) ON DELETE CASCADE, \
                    modules TEXT NOT NULL, \
                    extensions TEXT)";
         tx.execute(sql, params![]).await?;
@@ -150,8 +195,8 @@ pub(super) async fn ensure_levels(tx: &mut dyn Tx) -> Result<(), Error> {
 /// Row with the [`LEVEL_COLUMNS`]: the node's id and the parts of its level.
 pub(super) type LevelRow = (i64, u64, u64, Option<String>, Option<String>);
 
-pub(super) const LEVEL_COLUMNS: &str = "nodes.id, nodes.schema, nodes.api_extensions, node_levels.modules, node_levels.extensions \
-     FROM nodes LEFT JOIN node_levels ON node_levels.node_id = nodes.id";
+pub(super) const LEVEL_COLUMNS: &str = "id, schema, api_extensions, modules, extensions \
+     FROM quire_nodes LEFT JOIN quire_node_levels ON node_id = id";
 
 pub(super) fn level_of(row: LevelRow) -> Level {
     let (_, schema, api_extensions, modules, extensions) = row;
@@ -168,7 +213,7 @@ pub(super) fn level_of(row: LevelRow) -> Level {
 }
 
 async fn levels(tx: &mut dyn Tx) -> Result<Vec<Level>, Error> {
-    let sql = format!("SELECT {LEVEL_COLUMNS} WHERE nodes.pending = 0");
+    let sql = format!("SELECT {LEVEL_COLUMNS} WHERE quire_nodes.pending = 0");
     let rows: Vec<LevelRow> = rows(tx, &sql, params![]).await?;
     Ok(rows.into_iter().map(level_of).collect())
 }
@@ -180,7 +225,7 @@ pub(super) async fn publish(
     value: Value,
     level: &Level,
 ) -> Result<(), Error> {
-    let sql = format!("SELECT {LEVEL_COLUMNS} WHERE nodes.{column} = ?");
+    let sql = format!("SELECT {LEVEL_COLUMNS} WHERE quire_nodes.{column} = ?");
     let found: Vec<LevelRow> = rows(tx, &sql, vec![value]).await?;
     let [row] = found.as_slice() else {
         return Err(Error::LevelRows(found.len() as u64));
@@ -190,7 +235,7 @@ pub(super) async fn publish(
         return Ok(());
     }
     let (schema, api) = numbers(level);
-    let sql = "UPDATE nodes SET schema = ?, api_extensions = ? WHERE id = ?";
+    let sql = "UPDATE quire_nodes SET schema = ?, api_extensions = ? WHERE id = ?";
     match tx.execute(sql, params![schema, api, id]).await? {
         1 => write_detail(tx, id, level).await,
         n => Err(Error::LevelRows(n)),
@@ -202,10 +247,10 @@ pub(super) fn numbers(level: &Level) -> (i64, i64) {
     (number(level.schema), number(level.api_extensions))
 }
 
-/// Writes the modules and the extensions of a level into `node_levels`.
+/// Writes the modules and the extensions of a level into `quire_node_levels`.
 pub(super) async fn write_detail(tx: &mut dyn Tx, id: i64, level: &Level) -> Result<(), Error> {
     let Some(detail) = &level.detail else {
-        tx.execute("DELETE FROM node_levels WHERE node_id = ?", params![id]).await?;
+        tx.execute("DELETE FROM quire_node_levels WHERE node_id = ?", params![id]).await?;
         return Ok(());
     };
     let text = |json: serde_json::Result<String>| {
@@ -214,7 +259,7 @@ pub(super) async fn write_detail(tx: &mut dyn Tx, id: i64, level: &Level) -> Res
     let modules = text(serde_json::to_string(&detail.modules))?;
     let extensions = detail.extensions.as_ref();
     let extensions = extensions.map(|names| text(serde_json::to_string(names))).transpose()?;
-    let sql = "INSERT INTO node_levels(node_id, modules, extensions) VALUES (?, ?, ?) \
+    let sql = "INSERT INTO quire_node_levels(node_id, modules, extensions) VALUES (?, ?, ?) \
                ON CONFLICT(node_id) DO UPDATE SET \
                modules = excluded.modules, extensions = excluded.extensions";
     tx.execute(sql, params![id, modules, extensions]).await?;
@@ -227,7 +272,7 @@ async fn back_up(
     tx: &mut dyn Tx,
     from: &(Arc<dyn Database>, Arc<dyn Disk>),
 ) -> Result<(), Error> {
-    if is_clustered(tx).await? || is_empty(tx).await? {
+    if is_clustered(tx).await? || !tables::has_application(tx).await? {
         return Ok(());
     }
     let done = backup::write(&*from.0, &from.1).await;
@@ -237,28 +282,25 @@ async fn back_up(
 }
 
 async fn is_clustered(tx: &mut dyn Tx) -> Result<bool, Error> {
-    let there = has_table(tx, "nodes").await.within("failed to check if schema table exists")?;
+    let there =
+        has_table(tx, "quire_nodes").await.within("failed to check if schema table exists")?;
     if !there || unclustered(tx).await? {
         return Ok(false);
     }
-    Ok(count(tx, "SELECT count(*) FROM nodes", params![]).await? > 0)
-}
-
-/// Returns true when the database has only the engine's own tables.
-async fn is_empty(tx: &mut dyn Tx) -> Result<bool, Error> {
-    let sql = "SELECT name FROM sqlite_master WHERE type = 'table' \
-               AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND name NOT LIKE '\\_quire\\_%' ESCAPE '\\'";
-    let tables: Vec<String> = rows(tx, sql, params![]).await?;
-    Ok(tables.iter().all(|name| BOOKKEEPING.contains(&name.as_str())))
+    Ok(count(tx, "SELECT count(*) FROM quire_nodes", params![]).await? > 1)
 }
 
 /// Writes the first row of an unclustered database, in a separate transaction. An existing row is
 /// fine: an earlier attempt wrote it, but its answer was lost.
-pub(super) async fn initial_row(database: &dyn Database, level: &Level) -> Result<(), Error> {
-    run(database, |mut tx| async move {
+pub(super) async fn initial_row(
+    database: &dyn Database,
+    deadline: Deadline,
+    level: &Level,
+) -> Result<(), Error> {
+    run(database, deadline, |mut tx| async move {
         let (schema, api) = numbers(level);
-        let sql = "INSERT INTO nodes(id, name, address, schema, api_extensions) \
-                   SELECT 1, 'none', ?, ?, ? WHERE NOT EXISTS (SELECT 1 FROM nodes)";
+        let sql = "INSERT INTO quire_nodes(id, name, address, schema, api_extensions) \
+                   SELECT 1, 'none', ?, ?, ? WHERE NOT EXISTS (SELECT 1 FROM quire_nodes)";
         let inserted = tx.execute(sql, params![UNCLUSTERED, schema, api]).await?;
         if inserted == 1 {
             ensure_levels(&mut *tx).await?;

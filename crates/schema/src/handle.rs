@@ -4,7 +4,7 @@
 //! is never retried, except by EnsureSchema, which first reads the outcome.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::RwLock;
@@ -12,17 +12,19 @@ use tokio::sync::{OwnedRwLockWriteGuard, watch};
 use tokio::time::{Instant, timeout};
 
 use super::builder::{Builder, FileSystem, Opener, SchemaProvider};
-use super::database::{Database, Work, run, run_with_retries};
+use super::database::Database;
 use super::error::{Context, DatabaseErrorKind, Error};
-use super::gate::{Own, UNCLUSTERED, attempt, initial_row};
+use super::gate::{Own, Tried, UNCLUSTERED, attempt, initial_row};
 use super::join::Registration;
 use super::level::{ApiExtensions, Level};
 use super::nodes;
-use super::retry::{Retries, Sleeper};
+use super::retry::{Deadline, Retries, Sleeper};
 use super::schema::{Module, Schema};
 use super::status::Gate;
+use super::transaction::{Work, run, run_with_retries};
 use super::wait::{Notify, WaitOptions, Watch, WhenBehind, pause};
 use quire_client::{Options, ServerStore};
+use quire_disk::Disk;
 
 const PING_PAUSE: Duration = Duration::from_secs(2);
 
@@ -50,6 +52,7 @@ pub(super) struct Parts {
     pub(super) name: String,
     pub(super) registration: Option<Registration>,
     pub(super) notify: Option<Arc<dyn Notify>>,
+    pub(super) timeout: Duration,
 }
 
 /// Handle of a cluster's shared database and its schema gate. Clones share their state.
@@ -98,6 +101,18 @@ impl Cluster {
         let opened = opened.within("cannot open cluster database")?;
         *self.inner.database.write() = Some(opened);
         Ok(())
+    }
+
+    /// Closes the database, and waits for the running transactions of this handle. Later calls fail
+    /// with [`Error::NotOpen`] until the next [`Cluster::open`].
+    pub async fn close(&self) {
+        *self.inner.database.write() = None;
+        // Each transaction ends within this time. Only an exclusive lock can last longer.
+        drop(timeout(self.inner.parts.timeout, self.inner.exclusive.write()).await);
+    }
+
+    fn deadline(&self) -> Deadline {
+        Deadline::after(self.inner.parts.timeout)
     }
 
     /// Returns the open database.
@@ -159,7 +174,17 @@ impl Cluster {
     /// [`Error::NodeBehind`], [`Error::Inconsistent`], and errors of the join gate and the schema
     /// engine. The database is unchanged then.
     pub async fn ensure_schema(&self, address: &str, dir: &Path) -> Result<Status, Error> {
-        let done = self.ensure(address, dir).await;
+        self.pass_gate(address, dir, &mut self.deadline()).await
+    }
+
+    /// Ensures the schema, sets the state of the gate, and notifies other nodes of a migration.
+    async fn pass_gate(
+        &self,
+        address: &str,
+        dir: &Path,
+        deadline: &mut Deadline,
+    ) -> Result<Status, Error> {
+        let done = self.ensure(address, dir, deadline).await;
         let (done, migrated) = match done {
             Ok((status, own)) => (Ok(status), own),
             Err(error) => (Err(error), None),
@@ -172,7 +197,7 @@ impl Cluster {
             Err(error) => *gate = Gate::of_error(error),
         });
         if let Some(own) = migrated
-            && timeout(NOTIFY_MAX, self.notify_nodes(&own)).await.is_err()
+            && timeout(NOTIFY_MAX.min(deadline.left() / 2), self.notify_nodes(&own)).await.is_err()
         {
             tracing::warn!(
                 "notifying the other nodes of the migration timed out; they notice it later by \
@@ -183,7 +208,12 @@ impl Cluster {
     }
 
     /// Returns the status, and this node's data if this node migrated.
-    async fn ensure(&self, address: &str, dir: &Path) -> Result<(Status, Option<Arc<Own>>), Error> {
+    async fn ensure(
+        &self,
+        address: &str,
+        dir: &Path,
+        deadline: &mut Deadline,
+    ) -> Result<(Status, Option<Arc<Own>>), Error> {
         let database = self.database()?;
         let Parts { files, sleeper, registration, .. } = &self.inner.parts;
         let failed = |error| Error::File(format!("{}: {error}", dir.display()));
@@ -196,17 +226,20 @@ impl Cluster {
         let mut in_doubt = false;
         let mut retries = Retries::default();
         let tried = loop {
-            let error = match attempt(self.schema()?, &own, &database, &disk).await {
+            let error = match self.attempt(&own, &database, &disk, deadline).await {
                 Ok(tried) => break tried,
                 Err(Error::GracefulAbort { behind }) => return Ok((Status::Waiting(behind), None)),
                 Err(error) => error,
             };
             in_doubt |= error.is_outcome_unknown();
-            let worth = error.is_transient() || error.is_outcome_unknown();
-            retries.wait_to_retry(&**sleeper, error, worth).await?;
+            retries.wait(&**sleeper, *deadline, retriable(error)?).await?;
         };
         if own.registration.is_none() && (tried.initial == 0 || tried.no_nodes || in_doubt) {
-            self.write_initial_row(&*database, &own.level).await?;
+            // A retry is safe, because only an empty table gets the row.
+            let mut retries = Retries::default();
+            while let Err(error) = initial_row(&*database, *deadline, &own.level).await {
+                retries.wait(&**sleeper, *deadline, retriable(error)?).await?;
+            }
         }
         if tried.initial < own.level.schema || in_doubt {
             let (from, to) = (tried.initial, own.level.schema);
@@ -216,14 +249,27 @@ impl Cluster {
         Ok((Status::Ready, None))
     }
 
-    /// Writes the first row. A retry is safe, because only an empty table gets the row.
-    async fn write_initial_row(&self, database: &dyn Database, level: &Level) -> Result<(), Error> {
-        let mut retries = Retries::default();
-        while let Err(error) = initial_row(database, level).await {
-            let worth = error.is_transient() || error.is_outcome_unknown();
-            retries.wait_to_retry(&*self.inner.parts.sleeper, error, worth).await?;
-        }
-        Ok(())
+    /// Makes one attempt. The deadline ends it only before it changes the schema.
+    async fn attempt(
+        &self,
+        own: &Arc<Own>,
+        database: &Arc<dyn Database>,
+        disk: &Arc<dyn Disk>,
+        deadline: &mut Deadline,
+    ) -> Result<Tried, Error> {
+        let migrating = Arc::new(OnceLock::new());
+        let (since, gate) = (migrating.clone(), self.inner.gate.clone());
+        let on_change = move || {
+            gate.send_replace(Gate::Migrating(*since.get_or_init(Instant::now)));
+        };
+        let mut running = Box::pin(attempt(self.schema()?, own, database, disk, on_change));
+        let tried = match timeout(deadline.left(), &mut running).await {
+            Ok(tried) => tried,
+            Err(_) if migrating.get().is_some() => running.await,
+            Err(_) => Err(deadline.error(DatabaseErrorKind::Busy)),
+        };
+        deadline.extend(migrating.get().map(Instant::elapsed).unwrap_or_default());
+        tried
     }
 
     async fn notify_nodes(&self, own: &Own) {
@@ -231,7 +277,8 @@ impl Cluster {
         let read = async {
             // [`Cluster::transaction`] would wait if the migrating caller holds the exclusive lock.
             let database = self.database()?;
-            run(&*database, |mut tx| async move { nodes::all(&mut *tx).await }).await
+            run(&*database, self.deadline(), |mut tx| async move { nodes::all(&mut *tx).await })
+                .await
         };
         let peers = read.await.unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot notify the other nodes of the migration; they notice it \
@@ -304,20 +351,23 @@ impl Cluster {
             || error.is_outcome_unknown()
     }
 
-    /// Starts a node: waits for a leader for at most `patience`, passes the gate and finds the
-    /// node's row. Returns the node's id.
+    /// Starts a node: waits for a leader, passes the gate and finds the node's row. Returns the
+    /// node's id. `timeout` limits the whole call, except the time in which this node runs updates.
     ///
     /// # Errors
     ///
     /// [`Error::SomeNodesAreBehind`]: the gate is closed, but the database is open for heartbeats.
     /// [`Error::NotRegistered`], and errors of [`Cluster::ensure_schema`].
     pub async fn start(&self, address: &str, dir: &Path, timeout: Duration) -> Result<u64, Error> {
+        let mut deadline = Deadline::after(timeout);
         self.connect(timeout).await?;
-        let status = self.ensure_schema(address, dir).await.within("failed to ensure schema")?;
+        let status =
+            self.pass_gate(address, dir, &mut deadline).await.within("failed to ensure schema")?;
         let id = match self.node_id() {
             Some(id) => id,
             None => {
-                self.transaction(|mut tx| async move { own_id(&mut tx, address).await }).await?
+                let find = |mut tx| async move { own_id(&mut tx, address).await };
+                self.transaction_until(deadline, find).await?
             }
         };
         *self.inner.node.write() = Some(id);
@@ -331,15 +381,15 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// There is no leader within `patience`, or the ping fails for another reason.
+    /// There is no leader within `timeout`, or the ping fails for another reason.
     pub async fn connect(&self, timeout: Duration) -> Result<(), Error> {
         let database = self.database()?;
-        let begun = Instant::now();
+        let deadline = Deadline::after(timeout);
         for attempt in 0_u64.. {
-            let error = match database.ping().await {
-                Ok(()) => return Ok(()),
-                Err(error) if error.kind == DatabaseErrorKind::NoLeader => error,
-                Err(error) => return Err(error.into()),
+            let ping = async { Ok(database.ping().await?) };
+            let error = match deadline.limit(DatabaseErrorKind::NoLeader, ping).await {
+                Err(Error::Database(error)) if error.kind == DatabaseErrorKind::NoLeader => error,
+                done => return done,
             };
             match attempt {
                 0..=5 => tracing::debug!(attempt, %error, "the cluster database does not answer"),
@@ -349,8 +399,8 @@ impl Cluster {
                 }
                 _ => {}
             }
-            self.inner.parts.sleeper.sleep(PING_PAUSE).await;
-            if begun.elapsed() >= timeout {
+            self.inner.parts.sleeper.sleep(PING_PAUSE.min(deadline.left())).await;
+            if deadline.left().is_zero() {
                 return Err(Error::from(error).context("failed to connect to cluster database"));
             }
         }
@@ -358,11 +408,12 @@ impl Cluster {
     }
 
     /// Runs a closure in a transaction: commits after `Ok`, rolls back after `Err`. After a
-    /// transient error the closure runs again, at most ten times.
+    /// transient error the closure runs again, at most ten times. [`Builder::timeout`] limits the
+    /// whole call.
     ///
     /// ```no_run
-    /// # async fn example(cluster: crate::Cluster) -> Result<(), crate::Error> {
-    /// use crate::nodes;
+    /// # async fn example(cluster: quire_schema::Cluster) -> Result<(), quire_schema::Error> {
+    /// use quire_schema::nodes;
     ///
     /// let node = cluster
     ///     .transaction(|mut tx| async move { nodes::by_name(&mut *tx, "one").await })
@@ -374,14 +425,26 @@ impl Cluster {
     ///
     /// Errors of the closure and the database. After an unknown outcome
     /// ([`Error::is_outcome_unknown`]) the closure does not run again.
-    pub async fn transaction<T, F>(&self, mut work: impl FnMut(Work) -> F) -> Result<T, Error>
+    pub async fn transaction<T, F>(&self, work: impl FnMut(Work) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
+        self.transaction_until(self.deadline(), work).await
+    }
+
+    async fn transaction_until<T, F>(
+        &self,
+        deadline: Deadline,
+        mut work: impl FnMut(Work) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let shared = async { Ok(self.inner.exclusive.read().await) };
+        let _shared = deadline.limit(DatabaseErrorKind::Busy, shared).await?;
         let database = self.database()?;
-        let _shared = self.inner.exclusive.read().await;
         let sleeper = &*self.inner.parts.sleeper;
-        run_with_retries(&*database, sleeper, &mut work).await
+        run_with_retries(&*database, sleeper, deadline, &mut work).await
     }
 
     /// Waits for the running transactions of this handle, and keeps new ones out.
@@ -415,10 +478,15 @@ impl Exclusive {
     {
         let database = self.cluster.database()?;
         let sleeper = &*self.cluster.inner.parts.sleeper;
-        let done = run_with_retries(&*database, sleeper, &mut work).await;
+        let done = run_with_retries(&*database, sleeper, self.cluster.deadline(), &mut work).await;
         drop(self.guard);
         done
     }
+}
+
+/// Returns the error as `Ok` if EnsureSchema may run again after it.
+fn retriable(error: Error) -> Result<Error, Error> {
+    if error.is_transient() || error.is_outcome_unknown() { Ok(error) } else { Err(error) }
 }
 
 /// Returns the id of this node's row: the unclustered one, or the one with this address.

@@ -47,7 +47,7 @@ pub(super) async fn register(
     level: &Level,
     unclustered: bool,
 ) -> Result<(), Error> {
-    let sql = "SELECT name, address FROM nodes WHERE id = ?";
+    let sql = "SELECT name, address FROM quire_nodes WHERE id = ?";
     let Some(row) = rows::<Row>(tx, sql, params![own.id()]).await?.pop() else {
         if unclustered {
             return Err(Error::NotClustered);
@@ -56,7 +56,7 @@ pub(super) async fn register(
     };
     if row.name != own.name || row.address != own.address {
         check_names(tx, own).await?;
-        let sql = "UPDATE nodes SET name = ?, address = ? WHERE id = ?";
+        let sql = "UPDATE quire_nodes SET name = ?, address = ? WHERE id = ?";
         let params = params![&own.name, &own.address, own.id()];
         update_one(tx, sql, params).await.within("failed to update node")?;
     }
@@ -75,13 +75,13 @@ pub async fn accept(tx: &mut dyn Tx, own: &Registration, level: &Level) -> Resul
         let what = if own.name.is_empty() { "name" } else { "address" };
         return Err(Error::other(format!("node {what} must not be empty")));
     }
-    let sql = "SELECT count(*) FROM nodes WHERE address = ?";
+    let sql = "SELECT count(*) FROM quire_nodes WHERE address = ?";
     if count(tx, sql, params![UNCLUSTERED]).await? > 0 {
         return Err(Error::NotClustered);
     }
     check_names(tx, own).await?;
     ensure_levels(tx).await?;
-    let sql = format!("SELECT {LEVEL_COLUMNS} WHERE nodes.pending = 0");
+    let sql = format!("SELECT {LEVEL_COLUMNS} WHERE quire_nodes.pending = 0");
     for row in rows::<LevelRow>(tx, &sql, params![]).await? {
         check_equal(&level_of(row), level)?;
     }
@@ -91,7 +91,7 @@ pub async fn accept(tx: &mut dyn Tx, own: &Registration, level: &Level) -> Resul
 /// Checks that no other node has this name or address.
 async fn check_names(tx: &mut dyn Tx, own: &Registration) -> Result<(), Error> {
     for (column, value) in [("name", &own.name), ("address", &own.address)] {
-        let sql = format!("SELECT count(*) FROM nodes WHERE {column} = ? AND id <> ?");
+        let sql = format!("SELECT count(*) FROM quire_nodes WHERE {column} = ? AND id <> ?");
         if count(tx, &sql, params![value, own.id()]).await? > 0 {
             return Err(match column {
                 "name" => Error::NameTaken(value.clone()),
@@ -126,7 +126,7 @@ async fn insert(
     pending: bool,
 ) -> Result<(), Error> {
     let (schema, api) = numbers(level);
-    let sql = "INSERT INTO nodes(id, name, address, schema, api_extensions, pending) \
+    let sql = "INSERT INTO quire_nodes(id, name, address, schema, api_extensions, pending) \
                VALUES (?, ?, ?, ?, ?, ?)";
     let params = params![own.id(), &own.name, &own.address, schema, api, i64::from(pending)];
     tx.execute(sql, params).await?;
@@ -140,13 +140,13 @@ pub(super) async fn complete_own_row(
     own: &Registration,
     level: &Level,
 ) -> Result<(), Error> {
-    let sql = "SELECT count(*) FROM nodes WHERE id = ?";
+    let sql = "SELECT count(*) FROM quire_nodes WHERE id = ?";
     if count(tx, sql, params![own.id()]).await? == 0 {
         ensure_levels(tx).await?;
         return insert(tx, own, level, false).await;
     }
     // With this heartbeat other nodes see at once that the node is online.
-    let sql = "UPDATE nodes SET pending = 0, heartbeat = CURRENT_TIMESTAMP WHERE id = ?";
+    let sql = "UPDATE quire_nodes SET pending = 0, heartbeat = CURRENT_TIMESTAMP WHERE id = ?";
     tx.execute(sql, params![own.id()]).await?;
     Ok(())
 }

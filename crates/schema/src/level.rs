@@ -2,7 +2,7 @@
 //!
 //! Two levels are compared part by part. Modules are compared by version; a missing module counts
 //! as version 0. A list of extensions that continues another list is higher. Lists that differ
-//! earlier are incomparable. The table `nodes` has only a pair: the number of updates and of
+//! earlier are incomparable. The table `quire_nodes` has only a pair: the number of updates and of
 //! extensions. If one side has only a pair, the pairs are compared.
 //!
 //! *Invariant*: comparing is pure. No part contradicts the result.
@@ -108,7 +108,7 @@ impl ApiExtensions for Extensions {
     }
 }
 
-/// Parts of a level, stored in the table `node_levels`.
+/// Parts of a level, stored in the table `quire_node_levels`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Detail {
     /// Number of updates in each module.

@@ -3,14 +3,14 @@
 //!
 //! The row of a node has its *level*: the updates and the API extensions of its program. A starting
 //! node publishes its level. The node migrates only when every other node has published the same
-//! level; until then it waits. A node with a lower level than another one gets an error. So the
+//! level; until then it waits. A node that is too old for the database gets an error. So the
 //! last node to be upgraded migrates for all, once, in one transaction.
 //!
 //! ```no_run
-//! # async fn example() -> Result<(), crate::Error> {
+//! # async fn example() -> Result<(), quire_schema::Error> {
 //! use std::path::Path;
 //! use std::sync::Arc;
-//! use crate::{Cluster, Module, Registration, Status};
+//! use quire_schema::{Cluster, Module, Registration, Status};
 //! use quire_client::{MemoryStore, Options, Server};
 //!
 //! let me = Registration { id: 1, name: "one".into(), address: "10.0.0.1:9001".into() };
@@ -34,11 +34,13 @@
 //! | `gate` | EnsureSchema: publish, compare, decide, migrate |
 //! | `join` | the row of a new node |
 //! | `wait` | waiting for other nodes, and waking them |
-//! | [`nodes`] | the table `nodes` |
+//! | [`nodes`] | the table `quire_nodes` |
 //! | `status` | the state of the gate and of the nodes, for operators |
 //! | `level` | levels and their comparison |
 //! | `schema` | the engine of updates |
-//! | `database`, `local` | the database, through the driver or in an SQLite file |
+//! | `database`, `local` | the database, through the driver or in an SQLite file (feature `local`) |
+//! | `transaction` | closures in a transaction |
+//! | `tables`, `old_names` | the names of the gate's tables, now and in Quire 0.1 |
 //! | `backup` | the copy before the first change |
 //! | `query`, `retry`, `error` | small queries, retries, errors |
 //!
@@ -55,12 +57,16 @@ mod gate;
 mod handle;
 mod join;
 mod level;
+#[cfg(feature = "local")]
 mod local;
 pub mod nodes;
+mod old_names;
 mod query;
 mod retry;
 mod schema;
 mod status;
+mod tables;
+mod transaction;
 mod wait;
 
 pub use backup::FILE as BACKUP_FILE;
@@ -68,15 +74,18 @@ pub use builder::{
     Builder, FileSystem, LocalFileSystem, Opener, ReplicatedOpener, SchemaProvider, StandardSchema,
     fresh_schema, standard_module,
 };
-pub use database::{Answer, Database, Pieces, Replicated, Tx, Work};
+pub use database::{Answer, Database, Pieces, Replicated, Tx};
 pub use error::{DatabaseError, DatabaseErrorKind, Error};
 pub use gate::{PATCH_FILE, UNCLUSTERED};
 pub use handle::{Cluster, Exclusive, Status};
 pub use join::{Registration, accept};
 pub use level::{ApiExtensions, BasicApiExtensions, Detail, Extensions, Level};
+#[cfg(feature = "local")]
 pub use local::Local;
+pub use old_names::with_present_names;
 pub use query::{config, count, set_config};
-pub use retry::{RETRIES_MAX, RETRY_DELAY, RealSleeper, Retries, Sleeper};
+pub use retry::{RETRIES_MAX, RETRY_DELAY, RealSleeper, Sleeper};
 pub use schema::{Change, Check, Finish, Hook, Module, Schema, Update, script};
 pub use status::{Gate, NodeStatus};
+pub use transaction::Work;
 pub use wait::{Notify, Polling, Signal, WaitOptions, Watch, WhenBehind};

@@ -91,7 +91,7 @@ impl Database for Local {
     fn copy(&self) -> Answer<'_, Box<dyn Pieces>> {
         Box::pin(async {
             let Some(path) = self.path.clone() else {
-                return Err(DatabaseError::refused("a database in memory cannot be copied"));
+                return Ok(Box::new(Whole(None)) as Box<dyn Pieces>);
             };
             let bytes = blocking(move || copy(&path)).await?;
             Ok(Box::new(Whole(Some(bytes))) as Box<dyn Pieces>)
@@ -102,17 +102,17 @@ impl Database for Local {
 /// Returns the committed state of the database at `path`, read through a separate connection.
 fn copy(path: &Path) -> Result<Bytes, DatabaseError> {
     let from = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
-    let mut beside = path.as_os_str().to_owned();
-    beside.push(".copy");
-    let beside = PathBuf::from(beside);
-    let filed =
-        |error: std::io::Error| DatabaseError::refused(format!("{}: {error}", beside.display()));
+    let mut temporary = path.as_os_str().to_owned();
+    temporary.push(".copy");
+    let temporary = PathBuf::from(temporary);
+    let failed =
+        |error: std::io::Error| DatabaseError::refused(format!("{}: {error}", temporary.display()));
     {
-        let mut to = Connection::open(&beside)?;
+        let mut to = Connection::open(&temporary)?;
         Backup::new(&from, &mut to)?.run_to_completion(COPY_PAGES, Duration::ZERO, None)?;
     }
-    let bytes = std::fs::read(&beside).map_err(filed);
-    std::fs::remove_file(&beside).map_err(filed)?;
+    let bytes = std::fs::read(&temporary).map_err(failed);
+    std::fs::remove_file(&temporary).map_err(failed)?;
     Ok(Bytes::from(bytes?))
 }
 

@@ -1,4 +1,4 @@
-//! Queries and changes of the table `nodes`, each in a transaction of the caller.
+//! Queries and changes of the table `quire_nodes`, each in a transaction of the caller.
 //!
 //! Times are seconds since 1970, given by the caller.
 //!
@@ -17,16 +17,12 @@ use super::query::{config, count, has_table, rows, update_one};
 use quire_client::Value;
 use quire_client::params;
 
-/// Time without a heartbeat after which a node is offline; the table `config` can change it.
+/// Time without a heartbeat after which a node is offline; `quire_config` can change it.
 pub const OFFLINE_THRESHOLD: Duration = Duration::from_secs(30);
 
-/// Time without a heartbeat after which a service is offline; the table `config` can change it.
-pub const SERVICES_OFFLINE_THRESHOLD: Duration = Duration::from_secs(120);
-
 const OFFLINE_KEY: &str = "cluster.offline_threshold";
-const SERVICES_OFFLINE_KEY: &str = "discovery.offline_threshold";
 
-/// Row of the table `nodes`.
+/// Row of the table `quire_nodes`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeRow {
     /// Id of the node.
@@ -64,21 +60,21 @@ struct Raw {
     extensions: Option<String>,
 }
 
-const FROM: &str = "nodes.name, nodes.address, nodes.pending, \
-    CAST(strftime('%s', nodes.heartbeat) AS INTEGER) AS heartbeat,";
+const FROM: &str = "name, address, pending, \
+    CAST(strftime('%s', heartbeat) AS INTEGER) AS heartbeat,";
 
 async fn select(
     tx: &mut dyn Tx,
     condition: &str,
     params: Vec<Value>,
 ) -> Result<Vec<NodeRow>, Error> {
-    let levels = if has_table(tx, "node_levels").await? {
+    let levels = if has_table(tx, "quire_node_levels").await? {
         LEVEL_COLUMNS
     } else {
-        "nodes.id, nodes.schema, nodes.api_extensions, NULL AS modules, NULL AS extensions \
-         FROM nodes"
+        "id, schema, api_extensions, NULL AS modules, NULL AS extensions \
+         FROM quire_nodes"
     };
-    let sql = format!("SELECT {FROM} {levels} WHERE {condition} ORDER BY nodes.id");
+    let sql = format!("SELECT {FROM} {levels} WHERE {condition} ORDER BY id");
     let found: Vec<Raw> = rows(tx, &sql, params).await?;
     let row = |raw: Raw| NodeRow {
         id: raw.id.cast_unsigned(),
@@ -100,12 +96,12 @@ fn single(mut found: Vec<NodeRow>) -> Result<NodeRow, Error> {
 
 /// Returns all nodes that are not pending, by id.
 pub async fn all(tx: &mut dyn Tx) -> Result<Vec<NodeRow>, Error> {
-    select(tx, "nodes.pending = 0", params![]).await
+    select(tx, "pending = 0", params![]).await
 }
 
 /// Returns the pending nodes.
 pub async fn pending(tx: &mut dyn Tx) -> Result<Vec<NodeRow>, Error> {
-    select(tx, "nodes.pending <> 0", params![]).await
+    select(tx, "pending <> 0", params![]).await
 }
 
 /// Adds a node and returns its id. An existing node with this name gets the new address and level.
@@ -117,7 +113,7 @@ pub async fn add(
     api_extensions: u64,
 ) -> Result<u64, Error> {
     let number = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
-    let sql = "INSERT INTO nodes(name, address, schema, api_extensions) VALUES (?, ?, ?, ?) \
+    let sql = "INSERT INTO quire_nodes(name, address, schema, api_extensions) VALUES (?, ?, ?, ?) \
                ON CONFLICT(name) DO UPDATE SET address = excluded.address, \
                schema = excluded.schema, api_extensions = excluded.api_extensions RETURNING id";
     let params = params![name, address, number(schema), number(api_extensions)];
@@ -127,39 +123,39 @@ pub async fn add(
 
 /// Sets whether a node is pending, so that it does not count yet.
 pub async fn set_pending(tx: &mut dyn Tx, id: u64, pending: bool) -> Result<(), Error> {
-    let sql = "UPDATE nodes SET pending = ? WHERE id = ?";
+    let sql = "UPDATE quire_nodes SET pending = ? WHERE id = ?";
     update_one(tx, sql, params![i64::from(pending), id.cast_signed()]).await
 }
 
 /// Changes the name and the address of a node.
 pub async fn update(tx: &mut dyn Tx, id: u64, name: &str, address: &str) -> Result<(), Error> {
-    let sql = "UPDATE nodes SET name = ?, address = ? WHERE id = ?";
+    let sql = "UPDATE quire_nodes SET name = ?, address = ? WHERE id = ?";
     update_one(tx, sql, params![name, address, id.cast_signed()]).await
 }
 
-/// Removes a node, with its operations and tasks.
+/// Removes a node.
 pub async fn remove(tx: &mut dyn Tx, id: u64) -> Result<(), Error> {
-    update_one(tx, "DELETE FROM nodes WHERE id = ?", params![id.cast_signed()]).await
+    update_one(tx, "DELETE FROM quire_nodes WHERE id = ?", params![id.cast_signed()]).await
 }
 
 /// Returns the node with this id, pending or not.
 pub async fn by_id(tx: &mut dyn Tx, id: u64) -> Result<NodeRow, Error> {
-    single(select(tx, "nodes.id = ?", params![id.cast_signed()]).await?)
+    single(select(tx, "id = ?", params![id.cast_signed()]).await?)
 }
 
 /// Returns the node with this name, unless it is pending.
 pub async fn by_name(tx: &mut dyn Tx, name: &str) -> Result<NodeRow, Error> {
-    single(select(tx, "nodes.name = ? AND nodes.pending = 0", params![name]).await?)
+    single(select(tx, "name = ? AND pending = 0", params![name]).await?)
 }
 
 /// Returns the node with this address, unless it is pending.
 pub async fn by_address(tx: &mut dyn Tx, address: &str) -> Result<NodeRow, Error> {
-    single(select(tx, "nodes.address = ? AND nodes.pending = 0", params![address]).await?)
+    single(select(tx, "address = ? AND pending = 0", params![address]).await?)
 }
 
 /// Returns the pending node with this address.
 pub async fn pending_by_address(tx: &mut dyn Tx, address: &str) -> Result<NodeRow, Error> {
-    single(select(tx, "nodes.address = ? AND nodes.pending <> 0", params![address]).await?)
+    single(select(tx, "address = ? AND pending <> 0", params![address]).await?)
 }
 
 /// Changes the name of a node.
@@ -168,16 +164,16 @@ pub async fn pending_by_address(tx: &mut dyn Tx, address: &str) -> Result<NodeRo
 ///
 /// [`Error::AlreadyDefined`]: another node has the new name.
 pub async fn rename(tx: &mut dyn Tx, old: &str, new: &str) -> Result<(), Error> {
-    let sql = "SELECT count(*) FROM nodes WHERE name = ?";
+    let sql = "SELECT count(*) FROM quire_nodes WHERE name = ?";
     if count(tx, sql, params![new]).await? > 0 {
         return Err(Error::AlreadyDefined);
     }
-    update_one(tx, "UPDATE nodes SET name = ? WHERE name = ?", params![new, old]).await
+    update_one(tx, "UPDATE quire_nodes SET name = ? WHERE name = ?", params![new, old]).await
 }
 
 /// Returns the number of nodes that are not pending.
 pub async fn nodes_count(tx: &mut dyn Tx) -> Result<u64, Error> {
-    count(tx, "SELECT count(*) FROM nodes WHERE pending = 0", params![]).await
+    count(tx, "SELECT count(*) FROM quire_nodes WHERE pending = 0", params![]).await
 }
 
 /// Returns true when another node has a higher level than the node at this address.
@@ -200,7 +196,7 @@ pub async fn is_outdated(tx: &mut dyn Tx, address: &str) -> Result<bool, Error> 
 ///
 /// [`Error::HeartbeatRows`]: no node has this address.
 pub async fn heartbeat(tx: &mut dyn Tx, address: &str, at: i64) -> Result<(), Error> {
-    let sql = "UPDATE nodes SET heartbeat = datetime(?, 'unixepoch') WHERE address = ?";
+    let sql = "UPDATE quire_nodes SET heartbeat = datetime(?, 'unixepoch') WHERE address = ?";
     match tx.execute(sql, params![at, address]).await? {
         1 => Ok(()),
         n => Err(Error::HeartbeatRows(n)),
@@ -209,20 +205,7 @@ pub async fn heartbeat(tx: &mut dyn Tx, address: &str, at: i64) -> Result<(), Er
 
 /// Returns the time without a heartbeat after which a node is offline.
 pub async fn offline_threshold(tx: &mut dyn Tx) -> Result<Duration, Error> {
-    threshold(tx, OFFLINE_KEY, OFFLINE_THRESHOLD).await
-}
-
-/// Returns the time without a heartbeat after which a service is offline.
-pub async fn services_offline_threshold(tx: &mut dyn Tx) -> Result<Duration, Error> {
-    threshold(tx, SERVICES_OFFLINE_KEY, SERVICES_OFFLINE_THRESHOLD).await
-}
-
-async fn threshold(tx: &mut dyn Tx, key: &str, default: Duration) -> Result<Duration, Error> {
-    match config(tx, key).await? {
-        None => Ok(default),
-        Some(text) => match text.parse() {
-            Ok(seconds) => Ok(Duration::from_secs(seconds)),
-            Err(_) => Err(Error::other(format!("{key} is \"{text}\", not a number of seconds"))),
-        },
-    }
+    let Some(text) = config(tx, OFFLINE_KEY).await? else { return Ok(OFFLINE_THRESHOLD) };
+    let wrong = |_| Error::other(format!("{OFFLINE_KEY} is \"{text}\", not a number of seconds"));
+    text.parse().map(Duration::from_secs).map_err(wrong)
 }

@@ -1,4 +1,4 @@
-//! Small queries of a transaction, and the table `config`.
+//! Small queries of a transaction, and the table `quire_config`.
 //!
 //! *Invariant*: a result of an unexpected form is an error, never a guess.
 
@@ -38,9 +38,11 @@ pub(super) async fn rows<T: DeserializeOwned>(
     Ok(rows.to().map_err(DatabaseError::from)?)
 }
 
-pub(super) async fn has_table(tx: &mut dyn Tx, name: &str) -> Result<bool, Error> {
-    let sql = "SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = ?";
-    Ok(count(tx, sql, params![name]).await? > 0)
+pub(super) async fn has_table(tx: &mut dyn Tx, name: &'static str) -> Result<bool, Error> {
+    // `old_names` translates only names in the text, so this one is no parameter.
+    let sql =
+        format!("SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = '{name}'");
+    Ok(count(tx, &sql, params![]).await? > 0)
 }
 
 /// Runs a statement that must change exactly one row.
@@ -55,27 +57,27 @@ pub(super) async fn update_one(
     }
 }
 
-/// Returns the value of a key in the table `config`, if there is one.
+/// Returns the value of a key in the table `quire_config`, if there is one.
 ///
 /// # Errors
 ///
 /// An error of the database.
 pub async fn config(tx: &mut dyn Tx, key: &str) -> Result<Option<String>, Error> {
-    let sql = "SELECT value FROM config WHERE key = ? AND value IS NOT NULL";
+    let sql = "SELECT value FROM quire_config WHERE key = ? AND value IS NOT NULL";
     Ok(rows::<String>(tx, sql, params![key]).await?.pop())
 }
 
-/// Sets a key in the table `config`; an empty value removes the key.
+/// Sets a key in the table `quire_config`; an empty value removes the key.
 ///
 /// # Errors
 ///
 /// An error of the database.
 pub async fn set_config(tx: &mut dyn Tx, key: &str, value: &str) -> Result<(), Error> {
     if value.is_empty() {
-        tx.execute("DELETE FROM config WHERE key = ?", params![key]).await?;
+        tx.execute("DELETE FROM quire_config WHERE key = ?", params![key]).await?;
         return Ok(());
     }
-    let sql = "INSERT INTO config(key, value) VALUES (?, ?) \
+    let sql = "INSERT INTO quire_config(key, value) VALUES (?, ?) \
                ON CONFLICT(key) DO UPDATE SET value = excluded.value";
     tx.execute(sql, params![key, value]).await?;
     Ok(())

@@ -1,12 +1,13 @@
-//! Retries: at most ten, 250 ms apart, and only after transient errors.
+//! Deadline and retries of one call: at most ten retries, 250 ms apart.
 //!
-//! *Invariant*: an error that a retry does not change is returned after one call.
+//! *Invariant*: no retry begins after the deadline.
 
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tokio::time::{Instant, timeout};
 
-use super::error::Error;
+use super::error::{DatabaseError, DatabaseErrorKind, Error};
 
 /// Pause between two attempts.
 pub const RETRY_DELAY: Duration = Duration::from_millis(250);
@@ -30,27 +31,68 @@ impl Sleeper for RealSleeper {
     }
 }
 
-/// Retries of one call.
+/// Time limit of a call, unless the builder sets another.
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// End of one call with all its retries.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Deadline {
+    begun: Instant,
+    timeout: Duration,
+}
+
+impl Deadline {
+    pub(super) fn after(timeout: Duration) -> Deadline {
+        Deadline { begun: Instant::now(), timeout }
+    }
+
+    pub(super) fn left(self) -> Duration {
+        self.timeout.saturating_sub(self.begun.elapsed())
+    }
+
+    /// Moves the deadline, so that `time` does not count.
+    pub(super) fn extend(&mut self, time: Duration) {
+        self.begun += time;
+    }
+
+    /// Returns the error of a call that has reached its deadline.
+    pub(super) fn error(self, kind: DatabaseErrorKind) -> Error {
+        let timeout = humantime::format_duration(self.timeout);
+        let text = match kind {
+            DatabaseErrorKind::OutcomeUnknown => {
+                format!("timed out after {timeout} in the commit: its outcome is unknown")
+            }
+            _ => format!(
+                "timed out after {timeout}: the cluster has no leader (see `quire health`), or a \
+                 transaction takes long (see `quire sessions`)"
+            ),
+        };
+        DatabaseError::new(kind, text).into()
+    }
+
+    /// Runs `work` until the deadline. Then it fails with an error of the kind `late`.
+    pub(super) async fn limit<T>(
+        self,
+        late: DatabaseErrorKind,
+        work: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        timeout(self.left(), work).await.unwrap_or_else(|_| Err(self.error(late)))
+    }
+}
+
+/// Number of retries of one call.
 #[derive(Debug, Default)]
-pub struct Retries(u32);
+pub(super) struct Retries(u32);
 
 impl Retries {
-    /// Waits before the next attempt. `worth` is true when a retry may succeed. Dropping the future
-    /// cancels the call.
-    ///
-    /// # Errors
-    ///
-    /// The error itself if there is no retry, or [`Error::Retries`] with the last error.
-    pub async fn wait_to_retry(
+    /// Waits before the next attempt. Fails with [`Error::Retries`] when none is left.
+    pub(super) async fn wait(
         &mut self,
         sleeper: &dyn Sleeper,
+        deadline: Deadline,
         error: Error,
-        worth: bool,
     ) -> Result<(), Error> {
-        if !worth {
-            return Err(error);
-        }
-        if self.0 == RETRIES_MAX {
+        if self.0 == RETRIES_MAX || deadline.left() <= RETRY_DELAY {
             return Err(Error::Retries(Box::new(error)));
         }
         self.0 += 1;

@@ -6,6 +6,8 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::error::Error;
 use super::nodes::NodeRow;
 
@@ -14,6 +16,8 @@ use super::nodes::NodeRow;
 pub enum Gate {
     /// No check has ended yet.
     Starting,
+    /// This node has been changing the schema since then.
+    Migrating(Instant),
     /// The gate is open.
     Ready,
     /// This many nodes have a lower level.
@@ -40,6 +44,7 @@ impl fmt::Display for Gate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Gate::Starting => f.write_str("Database is still starting"),
+            Gate::Migrating(_) => f.write_str("Database is being migrated by this node"),
             Gate::Ready => f.write_str("Database is online"),
             Gate::Waiting(behind) => write!(
                 f,
@@ -58,6 +63,8 @@ impl fmt::Display for Gate {
 pub enum NodeStatus {
     /// The node works.
     Online,
+    /// The node has been changing the schema for this long.
+    Migrating(Duration),
     /// The last heartbeat is this old.
     Offline(Duration),
     /// The node waits, because another one has a lower level.
@@ -72,6 +79,7 @@ impl fmt::Display for NodeStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             NodeStatus::Online => "Online",
+            NodeStatus::Migrating(_) => "Migrating",
             NodeStatus::Offline(_) => "Offline",
             NodeStatus::Blocked => "Blocked",
             NodeStatus::NeedsUpgrade => "Needs upgrade",
@@ -85,6 +93,7 @@ impl NodeStatus {
     pub fn message(&self) -> String {
         match self {
             NodeStatus::Online => "fully operational".to_owned(),
+            NodeStatus::Migrating(time) => format!("migrates the schema, for {} s", time.as_secs()),
             NodeStatus::Offline(silent) => {
                 format!("no heartbeat since {}", humantime::format_duration(*silent))
             }
@@ -94,7 +103,7 @@ impl NodeStatus {
         }
     }
 
-    /// Returns the status of each node, in the order of `nodes`. `now` is in seconds since 1970.
+    /// Returns the status of each node, in the order of `quire_nodes`. `now` is in seconds since 1970.
     pub fn of(nodes: &[NodeRow], now: i64, offline_after: Duration) -> Vec<NodeStatus> {
         let status = |node: &NodeRow| {
             if node.is_offline(now, offline_after) {

@@ -15,11 +15,12 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::database::{Database, run};
+use super::database::Database;
 use super::error::Error;
 use super::nodes::NodeRow;
 use super::query::rows;
-use super::retry::Sleeper;
+use super::retry::{CALL_TIMEOUT, Deadline, Sleeper};
+use super::transaction::run;
 use quire_client::params;
 
 /// Longest time between two checks.
@@ -84,8 +85,8 @@ impl Polling {
     }
 
     async fn fingerprint(&self) -> Result<u64, Error> {
-        run(&*self.database, |mut tx| async move {
-            let sql = "SELECT id, schema, api_extensions, pending FROM nodes ORDER BY id";
+        run(&*self.database, Deadline::after(CALL_TIMEOUT), |mut tx| async move {
+            let sql = "SELECT id, schema, api_extensions, pending FROM quire_nodes ORDER BY id";
             let rows: Vec<(i64, i64, i64, i64)> = rows(&mut *tx, sql, params![]).await?;
             Ok(xxh3_64(format!("{rows:?}").as_bytes()))
         })

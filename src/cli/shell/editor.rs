@@ -54,6 +54,9 @@ struct Words {
 
 /// Returns the words that complete the text before the cursor, and the start of that text.
 fn candidates(line: &str, names: &[String]) -> (usize, Vec<String>) {
+    if let Some(path) = line.trim_start().strip_prefix(".read ").map(str::trim_start) {
+        return (line.len() - path.len(), paths(path));
+    }
     let is_part = |c: char| c.is_alphanumeric() || c == '_' || c == '$';
     let start = line.rfind(|c| !is_part(c)).map_or(0, |at| {
         at + line.get(at..).and_then(|rest| rest.chars().next()).map_or(1, char::len_utf8)
@@ -76,6 +79,19 @@ fn candidates(line: &str, names: &[String]) -> (usize, Vec<String>) {
     };
     found.truncate(SUGGESTIONS_MAX);
     (start, found)
+}
+
+/// Returns the paths that begin with `typed`. A directory ends with a slash.
+fn paths(typed: &str) -> Vec<String> {
+    let (dir, prefix) = typed.split_at(typed.rfind('/').map_or(0, |slash| slash + 1));
+    let entries = std::fs::read_dir(if dir.is_empty() { "." } else { dir }).into_iter().flatten();
+    let path = |entry: std::fs::DirEntry| {
+        let name = entry.file_name().into_string().ok().filter(|name| name.starts_with(prefix))?;
+        Some(format!("{dir}{name}{}", if entry.path().is_dir() { "/" } else { "" }))
+    };
+    let mut found: Vec<String> = entries.flatten().filter_map(path).take(SUGGESTIONS_MAX).collect();
+    found.sort();
+    found
 }
 
 impl Completer for Words {
@@ -162,6 +178,7 @@ mod tests {
         assert_eq!(complete("SELECT "), (7, vec![]));
         assert_eq!(complete(" .ta"), (1, vec![".tables".into()]));
         assert_eq!(complete(".tables ord").0, 8);
+        assert_eq!(complete(".read schema/fr"), (6, vec!["schema/fresh.sql".into()]));
     }
 
     #[test]

@@ -153,7 +153,7 @@ impl Server {
     /// Runs a script. Returns its output, and the line and message of its error.
     async fn run(&self, mode: Mode, text: &str) -> (String, Option<(usize, String)>) {
         let args = SqlArgs {
-            server: vec![self.address.clone()],
+            server: ServerArgs { server: vec![self.address.clone()] },
             mode,
             read: ReadLevel::Linearizable,
             timeout: Duration::from_secs(10),
@@ -271,10 +271,13 @@ fn the_command_line() {
     }
     let parse = |words: &[&str]| <Cli as clap::Parser>::try_parse_from(words).map(|cli| cli.sql);
     let args = parse(&["sql", "--server", "a:1,b:2", "--mode", "csv", "shop", "SELECT 1"]).unwrap();
-    assert_eq!(args.server, ["a:1", "b:2"]);
+    assert_eq!(args.server.addresses(), ["a:1", "b:2"]);
     assert_eq!((args.mode, args.read), (Mode::Csv, ReadLevel::Linearizable));
     assert_eq!((args.database.as_str(), args.sql.as_deref()), ("shop", Some("SELECT 1")));
     assert_eq!(args.timeout, Duration::from_secs(30));
+    for limit in ["120", "2m"] {
+        assert_eq!(parse(&["sql", "--timeout", limit, "shop"]).unwrap().timeout.as_secs(), 120);
+    }
     assert!(parse(&["sql", "--read", "local", "shop", "--file", "x.sql"]).is_ok());
     assert!(parse(&["sql", "shop", "SELECT 1", "--file", "x.sql"]).is_err());
     assert!(parse(&["sql"]).is_err());

@@ -18,7 +18,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use super::super::config::{Timeouts, raft_config};
-use super::super::connection::{Dialer, Identity, PeerStream, TcpDialer, prepare_tcp};
+use super::super::connection::{Identity, NodeDial, prepare_tcp};
 use super::super::frames::PREAMBLE;
 use super::super::lease::LeaseGuard;
 use super::super::log_store::LogStore;
@@ -29,6 +29,7 @@ use super::super::snapshot::SnapshotSink;
 use super::super::types::*;
 use super::toy::{Toy, ToySink};
 use quire_base::{Env, Executor};
+use quire_client::{Dial, Stream};
 use quire_fake_disk::FakeDisk;
 use quire_store::log::{Log, LogOptions};
 
@@ -38,10 +39,10 @@ const PATIENCE: Duration = Duration::from_secs(20);
 #[derive(Default)]
 struct CountingDialer(AtomicU64);
 
-impl Dialer for CountingDialer {
-    fn dial(&self, address: String) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> {
+impl Dial for CountingDialer {
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
         self.0.fetch_add(1, Ordering::Relaxed);
-        TcpDialer.dial(address)
+        NodeDial.dial(address)
     }
 }
 

@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use super::super::append::AppendClient;
 use super::super::calls::{CallClient, CallError};
 use super::super::config::Timeouts;
-use super::super::connection::{Connection, Dialer, Identity, PeerStream, connect};
+use super::super::connection::{Connection, Identity, connect};
 use super::super::frames::{Channel, PREAMBLE};
 use super::super::lease::LeaseGuard;
 use super::super::messages::{Refusal, Request};
@@ -29,6 +29,7 @@ use super::super::snapshot::*;
 use super::super::transfer;
 use super::super::types::*;
 use quire_base::{DatabaseId, Env, Executor, MemberInfo, Role};
+use quire_client::{Dial, Stream};
 use quire_fake_disk::FakeDisk;
 use quire_store::log::{Log, LogId, LogOptions, Vote};
 
@@ -152,8 +153,8 @@ impl Pipes {
     }
 }
 
-impl Dialer for Pipes {
-    fn dial(&self, _: String) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> {
+impl Dial for Pipes {
+    fn dial<'a>(&'a self, _: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
         if self.down.load(Ordering::SeqCst) {
             return Box::pin(async { Err(io::ErrorKind::ConnectionRefused.into()) });
         }
@@ -185,7 +186,7 @@ impl Dialer for Pipes {
                 }
             }
         });
-        Box::pin(async move { Ok(Box::new(ours) as Box<dyn PeerStream>) })
+        Box::pin(async move { Ok(Box::new(ours) as Box<dyn Stream>) })
     }
 }
 
@@ -331,7 +332,7 @@ async fn who_is_not_admitted_hears_why() {
         [(2, CLUSTER + 1, 2, "another cluster"), (3, CLUSTER, 2, "this is node 3"), (2, 0, 2, "")]
     {
         let (handler, ..) = handler(node, cluster, true);
-        let dialer: Arc<dyn Dialer> = Pipes::to(&handler);
+        let dialer: Arc<dyn Dial> = Pipes::to(&handler);
         let identity = member_knowing(2, Role::Spare);
         match connect(&dialer, &identity, to, "pipe", Channel::Append).await {
             Ok(_) => {
@@ -342,7 +343,7 @@ async fn who_is_not_admitted_hears_why() {
         }
     }
     let (outsider, ..) = handler(2, 0, true);
-    let dialer: Arc<dyn Dialer> = Pipes::to(&outsider);
+    let dialer: Arc<dyn Dial> = Pipes::to(&outsider);
     let stranger = Identity::new(1, CLUSTER + 5);
     stranger.learn(&[listed(2, Role::Spare)]);
     let refused = connect(&dialer, &stranger, 2, "pipe", Channel::Append).await;
@@ -366,7 +367,7 @@ fn member_knowing(id: u64, role: Role) -> Arc<Identity> {
 async fn a_node_without_a_cluster_neither_votes_nor_joins_as_a_voter() {
     let (handler, door, _) = handler(2, 0, true);
     let pipes = Pipes::to(&handler);
-    let dialer: Arc<dyn Dialer> = pipes.clone();
+    let dialer: Arc<dyn Dial> = pipes.clone();
     let voter = member_knowing(2, Role::Voter);
     for channel in [Channel::Append, Channel::Requests, Channel::Snapshot] {
         let refused = connect(&dialer, &voter, 2, "pipe", channel).await.err().unwrap();
@@ -630,7 +631,7 @@ fn source(about: &'static [u8]) -> Arc<Source> {
 }
 
 async fn transfer(pipes: &Arc<Pipes>, source: &Arc<Source>) -> Result<RaftVote, String> {
-    let dialer: Arc<dyn Dialer> = pipes.clone();
+    let dialer: Arc<dyn Dial> = pipes.clone();
     let identity = Identity::new(1, CLUSTER);
     let dial = connect(&dialer, &identity, 2, "pipe", Channel::Snapshot);
     let mut connection: Connection = dial.await.map_err(|error| error.to_string())?;

@@ -38,6 +38,19 @@ fn founder(dir: &Path, address: &str) -> Config {
     Config { data_dir, address, bootstrap: true, ..Config::default() }
 }
 
+#[tokio::test]
+async fn an_application_calls_its_node_without_a_socket() {
+    let dir = tempfile::tempdir().unwrap();
+    let socket = dir.path().join("socket");
+    let node = Node::start(founder(dir.path(), socket.to_str().unwrap())).await.unwrap();
+    std::fs::remove_file(socket).unwrap();
+    let notes = node.client(Options::default()).database("notes");
+    notes.execute("CREATE TABLE t AS SELECT zeroblob(1000000) AS x", ()).await.unwrap();
+    let row = notes.query_one("SELECT x FROM t", ()).await.unwrap();
+    assert_eq!(row, [Value::from(vec![0_u8; 1_000_000])]);
+    node.stop().await;
+}
+
 /// Past bug: a SELECT of 6 s blocked the only thread of an application's runtime.
 #[tokio::test]
 async fn a_long_select_does_not_stop_the_application() {

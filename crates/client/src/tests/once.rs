@@ -2,7 +2,7 @@
 //! does not know ids. A repeat returns the saved result.
 
 use super::*;
-use crate::once::Sending;
+use crate::request_id::Sending;
 use crate::wire::{EXTENSION_VERSION_ONCE, Request};
 
 const INSERT: &str = "INSERT INTO t VALUES(1)";

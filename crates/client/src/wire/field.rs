@@ -1,32 +1,32 @@
 //! Fields of a body: integers, texts and blobs. A text ends with a NUL and is padded to whole
-//! words. A blob follows its length. A [`Reader`] reads a body; `put_*` append to a message.
+//! words. A blob follows its length. [`Fields`] reads a body; `put_*` append to a message.
 //!
-//! *Invariant*: a [`Reader`] never reads beyond its bytes. A length found in them is checked
+//! *Invariant*: [`Fields`] never reads beyond its bytes. A length found in them is checked
 //! against the bytes that are there before it is used.
 
 use bytes::{BufMut, BytesMut};
 
 use super::error::WireError;
+use quire_base::codec::Reader;
 
 /// Length of a word in bytes; every field begins at a multiple of it.
 pub(super) const WORD: usize = 8;
 
+/// Unread fields of a body. An error names the field, for the author of the client.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Reader<'a> {
-    rest: &'a [u8],
-}
+pub(super) struct Fields<'a>(Reader<&'a [u8]>);
 
-impl<'a> Reader<'a> {
-    pub(super) fn new(body: &'a [u8]) -> Reader<'a> {
-        Reader { rest: body }
+impl<'a> Fields<'a> {
+    pub(super) fn new(body: &'a [u8]) -> Fields<'a> {
+        Fields(Reader::new(body))
     }
 
     pub(super) fn rest(&self) -> &'a [u8] {
-        self.rest
+        self.0.rest()
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.rest.is_empty()
+        self.0.rest().is_empty()
     }
 
     pub(super) fn u64(&mut self, field: &'static str) -> Result<u64, WireError> {
@@ -43,22 +43,18 @@ impl<'a> Reader<'a> {
 
     /// Returns the next word without consuming it; `None` at the end.
     pub(super) fn peek(&self) -> Option<u64> {
-        self.rest.first_chunk().map(|word| u64::from_le_bytes(*word))
+        self.0.rest().first_chunk().map(|word| u64::from_le_bytes(*word))
     }
 
     pub(super) fn array<const N: usize>(
         &mut self,
         field: &'static str,
     ) -> Result<[u8; N], WireError> {
-        let (head, rest) = self.rest.split_first_chunk().ok_or(WireError::Truncated(field))?;
-        self.rest = rest;
-        Ok(*head)
+        self.0.array(field).map_err(|_| WireError::Truncated(field))
     }
 
     pub(super) fn bytes(&mut self, len: usize, field: &'static str) -> Result<&'a [u8], WireError> {
-        let (head, rest) = self.rest.split_at_checked(len).ok_or(WireError::Truncated(field))?;
-        self.rest = rest;
-        Ok(head)
+        self.0.take(len).map_err(|_| WireError::Truncated(field))
     }
 
     /// Reads `len` bytes and the padding that fills their last word. `before` bytes precede them in
@@ -77,7 +73,7 @@ impl<'a> Reader<'a> {
 
     /// Reads a text and drops its NUL.
     pub(super) fn text(&mut self, field: &'static str) -> Result<&'a [u8], WireError> {
-        let len = self.rest.iter().position(|&b| b == 0).ok_or(WireError::Truncated(field))?;
+        let len = self.0.rest().iter().position(|&b| b == 0).ok_or(WireError::Truncated(field))?;
         let text = self.bytes(len, field)?;
         // The padding includes the NUL, so it has at least one byte.
         self.bytes(WORD - len % WORD, field)?;

@@ -9,7 +9,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::error::WireError;
-use super::field::{Reader, WORD, len_u64, put_text};
+use super::field::{Fields, WORD, len_u64, put_text};
 use super::frame::Header;
 use super::response::kind;
 use crate::value::Text;
@@ -126,7 +126,7 @@ impl FilesDecoder {
     }
 
     fn file(&mut self, left: u64) -> Result<Option<FilesPiece>, WireError> {
-        let mut reader = Reader::new(&self.buffer);
+        let mut reader = Fields::new(&self.buffer);
         let head = reader.text("a file name").and_then(|name| {
             let name = Text::from(name);
             Ok((name, reader.u64("a file")?))

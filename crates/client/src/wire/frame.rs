@@ -12,7 +12,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::Handshake;
 use super::error::WireError;
-use super::field::{Reader, WORD, len_u64};
+use super::field::{Fields, WORD, len_u64};
 
 /// Header of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -162,8 +162,8 @@ impl FrameDecoder {
 }
 
 impl Frame {
-    pub(super) fn reader(&self) -> Reader<'_> {
-        Reader::new(&self.body)
+    pub(super) fn reader(&self) -> Fields<'_> {
+        Fields::new(&self.body)
     }
 }
 

@@ -11,7 +11,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::error::WireError;
-use super::field::{Reader, len_u64, put_blob, put_text};
+use super::field::{Fields, len_u64, put_blob, put_text};
 use super::frame::{self, Frame};
 use super::value::Params;
 use crate::value::Text;
@@ -406,7 +406,7 @@ impl Request {
     /// Reads a request type that has one schema.
     fn decode_plain(frame: &Frame) -> Result<Request, WireError> {
         let reader = &mut frame.reader();
-        let text = |reader: &mut Reader<'_>, field| reader.text(field).map(Text::from);
+        let text = |reader: &mut Fields<'_>, field| reader.text(field).map(Text::from);
         Ok(match frame.header.kind {
             kind::LEADER => Request::Leader,
             kind::DATABASES => Request::Databases,
@@ -600,14 +600,14 @@ impl Request {
 
 fn read_statements(
     body: &Bytes,
-    reader: &mut Reader<'_>,
+    reader: &mut Fields<'_>,
 ) -> Result<Vec<BatchStatement>, WireError> {
     let count = reader.u64("a count of statements")?;
     let mut statements = Vec::new();
     for _ in 0..count {
         let sql = reader.text("SQL")?.into();
         let changes = Some(reader.u64("a count of rows")?).filter(|rows| *rows != ANY_CHANGES);
-        let params = Reader::new(reader.blob("parameters")?);
+        let params = Fields::new(reader.blob("parameters")?);
         statements.push(BatchStatement { sql, changes, params: Params::get(body, params, true)? });
     }
     Ok(statements)

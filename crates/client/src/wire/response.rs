@@ -8,7 +8,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::error::{Answer, WireError};
-use super::field::{Reader, len_u64, padding, put_blob, put_text};
+use super::field::{Fields, len_u64, padding, put_blob, put_text};
 use super::files::put_file_head;
 use super::frame::{self, Frame};
 use super::schema::{self, SchemaStatus};
@@ -442,7 +442,7 @@ fn put_nodes(out: &mut BytesMut, nodes: &[NodeInfo]) {
     }
 }
 
-fn read_nodes(reader: &mut Reader<'_>, roles: bool) -> Result<Vec<NodeInfo>, WireError> {
+fn read_nodes(reader: &mut Fields<'_>, roles: bool) -> Result<Vec<NodeInfo>, WireError> {
     let count = reader.u64("a count of nodes")?;
     let mut nodes = Vec::new();
     for _ in 0..count {
@@ -455,7 +455,7 @@ fn read_nodes(reader: &mut Reader<'_>, roles: bool) -> Result<Vec<NodeInfo>, Wir
     Ok(nodes)
 }
 
-fn read_names(reader: &mut Reader<'_>) -> Result<Vec<Text>, WireError> {
+fn read_names(reader: &mut Fields<'_>) -> Result<Vec<Text>, WireError> {
     let count = reader.u64("a count of databases")?;
     let mut names = Vec::new();
     for _ in 0..count {
@@ -485,7 +485,7 @@ fn put_status(out: &mut BytesMut, status: &Status) {
     }
 }
 
-fn read_status(reader: &mut Reader<'_>) -> Result<Status, WireError> {
+fn read_status(reader: &mut Fields<'_>) -> Result<Status, WireError> {
     let mut status = Status {
         node: reader.u64("a node id")?,
         term: reader.u64("a term")?,
@@ -526,7 +526,7 @@ fn put_files(out: &mut BytesMut, files: &[File]) {
     }
 }
 
-fn read_files(body: &Bytes, reader: &mut Reader<'_>) -> Result<Vec<File>, WireError> {
+fn read_files(body: &Bytes, reader: &mut Fields<'_>) -> Result<Vec<File>, WireError> {
     let count = reader.u64("a count of files")?;
     let mut files = Vec::new();
     for _ in 0..count {
@@ -544,7 +544,7 @@ fn put_digest(out: &mut BytesMut, digest: &Digest) {
     }
 }
 
-fn read_digest(reader: &mut Reader<'_>) -> Result<Digest, WireError> {
+fn read_digest(reader: &mut Fields<'_>) -> Result<Digest, WireError> {
     Ok(Digest {
         member: reader.u64("a member id")?,
         database: reader.u64("a database id")?,

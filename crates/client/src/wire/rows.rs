@@ -14,7 +14,7 @@ use bytes::{BufMut, BytesMut};
 
 use super::code;
 use super::error::{Answer, WireError};
-use super::field::{Reader, WORD, len_u64, padding, put_text};
+use super::field::{Fields, WORD, len_u64, padding, put_text};
 use super::frame;
 use super::response::kind;
 use crate::value::ValueRef;
@@ -185,13 +185,13 @@ pub enum Step {
 #[derive(Clone, Debug)]
 pub struct RowsDecoder<'a> {
     names: Vec<&'a [u8]>,
-    reader: Reader<'a>,
+    reader: Fields<'a>,
 }
 
 impl<'a> RowsDecoder<'a> {
     /// Reads the column names from a message's body.
     pub fn new(body: &'a [u8]) -> Result<RowsDecoder<'a>, WireError> {
-        let mut reader = Reader::new(body);
+        let mut reader = Fields::new(body);
         let count = reader.u64("a count of columns")?;
         let mut names = Vec::new();
         for _ in 0..count {

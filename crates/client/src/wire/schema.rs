@@ -5,7 +5,7 @@
 use bytes::{BufMut, BytesMut};
 
 use super::error::WireError;
-use super::field::{Reader, len_u64, put_text};
+use super::field::{Fields, len_u64, put_text};
 use crate::value::Text;
 
 /// Node in the table `nodes`, in SchemaOk.
@@ -21,7 +21,7 @@ pub struct SchemaNode {
     pub schema: u64,
     /// Number of API extensions in the node's program.
     pub api_extensions: u64,
-    /// Status: Online, Offline, Blocked, Broken, Needs upgrade or Pending.
+    /// Status: Online, Offline, Blocked, Broken, Needs upgrade, Migrating or Pending.
     pub status: Text,
     /// Status as a phrase for operators.
     pub message: Text,
@@ -68,7 +68,7 @@ pub(super) fn put(out: &mut BytesMut, status: &SchemaStatus) {
     put_text(out, status.trouble.as_bytes());
 }
 
-pub(super) fn read(reader: &mut Reader<'_>) -> Result<SchemaStatus, WireError> {
+pub(super) fn read(reader: &mut Fields<'_>) -> Result<SchemaStatus, WireError> {
     let mut status = SchemaStatus {
         node: reader.u64("a node id")?,
         database: reader.text("a database name")?.into(),

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use bytes::{BufMut, BytesMut};
 
 use super::error::WireError;
-use super::field::{Reader, len_u64, put_text};
+use super::field::{Fields, len_u64, put_text};
 use super::response::NEVER_MS;
 use crate::value::Text;
 
@@ -114,7 +114,7 @@ pub(super) fn encode_sessions(out: &mut BytesMut, sessions: &Sessions) {
     }
 }
 
-pub(super) fn read(reader: &mut Reader<'_>) -> Result<Sessions, WireError> {
+pub(super) fn read(reader: &mut Fields<'_>) -> Result<Sessions, WireError> {
     let mut told = Sessions {
         node: reader.u64("a node id")?,
         total: reader.u64("a count of sessions")?,

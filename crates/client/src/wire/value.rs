@@ -10,7 +10,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::code;
 use super::error::{Answer, WireError};
-use super::field::{Reader, WORD, len_u64, padding, put_blob, put_text};
+use super::field::{Fields, WORD, len_u64, padding, put_blob, put_text};
 use crate::value::{Value, ValueRef};
 use quire_base::Fate;
 
@@ -76,7 +76,7 @@ impl<'a> ValueRef<'a> {
         }
     }
 
-    pub(super) fn get(code: u8, reader: &mut Reader<'a>) -> Result<ValueRef<'a>, WireError> {
+    pub(super) fn get(code: u8, reader: &mut Fields<'a>) -> Result<ValueRef<'a>, WireError> {
         Ok(match code {
             INTEGER => ValueRef::Integer(reader.i64("an integer")?),
             FLOAT => ValueRef::Float(f64::from_bits(reader.u64("a float")?)),
@@ -220,11 +220,11 @@ impl Params {
     /// Decodes the values one by one and stops after a bad one. The statements of one ExecSQL share
     /// one such iterator, and each takes its own parameters.
     pub fn iter(&self) -> ParamsIter<'_> {
-        ParamsIter { codes: self.codes.iter(), reader: Reader::new(&self.values), failed: false }
+        ParamsIter { codes: self.codes.iter(), reader: Fields::new(&self.values), failed: false }
     }
 
     /// Reads the parameters at the end of a body, if there are any.
-    pub(super) fn get(body: &Bytes, reader: Reader<'_>, wide: bool) -> Result<Params, WireError> {
+    pub(super) fn get(body: &Bytes, reader: Fields<'_>, wide: bool) -> Result<Params, WireError> {
         if reader.is_empty() {
             return Ok(Params { wide, ..Params::default() });
         }
@@ -295,7 +295,7 @@ impl<'a> IntoIterator for &'a Params {
 #[derive(Clone, Debug)]
 pub struct ParamsIter<'a> {
     codes: std::slice::Iter<'a, u8>,
-    reader: Reader<'a>,
+    reader: Fields<'a>,
     failed: bool,
 }
 

@@ -1,7 +1,8 @@
-//! Tables of the engine, described in docs/format.md. `schema` has a row for each update,
-//! `schema_modules` the version of each module, `schema_patches` the patches that ran.
+//! Tables of the engine, described in docs/format.md: applied updates, their digests, the version of
+//! each module, and the patches that ran.
 //!
-//! *Invariant*: the versions in `schema` have no gap. The modules' versions add up to the last one.
+//! *Invariant*: the versions in `quire_schema` have no gap. The modules' versions add up to the
+//! last one.
 
 use std::collections::BTreeMap;
 
@@ -11,26 +12,32 @@ use crate::error::{Context, Error};
 use crate::query::{has_table, rows};
 use quire_client::params;
 
-/// Tables of the engine and the gate, which a dump omits.
-pub(crate) const BOOKKEEPING: [&str; 4] =
-    ["schema", "schema_modules", "schema_patches", "node_levels"];
-
-const TABLES: [(&str, &str); 3] = [
+const TABLES: [(&str, &str); 4] = [
     (
-        "schema",
-        "CREATE TABLE schema(\
+        "quire_schema",
+        "CREATE TABLE quire_schema(\
          id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, \
          version INTEGER NOT NULL, \
          updated_at DATETIME NOT NULL, \
          UNIQUE(version))",
     ),
     (
-        "schema_modules",
-        "CREATE TABLE schema_modules(module TEXT PRIMARY KEY NOT NULL, version INTEGER NOT NULL)",
+        "quire_schema_modules",
+        "CREATE TABLE quire_schema_modules(\
+         module TEXT PRIMARY KEY NOT NULL, version INTEGER NOT NULL)",
     ),
     (
-        "schema_patches",
-        "CREATE TABLE schema_patches(digest TEXT PRIMARY KEY NOT NULL, run_at DATETIME NOT NULL)",
+        "quire_schema_patches",
+        "CREATE TABLE quire_schema_patches(\
+         digest TEXT PRIMARY KEY NOT NULL, run_at DATETIME NOT NULL)",
+    ),
+    (
+        "quire_schema_digests",
+        "CREATE TABLE quire_schema_digests(\
+         module TEXT NOT NULL, \
+         version INTEGER NOT NULL, \
+         digest TEXT NOT NULL, \
+         PRIMARY KEY(module, version))",
     ),
 ];
 
@@ -47,7 +54,7 @@ pub(super) async fn ensure_tables(tx: &mut dyn Tx) -> Result<(), Error> {
 /// Returns the version of a database: the last row's, or 0 without rows.
 pub(super) async fn current(tx: &mut dyn Tx) -> Result<u64, Error> {
     let versions: Vec<u64> =
-        rows(tx, "SELECT version FROM schema ORDER BY version", params![]).await?;
+        rows(tx, "SELECT version FROM quire_schema ORDER BY version", params![]).await?;
     let holes = versions.iter().zip(versions.iter().skip(1));
     for (from, to) in holes {
         if *to != from + 1 {
@@ -59,10 +66,45 @@ pub(super) async fn current(tx: &mut dyn Tx) -> Result<u64, Error> {
 
 /// Records that the database has reached a version.
 pub(super) async fn insert(tx: &mut dyn Tx, version: u64) -> Result<(), Error> {
-    let sql = "INSERT INTO schema(version, updated_at) VALUES (?, strftime('%s'))";
+    let sql = "INSERT INTO quire_schema(version, updated_at) VALUES (?, strftime('%s'))";
     let version_ = i64::try_from(version).unwrap_or(i64::MAX);
     let done = tx.execute(sql, params![version_]).await;
     done.map(drop).within(format!("failed to insert version {version}"))
+}
+
+/// Row of `quire_schema_digests`: module, version, digest.
+type DigestRow = (String, u64, String);
+
+/// Fails when an applied update was edited. Returns the digests that are not stored yet.
+pub(super) async fn check_digests(
+    tx: &mut dyn Tx,
+    modules: &[Module],
+) -> Result<Vec<DigestRow>, Error> {
+    let sql = "SELECT module, version, digest FROM quire_schema_digests";
+    let stored: Vec<DigestRow> = rows(tx, sql, params![]).await?;
+    let mut missing = Vec::new();
+    for module in modules {
+        for (version, update) in (1..).zip(module.updates()) {
+            let Some(digest) = update.digest() else { continue };
+            let module = module.name().to_owned();
+            match stored.iter().find(|row| row.1 == version && row.0 == module) {
+                None => missing.push((module, version, digest)),
+                Some((.., applied)) if *applied == digest => {}
+                Some(_) => {
+                    return Err(Error::UpdateEdited { module, update: update.name().to_owned() });
+                }
+            }
+        }
+    }
+    Ok(missing)
+}
+
+pub(super) async fn insert_digests(tx: &mut dyn Tx, digests: Vec<DigestRow>) -> Result<(), Error> {
+    for (module, version, digest) in digests {
+        let sql = "INSERT INTO quire_schema_digests VALUES (?, ?, ?)";
+        tx.execute(sql, params![module, version, digest]).await?;
+    }
+    Ok(())
 }
 
 pub(super) struct Versions {
@@ -84,7 +126,7 @@ impl Versions {
         fresh: bool,
     ) -> Result<Versions, Error> {
         let stored: Vec<(String, u64)> =
-            rows(tx, "SELECT module, version FROM schema_modules", params![]).await?;
+            rows(tx, "SELECT module, version FROM quire_schema_modules", params![]).await?;
         let stored: BTreeMap<String, u64> = stored.into_iter().collect();
         let mut versions = stored.clone();
         if stored.is_empty() {
@@ -106,7 +148,7 @@ impl Versions {
         let sum: u64 = versions.values().sum();
         if sum != current {
             return Err(Error::other(format!(
-                "the tables schema ({current} updates) and schema_modules ({sum}) do not agree: \
+                "the tables quire_schema ({current} updates) and quire_schema_modules ({sum}) do not agree: \
                  another program wrote to one of them"
             )));
         }
@@ -123,7 +165,7 @@ impl Versions {
 
     /// Writes the versions that differ from the table.
     pub(super) async fn write(&self, tx: &mut dyn Tx) -> Result<(), Error> {
-        let sql = "INSERT INTO schema_modules(module, version) VALUES (?, ?) \
+        let sql = "INSERT INTO quire_schema_modules(module, version) VALUES (?, ?) \
                    ON CONFLICT(module) DO UPDATE SET version = excluded.version";
         for (module, version) in &self.versions {
             if self.stored.get(module) != Some(version) {

@@ -4,10 +4,12 @@
 //! *Invariant*: the text has every definition, except for the tables of SQLite, the node and the
 //! engine. Formatting does not change what a definition means.
 
-use super::{BOOKKEEPING, Schema, book};
+use super::{Schema, book};
 use crate::database::{Database, Tx, end};
 use crate::error::{Context, Error};
+use crate::old_names;
 use crate::query::{has_table, rows};
+use crate::tables::{BOOKKEEPING, NODES_VIEW};
 use quire_client::params;
 
 impl Schema {
@@ -26,7 +28,10 @@ impl Schema {
 }
 
 async fn dump(tx: &mut dyn Tx, expected: u64) -> Result<String, Error> {
-    let current = if has_table(tx, "schema").await? { book::current(tx).await? } else { 0 };
+    if old_names::are_used(tx).await? {
+        return Err(Error::other("this database is of Quire 0.1: upgrade all its nodes first"));
+    }
+    let current = if has_table(tx, "quire_schema").await? { book::current(tx).await? } else { 0 };
     if current == 0 {
         return Err(Error::other("expected schema table to contain at least one row"));
     }
@@ -44,15 +49,17 @@ async fn dump(tx: &mut dyn Tx, expected: u64) -> Result<String, Error> {
     let mut text = String::new();
     for kind in ["table", "index", "view", "trigger"] {
         for (_, name, table, sql) in found.iter().filter(|(of, ..)| of == kind) {
-            if BOOKKEEPING.contains(&table.as_str()) || shadows.contains(name) {
+            if BOOKKEEPING.contains(&table.as_str()) || shadows.contains(name) || sql == NODES_VIEW
+            {
                 continue;
             }
             text += &if kind == "table" { format_table(sql) } else { sql.clone() };
             text += ";\n";
         }
     }
-    text +=
-        &format!("INSERT INTO schema(version, updated_at) VALUES ({current}, strftime('%s'));\n");
+    text += &format!(
+        "INSERT INTO quire_schema(version, updated_at) VALUES ({current}, strftime('%s'));\n"
+    );
     Ok(text)
 }
 

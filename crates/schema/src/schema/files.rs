@@ -75,12 +75,12 @@ pub async fn script(tx: &mut dyn Tx, file: &str, text: &str) -> Result<(), Error
             }
             _ => tx.execute(piece.text, Vec::new()).await,
         };
-        done.map_err(|source| Error::Statement {
+        done.map_err(|cause| Error::Statement {
             file: file.to_owned(),
             number,
             line: piece.line,
             statement: shown(piece.text),
-            source,
+            cause,
         })?;
     }
     Ok(())

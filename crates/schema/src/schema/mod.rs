@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `update` | one update; a module of updates |
 //! | `files` | updates as numbered SQL files, with errors that name the place |
-//! | `book` | the tables `schema`, `schema_modules`, `schema_patches` |
+//! | `book` | the tables that record updates and patches |
 //! | `patch` | the patch file, which runs once |
 //! | `dump` | a whole schema as one text |
 //! | `exercise` | one update alone, for tests |
@@ -14,6 +14,7 @@
 
 mod book;
 mod dump;
+#[cfg(feature = "local")]
 mod exercise;
 mod files;
 mod patch;
@@ -27,12 +28,16 @@ use futures::future::BoxFuture;
 
 use super::database::{Database, Tx, end};
 use super::error::{Context, Error};
+use super::old_names::with_present_names;
+use super::tables;
 use quire_disk::Disk;
 
-pub(super) use book::BOOKKEEPING;
 pub use files::script;
 use patch::PatchFile;
 pub use update::{Module, Update};
+
+/// Name of the module with Quire's own updates.
+pub(super) const OWN_MODULE: &str = "quire";
 
 /// Timeout of a statement in or after an update. An update may build the index of a large table.
 const STATEMENT_MAX: Duration = Duration::from_secs(3600);
@@ -105,14 +110,38 @@ impl Schema {
     ///
     /// # Errors
     ///
-    /// Another module has the same name.
+    /// Another module has the same name, the baseline is too high, or an update redefines a table
+    /// of the gate.
     pub fn add_module(&mut self, module: Module) -> Result<(), Error> {
         if self.modules.iter().any(|known| known.name() == module.name()) {
             let text = format!("there are two modules of updates named {}", module.name());
             return Err(Error::other(text));
         }
+        if module.baseline > module.len() {
+            let (baseline, updates) = (module.baseline, module.len());
+            let text = format!("the baseline is {baseline}, but there are only {updates} updates");
+            return Err(Error::other(text));
+        }
+        for update in module.updates().iter().filter(|_| module.name() != OWN_MODULE) {
+            if let Some(table) = update.text().and_then(tables::redefined_in) {
+                return Err(Error::other(format!(
+                    "{}: the table {table} belongs to the schema gate: choose another name",
+                    update.name()
+                )));
+            }
+        }
         self.modules.push(module);
         Ok(())
+    }
+
+    /// True when one of the first `version` updates of an application's module contains `name`.
+    pub(super) fn mentions(&self, module: &str, version: usize, name: &str) -> bool {
+        let modules =
+            self.modules.iter().filter(|one| one.name() == module && module != OWN_MODULE);
+        let texts = modules.flat_map(Module::updates).take(version).filter_map(Update::text);
+        texts
+            .flat_map(|text| text.split(tables::ends_name))
+            .any(|word| word.eq_ignore_ascii_case(name))
     }
 
     /// Adds an update to the last module, or to a new module `main` if there is none.
@@ -155,7 +184,7 @@ impl Schema {
     }
 
     /// Sets the flattened schema, which an empty database gets instead of the updates. The text may
-    /// insert the number of updates that it replaces into the table `schema`. Otherwise it replaces
+    /// insert the number of updates that it replaces into the table `quire_schema`. Otherwise it replaces
     /// all.
     pub fn fresh(&mut self, text: impl Into<String>) {
         self.fresh = Some(text.into());
@@ -190,11 +219,24 @@ impl Schema {
     /// After another error the database is unchanged, unless the outcome of the commit is unknown.
     /// Then call this function again: it applies only missing updates.
     pub async fn ensure(&self, database: &dyn Database) -> Result<u64, Error> {
+        self.ensure_in(Schema::begin(database).await?).await
+    }
+
+    /// Begins the transaction for [`Schema::ensure_in`].
+    pub(super) async fn begin(database: &dyn Database) -> Result<Box<dyn Tx>, Error> {
+        let mut tx = database.begin().await.within("failed to begin")?;
+        tx.set_statement_timeout(BOOKKEEPING_MAX);
+        tx.exempt().await?;
+        Ok(tx)
+    }
+
+    pub(super) async fn ensure_in(&self, tx: Box<dyn Tx>) -> Result<u64, Error> {
         let patch = match &self.patch {
             Some(file) => file.read()?,
             None => None,
         };
-        let mut tx = database.begin().await.map_err(Error::from).within("failed to begin")?;
+        let mut tx =
+            with_present_names(tx).await.within("failed to check if schema table is there")?;
         let done = match self.apply(&mut *tx, patch.as_ref()).await {
             Ok(initial) => end(tx, Ok(Ok(initial))).await?,
             Err(abort @ Error::GracefulAbort { .. }) => end(tx, Ok(Err(abort))).await?,
@@ -211,20 +253,22 @@ impl Schema {
     }
 
     async fn apply(&self, tx: &mut dyn Tx, patch: Option<&patch::Patch>) -> Result<u64, Error> {
-        tx.set_statement_timeout(BOOKKEEPING_MAX);
-        tx.exempt().await?;
         if let Some(patch) = patch {
             tx.set_statement_timeout(STATEMENT_MAX);
             patch.run(tx, self.hook.as_ref()).await?;
         }
         book::ensure_tables(tx).await?;
         let initial = book::current(tx).await?;
+        let digests = book::check_digests(tx, &self.modules).await?;
         if let Some(check) = &self.check {
             check(initial, tx).await?;
         }
+        let has_tables = initial < self.len() && tables::has_application(tx).await?;
+        let has_baseline = has_tables && self.modules.iter().any(|module| module.baseline > 0);
         let mut current = initial;
         if let Some(fresh) = &self.fresh
             && initial == 0
+            && !has_baseline
         {
             tx.set_statement_timeout(STATEMENT_MAX);
             self.call_hook(Change::Fresh, tx).await?;
@@ -240,7 +284,16 @@ impl Schema {
         }
         let fresh = initial == 0;
         let versions = book::Versions::read(tx, &self.modules, current, fresh).await?;
-        self.update(tx, current, versions).await?;
+        match self.update(tx, current, versions, has_baseline).await {
+            Err(error) if fresh && has_tables && !has_baseline && !error.is_transient() => {
+                return Err(error.context(
+                    "the database had tables before its gate; if it already contains the first N \
+                     updates, set the baseline N (--schema-baseline)",
+                ));
+            }
+            updated => updated?,
+        }
+        book::insert_digests(tx, digests).await?;
         if let Some(finish) = &self.finish {
             finish(initial, tx).await?;
         }
@@ -252,17 +305,23 @@ impl Schema {
         tx: &mut dyn Tx,
         mut current: u64,
         mut versions: book::Versions,
+        has_baseline: bool,
     ) -> Result<(), Error> {
         for module in &self.modules {
             let applied = versions.of(module.name());
+            let baseline = if has_baseline && applied == 0 { module.baseline } else { 0 };
             for (version, update) in (1..).zip(module.updates()).skip_while(|(v, _)| *v <= applied)
             {
                 tx.set_statement_timeout(STATEMENT_MAX);
                 self.call_hook(Change::Update(current), tx).await?;
                 let (of, name) = (module.name(), update.name());
-                tracing::info!(module = of, update = name, "an update is applied");
-                let done = update.run(tx).await;
-                done.within(format!("failed to apply update {current}"))?;
+                if version <= baseline {
+                    tracing::info!(module = of, update = name, "the baseline contains this update");
+                } else {
+                    tracing::info!(module = of, update = name, "an update is applied");
+                    let done = update.run(tx).await;
+                    done.within(format!("failed to apply update {current}"))?;
+                }
                 current += 1;
                 book::insert(tx, current).await?;
                 versions.set(module.name(), version);

@@ -84,16 +84,16 @@ impl Patch {
         }
         script(tx, &self.file.path, &self.text).await?;
         book::ensure_tables(tx).await?;
-        let sql = "INSERT INTO schema_patches(digest, run_at) VALUES (?, strftime('%s'))";
+        let sql = "INSERT INTO quire_schema_patches(digest, run_at) VALUES (?, strftime('%s'))";
         tx.execute(sql, params![&self.digest]).await?;
         Ok(())
     }
 
     async fn ran(&self, tx: &mut dyn Tx) -> Result<bool, Error> {
-        if !has_table(tx, "schema_patches").await? {
+        if !has_table(tx, "quire_schema_patches").await? {
             return Ok(false);
         }
-        let sql = "SELECT count(*) FROM schema_patches WHERE digest = ?";
+        let sql = "SELECT count(*) FROM quire_schema_patches WHERE digest = ?";
         Ok(count(tx, sql, params![&self.digest]).await? > 0)
     }
 

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::files::{parse_name, script};
 use crate::database::Tx;
@@ -35,7 +36,7 @@ impl Update {
     /// Creates an update in Rust:
     ///
     /// ```
-    /// use crate::Update;
+    /// use quire_schema::Update;
     ///
     /// Update::function("fill", |tx| {
     ///     Box::pin(async move {
@@ -63,6 +64,20 @@ impl Update {
         &self.name
     }
 
+    /// Returns the SQL without a byte order mark; `None` for a function.
+    pub(super) fn text(&self) -> Option<&str> {
+        match &self.work {
+            Work::Sql(text) => Some(text.trim_start_matches('\u{feff}')),
+            Work::Function(_) => None,
+        }
+    }
+
+    /// Returns the digest of the SQL. Line ends do not count, because checkouts may change them.
+    pub(super) fn digest(&self) -> Option<String> {
+        let text = self.text()?.trim_end().replace("\r\n", "\n");
+        Some(format!("{:032x}", xxh3_128(text.as_bytes())))
+    }
+
     pub(super) async fn run(&self, tx: &mut dyn Tx) -> Result<(), Error> {
         match &self.work {
             Work::Sql(text) => script(tx, &self.name, text).await,
@@ -82,12 +97,13 @@ impl std::fmt::Debug for Update {
 pub struct Module {
     name: String,
     updates: Vec<Update>,
+    pub(super) baseline: u64,
 }
 
 impl Module {
     /// Creates a module without updates.
     pub fn new(name: &str) -> Module {
-        Module { name: name.to_owned(), updates: Vec::new() }
+        Module { name: name.to_owned(), updates: Vec::new(), baseline: 0 }
     }
 
     /// Creates a module of SQL files in any order: `NNNN_WORDS.sql`, numbered from 1 without a gap.
@@ -133,6 +149,15 @@ impl Module {
             module.add(update);
         }
         Ok(module)
+    }
+
+    /// Sets the number of updates that a database from before the gate already contains.
+    ///
+    /// These updates are recorded and not run, if the database has tables but no update of this
+    /// module. An empty database still gets all updates.
+    #[must_use]
+    pub fn with_baseline(self, updates: u64) -> Module {
+        Module { baseline: updates, ..self }
     }
 
     /// Returns the name of the module.

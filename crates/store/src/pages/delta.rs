@@ -52,7 +52,7 @@ impl DeltaHeader {
         out.extend_from_slice(&self.changed_count.to_le_bytes());
     }
 
-    pub fn decode(reader: &mut Reader<'_>) -> Result<DeltaHeader, Malformed> {
+    pub fn decode(reader: &mut Reader<&[u8]>) -> Result<DeltaHeader, Malformed> {
         Ok(DeltaHeader {
             database: reader.u64()?,
             id: DeltaId { term: reader.u64()?, sequence: reader.u64()? },
@@ -85,7 +85,7 @@ impl<'a> ChangedPage<'a> {
         matches!(self.change, Change::Whole(_))
     }
 
-    pub fn decode(reader: &mut Reader<'a>) -> Result<ChangedPage<'a>, Malformed> {
+    pub fn decode(reader: &mut Reader<&'a [u8]>) -> Result<ChangedPage<'a>, Malformed> {
         let number = reader.u32()?;
         let offset = reader.offset();
         let change = match reader.u8()? {
@@ -110,7 +110,7 @@ impl<'a> ChangedPage<'a> {
     pub fn patch(&self, page: &mut [u8]) -> Result<(), Malformed> {
         match self.change {
             Change::Whole(bytes) if bytes.len() == page.len() => page.copy_from_slice(bytes),
-            Change::Whole(_) => return Err(Malformed { offset: 0, what: "a page of this size" }),
+            Change::Whole(_) => return Err(Malformed::expected("a page of this size")),
             Change::Runs { count, bytes } => {
                 let mut reader = Reader::new(bytes);
                 for _ in 0..count {
@@ -197,11 +197,14 @@ fn last_difference_near(old: &[u8], new: &[u8], from: usize) -> Option<usize> {
     near.map(|within| from + within)
 }
 
-/// Returns the first index at or after `from` that differs. Compares eight bytes at a time, because
+/// Returns the first index at or after `from` that differs. Compares many bytes at a time, because
 /// most bytes of a changed page are equal.
 fn first_difference(old: &[u8], new: &[u8], from: usize) -> Option<usize> {
-    let (old_rest, new_rest) = (old.get(from..)?, new.get(from..)?);
-    let mut at = from;
+    const BLOCK: usize = 32;
+    let blocks =
+        old.get(from..)?.as_chunks::<BLOCK>().0.iter().zip(new.get(from..)?.as_chunks::<BLOCK>().0);
+    let mut at = from + BLOCK * blocks.take_while(|(old, new)| old == new).count();
+    let (old_rest, new_rest) = (&old[at..], &new[at..]);
     let ((old_words, old_tail), (new_words, new_tail)) =
         (old_rest.as_chunks::<8>(), new_rest.as_chunks::<8>());
     for (o, n) in old_words.iter().zip(new_words) {

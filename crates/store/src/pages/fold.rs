@@ -418,7 +418,7 @@ fn decode_header(
 ) -> Result<(DatabaseId, u32, Folded, u32), quire_base::codec::Malformed> {
     let mut reader = Reader::new(bytes);
     if reader.take(MAGIC.len())? != MAGIC {
-        return Err(quire_base::codec::Malformed { offset: 0, what: "a known format" });
+        return Err(quire_base::codec::Malformed::expected("a known format"));
     }
     let of = reader.u64()?;
     let folded = Folded::decode(&mut reader)?;

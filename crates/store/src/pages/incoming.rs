@@ -45,6 +45,22 @@ fn incoming_path(id: DatabaseId, kind: &str) -> String {
 #[derive(Default)]
 pub(super) struct Claims {
     state: Mutex<ClaimState>,
+    /// Progress of the present transfer. `state` is locked while files are written; this is not.
+    progress: Mutex<Option<Progress>>,
+}
+
+/// Pages of a transfer that this member has, and all its pages.
+#[derive(Clone, Copy, Debug)]
+pub struct Progress {
+    pub pages: u64,
+    pub pages_total: u64,
+}
+
+impl Catalog {
+    /// Returns the progress of the transfer to this member, if one is running.
+    pub fn incoming_progress(&self) -> Option<Progress> {
+        *self.claims().progress.lock()
+    }
 }
 
 #[derive(Default)]
@@ -94,6 +110,7 @@ impl Drop for Claim {
         let mut state = self.claims.state.lock();
         if state.newest == self.number {
             (state.open, state.ready) = (false, false);
+            *self.claims.progress.lock() = None;
         }
     }
 }
@@ -165,6 +182,8 @@ impl Incoming {
             remove_others(&*disk, &databases)?;
         }
         check_names(catalog, &scope, &databases)?;
+        let pages_total = databases.iter().map(|one| u64::from(one.folded.point.page_count)).sum();
+        *claim.claims.progress.lock() = Some(Progress { pages: 0, pages_total });
         let mut receiving = BTreeMap::new();
         for described in databases {
             if described.folded.point.page_count == PageNo::MAX {
@@ -221,6 +240,9 @@ impl Incoming {
             }
             receiving.digest ^= *wanted;
             receiving.next = page + 1;
+        }
+        if let Some(progress) = &mut *self.claim.claims.progress.lock() {
+            progress.pages = self.count.found + self.count.received;
         }
         Ok(missing)
     }

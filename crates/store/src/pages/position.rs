@@ -50,7 +50,7 @@ impl Folded {
         out.extend_from_slice(&place.ordinal.to_le_bytes());
     }
 
-    pub(super) fn decode(reader: &mut Reader<'_>) -> Result<Folded, Malformed> {
+    pub(super) fn decode(reader: &mut Reader<&[u8]>) -> Result<Folded, Malformed> {
         Ok(Folded {
             point: Point {
                 version: reader.u64()?,
@@ -92,7 +92,7 @@ impl DatabaseDescription {
     ) -> Result<DatabaseDescription, Malformed> {
         let mut reader = Reader::new(about);
         let name = DatabaseName::new(reader.text_u32()?)
-            .map_err(|_| Malformed { offset: 0, what: "a database name" })?;
+            .map_err(|_| Malformed::expected("a database name"))?;
         let folded = Folded::decode(&mut reader)?;
         reader.finish()?;
         Ok(DatabaseDescription { id, name, page_size, folded })

@@ -83,10 +83,10 @@ async fn the_leader_is_killed_during_the_migration() -> Result<()> {
         let db = client.database(&format!("at_{point}")).timeout(PATIENCE);
         let steps: Vec<u64> = db.query_as("SELECT n FROM step ORDER BY n", vec![]).await?;
         ensure!(steps == (0..STEPS).collect::<Vec<_>>(), "point {point}: {steps:?}");
-        let versions: Vec<u64> = db.query_as("SELECT version FROM schema", vec![]).await?;
+        let versions: Vec<u64> = db.query_as("SELECT version FROM quire_schema", vec![]).await?;
         ensure!(versions == [2, 3], "point {point}: {versions:?}");
         let level: Vec<(u64, u64)> =
-            db.query_as("SELECT schema, pending FROM nodes", vec![]).await?;
+            db.query_as("SELECT schema, pending FROM quire_nodes", vec![]).await?;
         ensure!(level == [(3, 0)], "point {point}: {level:?}");
         rerun += u64::from(runs.load(Ordering::SeqCst) > 1);
         running.restart(leader)?;

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::{Cluster, Options, program, wait_for};
 use quire_client::params;
 
-use crate::fleet::{Builds, OPEN, WORDS};
+use super::fleet::{Builds, OPEN, WORDS};
 
 fn schema(arguments: &[&str], dir: &Path) -> Result<Output> {
     let mut command = Command::new(program()?);
@@ -59,7 +59,7 @@ fn check_says_which_statement_is_wrong() -> Result<()> {
         let updates = [("0001_words.sql", WORDS), ("0002_more.sql", sql)];
         let said = bad(schema(&["check"], &builds.make(name, &[], &updates)?)?)?;
         ensure!(said.contains(&format!("0002_more.sql: {place}: ")), "{name}: {said}");
-        ensure!(said.contains(message), "{name}: {said}");
+        ensure!(said.matches(message).count() == 1, "{name}: {said}");
     }
     Ok(())
 }
@@ -141,13 +141,13 @@ async fn status_and_dump_of_another_database_and_who_is_alive() -> Result<()> {
     assert_eq!(of_dir, of_cluster);
     // The dump is complete: it works on an empty database.
     rusqlite::Connection::open_in_memory()?.execute_batch(&format!(
-        "CREATE TABLE schema(id INTEGER PRIMARY KEY, version INTEGER, updated_at TEXT); {of_dir}"
+        "CREATE TABLE quire_schema(id INTEGER PRIMARY KEY, version INTEGER, updated_at TEXT); {of_dir}"
     ))?;
     let said = bad(cluster.quire(&[&dump[..], &["main"]].concat())?)?;
     ensure!(said.contains("expected schema table to contain"), "{said}");
 
     shop.execute(
-        "INSERT INTO config(key, value) VALUES ('cluster.offline_threshold', '3')",
+        "INSERT INTO quire_config(key, value) VALUES ('cluster.offline_threshold', '3')",
         params![],
     )
     .await?;

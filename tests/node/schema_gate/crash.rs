@@ -7,7 +7,7 @@ use quire_disk::{Disk, replace};
 use quire_fake_disk::{FakeDisk, Fault};
 use quire_schema::{Cluster, Database, DatabaseErrorKind, Local, Status};
 
-use crate::support::{On, Scripted, add_node, builder, dir, execute, migrate, module, select};
+use super::support::{On, Scripted, add_node, builder, dir, execute, migrate, module, select};
 
 const PATCH: &str = "patch.global.sql";
 

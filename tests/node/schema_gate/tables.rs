@@ -8,7 +8,7 @@ use quire_schema::{
     ApiExtensions, Builder, Database, Extensions, Level, Registration, Replicated, Status, nodes,
 };
 
-use crate::support::{builder, dir, execute, module, select};
+use super::support::{builder, dir, execute, module, select};
 use crate::trio::Trio;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -62,9 +62,9 @@ async fn put(database: &dyn Database, id: u64, parts: Parts) {
     execute(
         database,
         &format!(
-            "INSERT INTO nodes(id, name, address, schema, api_extensions) \
+            "INSERT INTO quire_nodes(id, name, address, schema, api_extensions) \
              VALUES ({id}, 'n{id}', 'a{id}', {schema}, {api}); \
-             INSERT INTO node_levels VALUES ({id}, '{modules}', '{names}')"
+             INSERT INTO quire_node_levels VALUES ({id}, '{modules}', '{names}')"
         ),
     )
     .await;
@@ -81,7 +81,7 @@ async fn play(trio: &Trio, at: usize, row: Row<'_, Parts>) {
     let database: Arc<dyn Database> = Arc::new(Replicated::new(trio.client(), &format!("row{at}")));
     let old = program((2, before.1.min(own.1), &[])).database(database.clone()).build();
     old.ensure_schema("", dir()).await.unwrap();
-    execute(&*database, "DELETE FROM nodes").await;
+    execute(&*database, "DELETE FROM quire_nodes").await;
     put(&*database, 1, before).await;
     for (id, peer) in (2..).zip(&peers) {
         put(&*database, id, *peer).await;
@@ -103,7 +103,7 @@ async fn play(trio: &Trio, at: usize, row: Row<'_, Parts>) {
     after.extend(peers.into_iter().map(level));
     assert_eq!(levels(&database).await, after, "{name}: the rows");
     let applied =
-        select(&*database, "SELECT version FROM schema_modules WHERE module = 'app'").await;
+        select(&*database, "SELECT version FROM quire_schema_modules WHERE module = 'app'").await;
     let migrated = if expected == Ready { own.1 } else { before.1.min(own.1) };
     assert_eq!(applied, [migrated.to_string()], "{name}: the schema");
 }

@@ -13,7 +13,7 @@ use quire_schema::{
 };
 use tokio::time::{Instant, sleep};
 
-use crate::support::{
+use super::support::{
     Awake, On, Scripted, add_node, builder, dir, execute, migrate, module, nodes, select,
 };
 use crate::trio::Trio;
@@ -31,7 +31,7 @@ async fn waiting() -> (Arc<Scripted>, Cluster) {
 }
 
 async fn upgrade(database: &dyn Database) {
-    execute(database, "UPDATE nodes SET schema = 2 WHERE address = '2'").await;
+    execute(database, "UPDATE quire_nodes SET schema = 2 WHERE address = '2'").await;
 }
 
 /// A watch that reports the other node's upgrade between the check and the wait.
@@ -115,7 +115,7 @@ async fn it_looks_every_thirty_seconds_all_the_same() {
     let options = WaitOptions { recheck: Some(Duration::from_secs(3600)), ..Default::default() };
     cluster.wait_ready("1", dir(), &Silent, &options).await.unwrap();
     assert_eq!(begun.elapsed().as_secs(), 90);
-    assert_eq!(database.count("UPDATE nodes"), 2, "the test's, and this node's side row");
+    assert_eq!(database.count("UPDATE quire_nodes"), 2, "the test's, and this node's side row");
 }
 
 struct Restless(AtomicU64);
@@ -144,7 +144,7 @@ async fn it_does_not_look_more_often_than_it_should() {
     let ended = cluster.wait_ready("1", dir(), &watch, &options).await;
     assert_eq!(ended, Err(Error::Cancelled));
     assert_eq!(database.count("BEGIN") - before, 11);
-    assert_eq!(database.count("UPDATE nodes"), 1, "waiting writes nothing");
+    assert_eq!(database.count("UPDATE quire_nodes"), 1, "waiting writes nothing");
 }
 
 #[tokio::test(start_paused = true)]
@@ -175,7 +175,7 @@ async fn the_wait_can_be_cancelled() {
 #[tokio::test(start_paused = true)]
 async fn a_node_that_is_behind() {
     let (database, cluster) = waiting().await;
-    execute(&*database, "UPDATE nodes SET schema = 3 WHERE address = '2'").await;
+    execute(&*database, "UPDATE quire_nodes SET schema = 3 WHERE address = '2'").await;
     let options = WaitOptions::default();
     let gave_up = cluster.wait_ready("1", dir(), &Silent, &options).await;
     assert_eq!(gave_up, Err(Error::NodeBehind));
@@ -189,8 +189,11 @@ async fn a_node_that_is_behind() {
     let begun = Instant::now();
     cluster.wait_ready("1", dir(), &Silent, &options).await.unwrap();
     assert_eq!(begun.elapsed().as_secs(), 30);
-    execute(&*database, "UPDATE nodes SET schema = 3, api_extensions = 0 WHERE address = '2'")
-        .await;
+    execute(
+        &*database,
+        "UPDATE quire_nodes SET schema = 3, api_extensions = 0 WHERE address = '2'",
+    )
+    .await;
     let gave_up = cluster.wait_ready("1", dir(), &Silent, &options).await;
     assert_eq!(gave_up, Err(Error::Inconsistent));
 }
@@ -229,7 +232,7 @@ async fn the_others_are_told_of_a_migration() {
     for (address, level) in [("1", (2, 1)), ("2", (3, 1)), ("3", (3, 1)), ("4", (3, 1))] {
         add_node(&*database, address, level).await;
     }
-    execute(&*database, "UPDATE nodes SET pending = 1 WHERE address = '4'").await;
+    execute(&*database, "UPDATE quire_nodes SET pending = 1 WHERE address = '4'").await;
     let shared: Arc<dyn Database> = database.clone();
     let made = builder().module(module("app", 1)).database(shared);
     let (bell, made) = with_bell(made, Some("not at home"));
@@ -239,7 +242,7 @@ async fn the_others_are_told_of_a_migration() {
     assert_eq!(cluster.ensure_schema("1", dir()).await, Ok(Status::Ready));
     assert_eq!(bell.0.lock().len(), 2);
     // A wait causes no notification.
-    execute(&*database, "UPDATE nodes SET schema = 2 WHERE address = '2'").await;
+    execute(&*database, "UPDATE quire_nodes SET schema = 2 WHERE address = '2'").await;
     assert_eq!(cluster.ensure_schema("1", dir()).await, Ok(Status::Waiting(1)));
     assert_eq!(bell.0.lock().len(), 2);
 }
@@ -264,7 +267,7 @@ async fn polling() {
     cluster.wait_ready("1", dir(), &watch, &WaitOptions::default()).await.unwrap();
     let seconds = begun.elapsed().as_secs();
     assert!((7..11).contains(&seconds), "{seconds}");
-    assert_eq!(select(&*database, "SELECT schema FROM nodes").await, ["2", "2"]);
+    assert_eq!(select(&*database, "SELECT schema FROM quire_nodes").await, ["2", "2"]);
     trio.stop_all().await;
 }
 

@@ -13,7 +13,7 @@ use quire_schema::{
     Replicated, Schema, Status, Update,
 };
 
-use crate::support::{add_node, builder, dir, execute, migrate, module, nodes, select, tables};
+use super::support::{add_node, builder, dir, execute, migrate, module, nodes, select, tables};
 use crate::trio::{Trio, until};
 
 const BEHIND: &str = "this node's version is behind, please upgrade";
@@ -35,7 +35,10 @@ async fn not_clustered() {
     for database in both(&trio, "alone") {
         assert_eq!(ensure(&database, "1.2.3.4:666").await, Ok(Status::Ready));
         assert_eq!(nodes(&*database).await, ["0.0.0.0|2|1"]);
-        assert_eq!(select(&*database, "SELECT id, name, pending FROM nodes").await, ["1|none|0"]);
+        assert_eq!(
+            select(&*database, "SELECT id, name, pending FROM quire_nodes").await,
+            ["1|none|0"]
+        );
         assert_eq!(ensure(&database, "1.2.3.4:666").await, Ok(Status::Ready));
         assert_eq!(nodes(&*database).await, ["0.0.0.0|2|1"]);
     }
@@ -85,9 +88,9 @@ async fn update_node_version() {
             assert_eq!(ensure(&database, "1").await, expected);
             let (schema, api) = other;
             assert_eq!(nodes(&*database).await, ["1|2|1".into(), format!("2|{schema}|{api}")]);
-            let migrated = tables(&*database).await.contains(&"services".to_owned());
+            let migrated = tables(&*database).await.contains(&"quire_config".to_owned());
             assert_eq!(migrated, expected == Ok(Status::Ready));
-            let versions = select(&*database, "SELECT max(version) FROM schema").await;
+            let versions = select(&*database, "SELECT max(version) FROM quire_schema").await;
             assert_eq!(versions, [if migrated { "2" } else { "1" }]);
             // A repetition writes nothing, or waiting nodes would wake each other without end.
             let before = digest(&trio, &format!("u{at}"));
@@ -139,7 +142,7 @@ async fn the_order_of_rows_decides_nothing() {
                 add_node(&*database, address, level).await;
             }
             assert_eq!(ensure(&database, "own").await, Err(expected.to_owned()));
-            execute(&*database, "UPDATE nodes SET pending = 1 WHERE address <> 'own'").await;
+            execute(&*database, "UPDATE quire_nodes SET pending = 1 WHERE address <> 'own'").await;
             assert_eq!(ensure(&database, "own").await, Ok(Status::Ready));
         }
     }
@@ -160,7 +163,8 @@ async fn join(database: &Arc<dyn Database>, own: Registration, app: u64) -> Resu
 }
 
 async fn rows(database: &Arc<dyn Database>) -> Vec<String> {
-    let sql = "SELECT id, name, address, schema, api_extensions, pending FROM nodes ORDER BY id";
+    let sql =
+        "SELECT id, name, address, schema, api_extensions, pending FROM quire_nodes ORDER BY id";
     select(&**database, sql).await
 }
 
@@ -173,12 +177,12 @@ async fn a_rolling_upgrade() {
         }
         let all = ["1|n1|a1|2|1|0", "2|n2|a2|2|1|0", "3|n3|a3|2|1|0"];
         assert_eq!(rows(&database).await, all);
-        let version = async || select(&*database, "SELECT max(version) FROM schema").await;
+        let version = async || select(&*database, "SELECT max(version) FROM quire_schema").await;
         assert_eq!(join(&database, registered(3), 1).await, Ok(Status::Waiting(2)));
         assert_eq!(join(&database, registered(2), 1).await, Ok(Status::Waiting(1)));
-        // An old program cannot start any more.
+        // An upgraded node cannot go back. Past bug: the last node that served could not restart.
         assert_eq!(join(&database, registered(2), 0).await, Err(BEHIND.to_owned()));
-        assert_eq!(join(&database, registered(1), 0).await, Err(BEHIND.to_owned()));
+        assert_eq!(join(&database, registered(1), 0).await, Ok(Status::Ready));
         assert_eq!(version().await, ["2"]);
         assert_eq!(rows(&database).await, [all[0], "2|n2|a2|3|1|0", "3|n3|a3|3|1|0"]);
         assert_eq!(join(&database, registered(1), 1).await, Ok(Status::Ready));
@@ -187,6 +191,7 @@ async fn a_rolling_upgrade() {
             assert_eq!(join(&database, registered(id), 1).await, Ok(Status::Ready));
         }
         assert_eq!(select(&*database, "SELECT x FROM app_1").await, ["1"], "once");
+        assert_eq!(join(&database, registered(1), 0).await, Err(BEHIND.to_owned()));
     }
     trio.stop_all().await;
 }
@@ -232,7 +237,7 @@ async fn the_join_gate() {
     assert_eq!(taken, Err("cluster already has node with address a1".to_owned()));
     assert_eq!(rows(&database).await, ["1|n1|a1|3|1|0", "2|renamed|moved|3|1|0"]);
     // The row stays pending until the node has passed its gate.
-    execute(&*database, "UPDATE nodes SET pending = 1 WHERE id = 2").await;
+    execute(&*database, "UPDATE quire_nodes SET pending = 1 WHERE id = 2").await;
     assert_eq!(join(&database, like(2, "renamed", "moved"), 1).await, Ok(Status::Ready));
     assert_eq!(rows(&database).await[1], "2|renamed|moved|3|1|0");
 }
@@ -267,7 +272,7 @@ async fn two_nodes_migrate_together() {
             tokio::join!(join(&database, registered(1), 2), join(&database, registered(2), 2),);
         let late = [Ok(Status::Ready), Ok(Status::Waiting(1))];
         assert!(late.contains(&one) && other == Ok(Status::Ready), "{one:?} {other:?}");
-        let versions = select(&*database, "SELECT version FROM schema").await;
+        let versions = select(&*database, "SELECT version FROM quire_schema").await;
         assert_eq!(versions, ["2", "3", "4"]);
         assert_eq!(select(&*database, "SELECT x FROM app_1").await, ["1"]);
         assert_eq!(rows(&database).await, ["1|n1|a1|4|1|0", "2|n2|a2|4|1|0"]);
@@ -398,7 +403,7 @@ async fn the_leader_changes_during_the_migration() {
         assert!(runs.load(std::sync::atomic::Ordering::SeqCst) >= 2, "{point}: it was run again");
         trio.net.heal();
         assert_eq!(select(&*database, "SELECT count(*) FROM step").await, ["11"], "{point}");
-        assert_eq!(select(&*database, "SELECT max(version) FROM schema").await, ["3"]);
+        assert_eq!(select(&*database, "SELECT max(version) FROM quire_schema").await, ["3"]);
         until("one leader that all know", || {
             let known = trio.nodes.values().map(|node| node.member().leading_term().is_ok());
             (known.filter(|leads| *leads).count() == 1).then_some(())
@@ -408,7 +413,7 @@ async fn the_leader_changes_during_the_migration() {
     trio.stop_all().await;
 }
 
-/// `node_levels` has the details of a level. A changed pair in `nodes` takes precedence.
+/// `quire_node_levels` has the details of a level. A changed pair in `quire_nodes` takes precedence.
 #[tokio::test]
 async fn side_rows() {
     let database: Arc<dyn Database> = Arc::new(Local::in_memory().unwrap());
@@ -424,7 +429,7 @@ async fn side_rows() {
     };
     let first = cluster(extensions.clone());
     assert_eq!(first.ensure_schema("", dir()).await, Ok(Status::Ready));
-    let side = async || select(&*database, "SELECT * FROM node_levels").await;
+    let side = async || select(&*database, "SELECT * FROM quire_node_levels").await;
     assert_eq!(side().await, [r#"1|{"app":1,"quire":2}|["one","two"]"#]);
     let rows = first
         .transaction(|mut tx| async move { quire_schema::nodes::all(&mut *tx).await })
@@ -436,21 +441,21 @@ async fn side_rows() {
     others.register(["one", "three"]).unwrap();
     execute(
         &*database,
-        "INSERT INTO nodes(id, name, address, schema, api_extensions) \
+        "INSERT INTO quire_nodes(id, name, address, schema, api_extensions) \
         VALUES (2, 'x', 'x', 3, 2)",
     )
     .await;
     execute(
         &*database,
-        r#"INSERT INTO node_levels VALUES (2, '{"app":1,"quire":2}', '["one","three"]')"#,
+        r#"INSERT INTO quire_node_levels VALUES (2, '{"app":1,"quire":2}', '["one","three"]')"#,
     )
     .await;
     let told = first.ensure_schema("", dir()).await;
     assert_eq!(told, Err(Error::Inconsistent));
-    execute(&*database, "UPDATE nodes SET api_extensions = 3 WHERE id = 2").await;
+    execute(&*database, "UPDATE quire_nodes SET api_extensions = 3 WHERE id = 2").await;
     assert_eq!(first.ensure_schema("", dir()).await, Err(Error::NodeBehind));
     // The details are removed with their node.
-    execute(&*database, "DELETE FROM nodes WHERE id = 2").await;
+    execute(&*database, "DELETE FROM quire_nodes WHERE id = 2").await;
     assert_eq!(side().await.len(), 1);
     assert_eq!(Level::pair(3, 2).compare(&rows[0].level), Some(std::cmp::Ordering::Equal));
     drop(others);

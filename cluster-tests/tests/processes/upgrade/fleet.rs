@@ -186,7 +186,7 @@ impl Fleet {
         let mut listed = Vec::new();
         for line in lines.lines() {
             let line: serde_json::Value = serde_json::from_str(line)?;
-            // A member without a row in `nodes` has no status.
+            // A member without a row in `quire_nodes` has no status.
             if let Some(status) = line["status"].as_str() {
                 listed.push((line["id"].as_u64().context("an id")?, status.to_owned()));
             }
@@ -206,7 +206,7 @@ impl Fleet {
     pub async fn check_migrated(&self, versions: &[u64]) -> Result<()> {
         let db = self.database()?;
         let found: Vec<u64> =
-            db.query_as("SELECT version FROM schema ORDER BY version", vec![]).await?;
+            db.query_as("SELECT version FROM quire_schema ORDER BY version", vec![]).await?;
         ensure!(found == versions, "bookkeeping: {found:?}");
         self.wait_digests().await
     }

@@ -8,7 +8,7 @@ use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
 use quire_client::{ReadLevel, Value};
 use tokio::task::JoinHandle;
 
-use crate::fleet::{DATABASE, Fleet, OPEN, seen, waits_for};
+use super::fleet::{DATABASE, Fleet, OPEN, seen, waits_for};
 
 /// A waiting node checks again after 30 s, so within this time only a notification can wake it.
 const WAKE_MAX: Duration = Duration::from_secs(10);
@@ -81,7 +81,7 @@ async fn nodes_that_wait_are_woken_and_a_node_is_replaced_at_its_address() -> Re
 async fn replaced_at_its_address(fleet: &mut Fleet, build: &Path) -> Result<()> {
     let db = fleet.database()?;
     // The leader never removes a row that an application has changed, so this one stays.
-    let rename = "UPDATE nodes SET name = ? WHERE id = 3";
+    let rename = "UPDATE quire_nodes SET name = ? WHERE id = 3";
     db.execute(rename, vec![Value::from("kept")]).await?;
     fleet.cluster.kill(3)?;
     let removed = fleet.cluster.quire(&["cluster", "remove", "3"])?;
@@ -126,7 +126,7 @@ async fn a_full_disk_is_waited_for_and_the_old_leader_is_removed() -> Result<()>
     }
     let db = fleet.database()?;
     wait_for("writes to be refused", async || {
-        let written = db.execute("DELETE FROM config", vec![]).await;
+        let written = db.execute("DELETE FROM quire_config", vec![]).await;
         Ok(written.err().filter(|error| error.to_string().contains("full")))
     })
     .await?;
@@ -162,7 +162,7 @@ async fn a_full_disk_is_waited_for_and_the_old_leader_is_removed() -> Result<()>
         fleet.wait_gate(id, OPEN).await?;
     }
     let db = fleet.at(2)?.database(DATABASE);
-    let ids: Vec<u64> = db.query_as("SELECT id FROM nodes ORDER BY id", vec![]).await?;
+    let ids: Vec<u64> = db.query_as("SELECT id FROM quire_nodes ORDER BY id", vec![]).await?;
     assert_eq!(ids, [2, 3]);
     let words: Vec<String> = db.query_as("SELECT word FROM words", vec![]).await?;
     assert_eq!(words, ["first"]);
@@ -203,6 +203,8 @@ fn count(rounds: u64) -> String {
 async fn a_slow_update_runs_once() -> Result<()> {
     let call = quire_client::Options::default().call_timeout;
     let mut fleet = Fleet::old().await?;
+    let threshold = "INSERT INTO quire_config(key, value) VALUES ('cluster.offline_threshold', 15)";
+    fleet.database()?.execute(threshold, ()).await?;
     let slow = count(rounds(call + call / 5)?);
     let update = format!(
         "CREATE TABLE words(n INTEGER PRIMARY KEY, word TEXT NOT NULL);\n\
@@ -222,6 +224,17 @@ async fn a_slow_update_runs_once() -> Result<()> {
     })
     .await?;
     let begun = Instant::now();
+    // Past bug: all nodes were shown as offline, because no heartbeat can be written now.
+    let mut seen = false;
+    while fleet.report(1).await.is_none_or(|report| report.open == 0) {
+        let status = String::from_utf8(fleet.cluster.quire(&["schema", "status"])?.stdout)?;
+        let migrates = status.contains("Migrating: migrates the schema, for ");
+        ensure!(!(migrates && status.contains("Offline")), "{status}");
+        ensure!(begun.elapsed() < 3 * cluster_tests::PATIENCE, "{status}");
+        seen |= migrates;
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+    ensure!(seen, "the status never showed the migration");
     fleet.wait_open(&[1, 2, 3]).await?;
     println!("the update took {:?}, a call may take {call:?}", begun.elapsed());
     let tries: usize = (1..=3).map(|id| fleet.last_life(id).matches(applied).count()).sum();

@@ -1,4 +1,4 @@
-//! The table `nodes`, and the start of a node.
+//! The table `quire_nodes`, and the start of a node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use quire_schema::{
     accept, config, set_config,
 };
 
-use crate::support::{On, Scripted, add_node, builder, dir, execute, migrate, select};
+use super::support::{On, Scripted, add_node, builder, dir, execute, migrate, select};
 
 async fn clustered(rows: &[(&str, (u64, u64))]) -> (Cluster, Arc<dyn Database>) {
     let database: Arc<dyn Database> = Arc::new(Local::in_memory().unwrap());
@@ -82,7 +82,9 @@ async fn node_operations() {
     assert_eq!(update(2).await, Ok(()));
     assert_eq!(update(9).await, Err("query updated 0 rows instead of 1".into()));
     // A node's dependent rows are removed with it.
-    execute(&*database, "INSERT INTO operations(uuid, node_id, type) VALUES ('u', 2, 't')").await;
+    execute(&*database, "CREATE TABLE operations(node REFERENCES quire_nodes ON DELETE CASCADE)")
+        .await;
+    execute(&*database, "INSERT INTO operations VALUES (2)").await;
     let remove = |id| ask(&cluster, move |mut tx| async move { nodes::remove(&mut *tx, id).await });
     assert_eq!(remove(2).await, Ok(()));
     assert_eq!(remove(2).await, Err("query updated 0 rows instead of 1".into()));
@@ -96,10 +98,10 @@ async fn more_than_one_node_matches() {
     // Names are unique, so this replaces the table by one without that constraint.
     execute(
         &*database,
-        "PRAGMA foreign_keys = OFF; DROP TABLE operations; DROP TABLE tasks; DROP TABLE nodes; \
-         CREATE TABLE nodes(id INTEGER PRIMARY KEY, name, address, schema, api_extensions, \
+        "PRAGMA foreign_keys = OFF; DROP TABLE quire_nodes; \
+         CREATE TABLE quire_nodes(id INTEGER PRIMARY KEY, name, address, schema, api_extensions, \
          heartbeat, pending DEFAULT 0); \
-         INSERT INTO nodes(name, address, schema, api_extensions) VALUES ('n', 'a', 2, 1), ('n', 'b', 2, 1)",
+         INSERT INTO quire_nodes(name, address, schema, api_extensions) VALUES ('n', 'a', 2, 1), ('n', 'b', 2, 1)",
     )
     .await;
     let shared: Arc<dyn Database> = database;
@@ -140,21 +142,17 @@ async fn heartbeats_and_thresholds() {
     assert_eq!(beat("x", 1).await, Err("expected to update one row and not 0".into()));
     let all = ask(&cluster, |mut tx| async move { nodes::all(&mut *tx).await }).await.unwrap();
     assert_eq!(all[0].heartbeat, 1_700_000_000);
-    let shown = select(&*database, "SELECT heartbeat FROM nodes WHERE address = 'a'").await;
+    let shown = select(&*database, "SELECT heartbeat FROM quire_nodes WHERE address = 'a'").await;
     assert_eq!(shown, ["2023-11-14 22:13:20"]);
     assert!(all[1].heartbeat > 1_700_000_000, "when it was added");
     // A node is offline only when its heartbeat is strictly older than the threshold.
     let threshold = nodes::OFFLINE_THRESHOLD;
     assert!(!all[0].is_offline(1_700_000_030, threshold));
     assert!(all[0].is_offline(1_700_000_031, threshold));
-    let thresholds = || {
-        ask(&cluster, |mut tx| async move {
-            let nodes = nodes::offline_threshold(&mut *tx).await?;
-            Ok((nodes, nodes::services_offline_threshold(&mut *tx).await?))
-        })
-    };
+    let thresholds =
+        || ask(&cluster, |mut tx| async move { nodes::offline_threshold(&mut *tx).await });
     let seconds = Duration::from_secs;
-    assert_eq!(thresholds().await, Ok((seconds(30), seconds(120))));
+    assert_eq!(thresholds().await, Ok(seconds(30)));
     let set = |value: &'static str| {
         ask(&cluster, move |mut tx| async move {
             set_config(&mut *tx, "cluster.offline_threshold", value).await?;
@@ -162,12 +160,12 @@ async fn heartbeats_and_thresholds() {
         })
     };
     assert_eq!(set("7").await, Ok(Some("7".to_owned())));
-    assert_eq!(thresholds().await, Ok((seconds(7), seconds(120))));
+    assert_eq!(thresholds().await, Ok(seconds(7)));
     assert_eq!(set("soon").await, Ok(Some("soon".to_owned())));
     let error = thresholds().await.unwrap_err();
     assert_eq!(error, "cluster.offline_threshold is \"soon\", not a number of seconds");
     assert_eq!(set("").await, Ok(None), "an empty value removes the key");
-    assert!(select(&*database, "SELECT * FROM config").await.is_empty());
+    assert!(select(&*database, "SELECT * FROM quire_config").await.is_empty());
 }
 
 /// Tests the join gate directly. An accepted node gets a pending row.
@@ -186,7 +184,10 @@ async fn accepted() {
     let error = join(Level::pair(2, 0)).await;
     assert_eq!(error, Err("api version mismatch: cluster has 1, expects 0".into()));
     join(Level::pair(2, 1)).await.unwrap();
-    assert_eq!(select(&*database, "SELECT id, pending FROM nodes WHERE id = 7").await, ["7|1"]);
+    assert_eq!(
+        select(&*database, "SELECT id, pending FROM quire_nodes WHERE id = 7").await,
+        ["7|1"]
+    );
 }
 
 fn node(level: (u64, u64), heartbeat: i64) -> NodeRow {
@@ -242,11 +243,11 @@ async fn start() {
     let gate = "failed to ensure schema: failed to update node version info: \
                 updated 0 rows instead of 1";
     assert_eq!(error, gate);
-    execute(&*database, "UPDATE nodes SET pending = 1 WHERE address = 'b'").await;
+    execute(&*database, "UPDATE quire_nodes SET pending = 1 WHERE address = 'b'").await;
     let error = starting(&database, "b").await.1.unwrap_err();
     assert_eq!(error, "no node registered with address \"b\"");
     // The gate opens the database although other nodes are behind.
-    execute(&*database, "UPDATE nodes SET pending = 0, schema = 1 WHERE address = 'b'").await;
+    execute(&*database, "UPDATE quire_nodes SET pending = 0, schema = 1 WHERE address = 'b'").await;
     let (cluster, started) = starting(&database, "a").await;
     assert_eq!(started, Err("some nodes are behind this node's version".into()));
     assert_eq!(cluster.node_id(), Some(1));
@@ -254,7 +255,7 @@ async fn start() {
     let beat = |mut tx: Work| async move { nodes::heartbeat(&mut *tx, "a", 5).await };
     cluster.transaction(beat).await.unwrap();
     // The gate refuses the node.
-    execute(&*database, "UPDATE nodes SET schema = 9 WHERE address = 'b'").await;
+    execute(&*database, "UPDATE quire_nodes SET schema = 9 WHERE address = 'b'").await;
     let (cluster, started) = starting(&database, "a").await;
     let behind = "this node's version is behind, please upgrade";
     assert_eq!(started, Err(format!("failed to ensure schema: {behind}")));

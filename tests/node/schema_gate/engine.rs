@@ -9,7 +9,7 @@ use quire_schema::{
     StandardSchema, Update, fresh_schema,
 };
 
-use crate::support::{On, Scripted, boom, builder, dir, execute, module, select, tables};
+use super::support::{On, Scripted, boom, builder, dir, execute, module, select, tables};
 
 fn local() -> Local {
     Local::in_memory().unwrap()
@@ -20,7 +20,7 @@ fn schema(updates: u64) -> Schema {
 }
 
 async fn versions(database: &dyn Database) -> Vec<String> {
-    select(database, "SELECT version FROM schema ORDER BY id").await
+    select(database, "SELECT version FROM quire_schema ORDER BY id").await
 }
 
 async fn fails(schema: &Schema, database: &dyn Database) -> String {
@@ -93,7 +93,7 @@ async fn fresh_statement_error() {
 async fn a_hole_is_an_error() {
     let database = local();
     schema(3).ensure(&database).await.unwrap();
-    execute(&database, "DELETE FROM schema WHERE version = 2").await;
+    execute(&database, "DELETE FROM quire_schema WHERE version = 2").await;
     assert_eq!(fails(&schema(3), &database).await, "missing updates: 1 -> 3");
 }
 
@@ -101,7 +101,7 @@ async fn a_hole_is_an_error() {
 async fn zero_updates() {
     let database = local();
     assert_eq!(Schema::new().ensure(&database).await.unwrap(), 0);
-    assert!(tables(&database).await.contains(&"schema".to_owned()));
+    assert!(tables(&database).await.contains(&"quire_schema".to_owned()));
     assert!(versions(&database).await.is_empty());
 }
 
@@ -216,11 +216,28 @@ fn check(answer: Result<(), Error>) -> Check {
 #[tokio::test]
 async fn checks() {
     for (answer, expected, left) in [
-        (Ok(()), Ok(0), vec!["checked", "schema", "schema_modules", "schema_patches", "t_1"]),
+        (
+            Ok(()),
+            Ok(0),
+            vec![
+                "checked",
+                "quire_schema",
+                "quire_schema_digests",
+                "quire_schema_modules",
+                "quire_schema_patches",
+                "t_1",
+            ],
+        ),
         (
             Err(Error::GracefulAbort { behind: 1 }),
             Err("schema check gracefully aborted"),
-            vec!["checked", "schema", "schema_modules", "schema_patches"],
+            vec![
+                "checked",
+                "quire_schema",
+                "quire_schema_digests",
+                "quire_schema_modules",
+                "quire_schema_patches",
+            ],
         ),
         (Err(Error::other("boom")), Err("boom"), vec![]),
     ] {
@@ -248,7 +265,7 @@ CREATE TABLE log(x);
 CREATE INDEX a_y ON a(y, z);
 CREATE VIEW seen AS SELECT x, y FROM a;
 CREATE TRIGGER noted AFTER INSERT ON a BEGIN INSERT INTO log VALUES (new.x); END;
-INSERT INTO schema(version, updated_at) VALUES (1, strftime('%s'));
+INSERT INTO quire_schema(version, updated_at) VALUES (1, strftime('%s'));
 ";
     assert_eq!(dump, expected);
     let (mut flat, second) = (schema.clone(), local());
@@ -268,7 +285,7 @@ async fn what_cannot_be_dumped() {
     schema(1).ensure(&database).await.unwrap();
     assert_eq!(dump(&schema(2)).await, "update level is 1, expected 2");
     schema(3).ensure(&database).await.unwrap();
-    execute(&database, "DELETE FROM schema WHERE version = 2").await;
+    execute(&database, "DELETE FROM quire_schema WHERE version = 2").await;
     assert_eq!(dump(&schema(3)).await, "missing updates: 1 -> 3");
 }
 
@@ -286,7 +303,8 @@ async fn the_projects_own_schema_is_flattened() {
     assert_eq!(versions(&second).await, ["2"]);
     assert_eq!(schema.dump(&second).await.unwrap(), text);
     let tables = tables(&second).await.join(" ");
-    let expected = "config nodes operations schema schema_modules schema_patches services tasks";
+    let expected = "quire_config quire_nodes quire_schema quire_schema_digests \
+                    quire_schema_modules quire_schema_patches";
     assert_eq!(tables, expected);
 }
 
@@ -305,7 +323,7 @@ async fn patch_file() {
     assert_eq!(*seen.lock(), [Change::Patch, Change::Update(1)]);
     assert!(tables(&database).await.contains(&"patched".to_owned()));
     assert!(!disk.exists("patch.sql").unwrap());
-    assert_eq!(select(&database, "SELECT count(*) FROM schema_patches").await, ["1"]);
+    assert_eq!(select(&database, "SELECT count(*) FROM quire_schema_patches").await, ["1"]);
     // The same text does not run again. With another comment it does.
     write(&disk, "patch.sql", "CREATE TABLE t_2(old); DROP TABLE t_2; CREATE TABLE patched(x)");
     patched.ensure(&database).await.unwrap();
@@ -398,10 +416,10 @@ async fn the_engines_own_statements_fail() {
     for (on, expected) in [
         (On::Begin, "failed to begin: boom"),
         (On::Sql("sqlite_master"), "failed to check if schema table is there: boom"),
-        (On::Sql("CREATE TABLE schema("), "failed to create schema table: boom"),
-        (On::Sql("SELECT version FROM schema"), "boom"),
-        (On::Sql("INSERT INTO schema("), "failed to insert version 1: boom"),
-        (On::Sql("INSERT INTO schema_modules"), "boom"),
+        (On::Sql("CREATE TABLE quire_schema("), "failed to create schema table: boom"),
+        (On::Sql("SELECT version FROM quire_schema"), "boom"),
+        (On::Sql("INSERT INTO quire_schema("), "failed to insert version 1: boom"),
+        (On::Sql("INSERT INTO quire_schema_modules"), "boom"),
         (On::Commit, "boom"),
     ] {
         let database = Scripted::new();
@@ -411,20 +429,21 @@ async fn the_engines_own_statements_fail() {
     }
     // The error also contains a failed rollback.
     let database = Scripted::new();
-    database.refuse(On::Sql("SELECT version FROM schema"), "boom");
+    database.refuse(On::Sql("SELECT version FROM quire_schema"), "boom");
     database.fail(On::Rollback, 1, DatabaseErrorKind::Lost, "gone");
     let error = fails(&schema(1), &database).await;
     assert_eq!(error, "boom; and the rollback failed: gone");
     assert!(tables(&database).await.is_empty());
 }
 
-/// `schema` counts the updates of all modules, `schema_modules` those of each.
+/// `schema` counts the updates of all modules, `quire_schema_modules` those of each.
 #[tokio::test]
 async fn modules() {
     let of = |a, b| Schema::of([module("a", a), module("b", b)]).unwrap();
     let database = local();
     of(1, 2).ensure(&database).await.unwrap();
-    let parts = async || select(&database, "SELECT * FROM schema_modules ORDER BY module").await;
+    let parts =
+        async || select(&database, "SELECT * FROM quire_schema_modules ORDER BY module").await;
     assert_eq!(
         (versions(&database).await.len(), parts().await),
         (3, vec!["a|1".into(), "b|2".into()])
@@ -436,15 +455,15 @@ async fn modules() {
     // An old database without modules. All its updates count for the first module.
     let old = local();
     Schema::of([module("a", 2)]).unwrap().ensure(&old).await.unwrap();
-    execute(&old, "DELETE FROM schema_modules").await;
+    execute(&old, "DELETE FROM quire_schema_modules").await;
     of(3, 1).ensure(&old).await.unwrap();
-    assert_eq!(select(&old, "SELECT * FROM schema_modules").await, ["a|3", "b|1"]);
+    assert_eq!(select(&old, "SELECT * FROM quire_schema_modules").await, ["a|3", "b|1"]);
     assert_eq!(
         Schema::of([module("a", 1), module("a", 1)]).err().unwrap().to_string(),
         "there are two modules of updates named a"
     );
     // Another program has changed only one of the two tables.
-    execute(&old, "UPDATE schema_modules SET version = 0 WHERE module = 'b'").await;
+    execute(&old, "UPDATE quire_schema_modules SET version = 0 WHERE module = 'b'").await;
     let error = fails(&of(3, 1), &old).await;
     assert!(error.contains("do not agree"), "{error}");
 }
@@ -461,7 +480,7 @@ async fn modules_that_grow() {
             assert_eq!(of(end).ensure(&database).await, Ok(start.0 + start.1), "{start:?}");
             let all: Vec<String> = (1..=end.0 + end.1).map(|n| n.to_string()).collect();
             assert_eq!(versions(&database).await, all, "{start:?} to {end:?}");
-            let sql = "SELECT * FROM schema_modules WHERE version > 0 ORDER BY module";
+            let sql = "SELECT * FROM quire_schema_modules WHERE version > 0 ORDER BY module";
             let mut parts = vec![format!("a|{}", end.0)];
             parts.extend((end.1 > 0).then(|| format!("b|{}", end.1)));
             assert_eq!(select(&database, sql).await, parts, "{start:?} to {end:?}");
@@ -482,14 +501,16 @@ async fn the_drawn_tables_are_the_codes() {
     let shared: Arc<dyn Database> = database.clone();
     let cluster = builder().database(shared).build();
     cluster.ensure_schema("", dir()).await.unwrap();
-    let text = include_str!("../../docs/format.md");
-    let drawn = text.split("```sql\n").find(|block| block.starts_with("CREATE TABLE schema("));
+    let text = include_str!("../../../docs/format.md");
+    let drawn =
+        text.split("```sql\n").find(|block| block.starts_with("CREATE TABLE quire_schema("));
     let drawn = drawn.and_then(|block| block.split("```").next()).unwrap();
     let plain = |sql: &str| {
         let words = sql.split_whitespace().collect::<Vec<_>>().join(" ");
         words.replace("( ", "(").replace(" )", ")")
     };
-    let names = "'schema', 'schema_modules', 'schema_patches', 'node_levels'";
+    let names = "'quire_schema', 'quire_schema_digests', \
+                 'quire_schema_modules', 'quire_schema_patches', 'quire_node_levels'";
     let sql = format!("SELECT sql FROM sqlite_master WHERE name IN ({names}) ORDER BY rowid");
     let made: Vec<String> = select(&*database, &sql).await.iter().map(|sql| plain(sql)).collect();
     let drawn: Vec<String> = drawn.trim().trim_end_matches(';').split(';').map(plain).collect();

@@ -288,7 +288,7 @@ pub async fn tables(database: &dyn Database) -> Vec<String> {
 }
 
 pub async fn nodes(database: &dyn Database) -> Vec<String> {
-    select(database, "SELECT address, schema, api_extensions FROM nodes ORDER BY id").await
+    select(database, "SELECT address, schema, api_extensions FROM quire_nodes ORDER BY id").await
 }
 
 pub async fn add_node(database: &dyn Database, address: &str, level: (u64, u64)) {
@@ -296,13 +296,13 @@ pub async fn add_node(database: &dyn Database, address: &str, level: (u64, u64))
     let n = NEXT.fetch_add(1, Ordering::Relaxed);
     let (schema, api) = level;
     let sql = format!(
-        "INSERT INTO nodes(name, address, schema, api_extensions) \
+        "INSERT INTO quire_nodes(name, address, schema, api_extensions) \
          VALUES ('node {n}', '{address}', {schema}, {api})"
     );
     execute(database, &sql).await;
 }
 
-/// Applies the project's own schema, without a row in `nodes`.
+/// Applies the project's own schema, without a row in `quire_nodes`.
 pub async fn migrate(database: &dyn Database) {
     let schema = quire_schema::StandardSchema.schema().unwrap();
     schema.ensure(database).await.unwrap();

@@ -69,11 +69,12 @@
 //! | **additions** | |
 //! | the wait is lossless and cancellable | `wait::a_notification_before_the_wait_is_not_lost`, `wait::the_wait_can_be_cancelled` |
 //! | two nodes migrate together | `real::two_nodes_migrate_together` |
-//! | leader change during Ensure | `real::the_leader_changes_during_the_migration`, `cluster-tests/tests/schema.rs` |
+//! | leader change during Ensure | `real::the_leader_changes_during_the_migration`, `upgrade::killed` in `cluster-tests` |
 //! | patch file crash points | `crash` |
 //! | a pending row is ignored; ahead and behind in every order | `real::the_order_of_rows_decides_nothing` |
 //! | the backup has the state before the migration | `check::backup`, `real::backup_of_a_replicated_database` |
 
+mod adoption;
 mod check;
 mod crash;
 mod engine;
@@ -82,6 +83,4 @@ mod nodes;
 mod real;
 mod support;
 mod tables;
-#[path = "../common/trio.rs"]
-mod trio;
 mod wait;

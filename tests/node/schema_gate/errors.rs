@@ -29,7 +29,7 @@ async fn which_errors_are_transient() {
     assert!(transient(sqlite(516, "the transaction was idle for too long")));
     for permanent in [
         sqlite(1, "text that says database is locked"),
-        sqlite(19, "UNIQUE constraint failed: nodes.name"),
+        sqlite(19, "UNIQUE constraint failed: quire_nodes.name"),
         DriverError::Closed,
         DriverError::Invalid("bad".to_owned()),
     ] {

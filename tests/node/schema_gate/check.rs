@@ -12,7 +12,7 @@ use quire_schema::{
     SchemaProvider, StandardSchema, Status, Update, count,
 };
 
-use crate::support::{
+use super::support::{
     Awake, Fixed, On, Scripted, add_node, builder, dir, execute, migrate, module, nodes, tables,
 };
 
@@ -28,7 +28,7 @@ async fn ensure(database: &Arc<Scripted>) -> Result<Status, String> {
     ensured.map_err(|error| error.to_string())
 }
 
-/// Returns a database at schema 2 with one row in `nodes`.
+/// Returns a database at schema 2 with one row in `quire_nodes`.
 async fn with_row(address: &str, level: (u64, u64)) -> Arc<Scripted> {
     let database = Arc::new(Scripted::new());
     migrate(&*database).await;
@@ -89,13 +89,13 @@ async fn the_order_of_calls() {
     let calls: Vec<String> = database.calls();
     let marks = [
         "BEGIN",
-        "CREATE TABLE schema(",
-        "SELECT version FROM schema",
-        "CREATE TABLE config",
-        "INSERT INTO schema(",
+        "CREATE TABLE quire_schema(",
+        "SELECT version FROM quire_schema",
+        "CREATE TABLE quire_config",
+        "INSERT INTO quire_schema(",
         "COMMIT",
         "BEGIN",
-        "INSERT INTO nodes",
+        "INSERT INTO quire_nodes",
         "COMMIT",
     ];
     let mut rest = calls.iter();
@@ -126,7 +126,7 @@ async fn only_transient_errors_are_retried() {
     assert_eq!((RETRIES_MAX, RETRY_DELAY), (10, Duration::from_millis(250)));
     // A short transient error does not reach the caller.
     let database = Arc::new(Scripted::new());
-    database.fail(On::Sql("CREATE TABLE nodes"), 3, Lost, "the leader went away");
+    database.fail(On::Sql("CREATE TABLE quire_nodes"), 3, Lost, "the leader went away");
     database.fail(On::Commit, 2, Busy, "database is locked");
     assert_eq!(ensure(&database).await, Ok(Status::Ready));
     assert_eq!(nodes(&*database).await, ["0.0.0.0|2|1"]);
@@ -144,7 +144,7 @@ async fn an_unknown_outcome_is_resolved() {
             database.fail(on, 1, DatabaseErrorKind::OutcomeUnknown, "no answer");
             assert_eq!(ensure(&database).await, Ok(Status::Ready), "{on:?} {after}");
             assert_eq!(nodes(&*database).await, ["0.0.0.0|2|1"], "{on:?} {after}");
-            let made = database.count("CREATE TABLE config");
+            let made = database.count("CREATE TABLE quire_config");
             assert_eq!(made, if on == On::Commit && after == 0 { 2 } else { 1 }, "{on:?} {after}");
         }
     }
@@ -152,9 +152,10 @@ async fn an_unknown_outcome_is_resolved() {
 
 #[tokio::test]
 async fn the_initial_row_fails() {
-    for (on, expected) in
-        [(On::Sql("INSERT INTO nodes"), "boom"), (On::Sql("INSERT INTO node_levels"), "boom")]
-    {
+    for (on, expected) in [
+        (On::Sql("INSERT INTO quire_nodes"), "boom"),
+        (On::Sql("INSERT INTO quire_node_levels"), "boom"),
+    ] {
         let database = Arc::new(Scripted::new());
         database.refuse(on, "boom");
         assert_eq!(ensure(&database).await, Err(expected.to_owned()));
@@ -164,7 +165,7 @@ async fn the_initial_row_fails() {
         assert_eq!(nodes(&*database).await, ["0.0.0.0|2|1"]);
     }
     let database = Arc::new(Scripted::new());
-    database.refuse(On::Sql("INSERT INTO nodes"), "boom");
+    database.refuse(On::Sql("INSERT INTO quire_nodes"), "boom");
     database.refuse(On::Rollback, "worse");
     let merged = "boom; and the rollback failed: worse".to_owned();
     assert_eq!(ensure(&database).await, Err(merged));
@@ -186,9 +187,9 @@ async fn the_check_fails() {
         ("failed to update node version info: ", "failed to fetch current nodes versions: ");
     let failing: [(On, String); 4] = [
         (On::Sql(unclustered), format!("{count}boom")),
-        (On::Sql("WHERE nodes.address = ?"), format!("{update}boom")),
-        (On::Sql("UPDATE nodes SET schema"), format!("{update}boom")),
-        (On::Sql("WHERE nodes.pending = 0"), format!("{versions}boom")),
+        (On::Sql("WHERE quire_nodes.address = ?"), format!("{update}boom")),
+        (On::Sql("UPDATE quire_nodes SET schema"), format!("{update}boom")),
+        (On::Sql("WHERE quire_nodes.pending = 0"), format!("{versions}boom")),
     ];
     for (on, expected) in failing {
         let database = with_row("1", (1, 0)).await;
@@ -205,12 +206,12 @@ async fn the_check_fails() {
         (unclustered, vec![int(0), int(0)], format!("{count}more than one row returned")),
         (unclustered, vec![int(2)], "found more than one unclustered nodes".to_owned()),
         (
-            "UPDATE nodes SET schema",
+            "UPDATE quire_nodes SET schema",
             vec![int(0), int(0)],
             format!("{update}updated 2 rows instead of 1"),
         ),
-        ("UPDATE nodes SET schema", vec![], format!("{update}updated 0 rows instead of 1")),
-        ("WHERE nodes.address = ?", vec![], format!("{update}updated 0 rows instead of 1")),
+        ("UPDATE quire_nodes SET schema", vec![], format!("{update}updated 0 rows instead of 1")),
+        ("WHERE quire_nodes.address = ?", vec![], format!("{update}updated 0 rows instead of 1")),
     ];
     for (sql, rows, expected) in telling {
         let database = with_row("1", (1, 0)).await;
@@ -220,7 +221,7 @@ async fn the_check_fails() {
     }
     // A row without a valid level.
     let database = with_row("1", (2, 1)).await;
-    database.answer("WHERE nodes.pending = 0", vec![text()]);
+    database.answer("WHERE quire_nodes.pending = 0", vec![text()]);
     assert!(ensure(&database).await.unwrap_err().starts_with(versions));
     // No row has this node's address.
     let database = with_row("2", (2, 1)).await;
@@ -233,7 +234,10 @@ async fn check_with_current_equal_zero() {
     ensure(&database).await.unwrap();
     let before_commit: Vec<String> =
         database.calls().into_iter().take_while(|call| call != "COMMIT").collect();
-    let asks = |call: &&String| call.contains("FROM nodes") || call.contains("UPDATE nodes");
+    let asks = |call: &&String| {
+        call.starts_with("SELECT") && call.contains("FROM quire_nodes")
+            || call.contains("UPDATE quire_nodes")
+    };
     assert_eq!(before_commit.iter().find(asks), None, "the table nodes was used");
 }
 
@@ -325,6 +329,7 @@ async fn nothing_is_copied_where_it_is_fresh_or_clustered() {
     ensure(&fresh).await.unwrap();
     assert_eq!(fresh.count("COPY"), 0);
     let clustered = with_row("1", (2, 1)).await;
+    add_node(&*clustered, "2", (3, 1)).await;
     let database: Arc<dyn Database> = clustered.clone();
     let more = builder().module(module("app", 1)).database(database).build();
     assert_eq!(more.ensure_schema("1", dir()).await, Ok(Status::Ready));
@@ -382,8 +387,9 @@ async fn transactions() {
     use DatabaseErrorKind::{Busy, OutcomeUnknown};
     let database = with_row("1", (2, 1)).await;
     let (cluster, sleeper) = over(&database);
-    let insert = "INSERT INTO config(key, value) VALUES ('k', 'v')";
-    let keys = async || crate::support::select(&*database, "SELECT key FROM config").await.len();
+    let insert = "INSERT INTO quire_config(key, value) VALUES ('k', 'v')";
+    let keys =
+        async || super::support::select(&*database, "SELECT key FROM quire_config").await.len();
     let put = async || {
         let work =
             |mut tx: quire_schema::Work| async move { Ok(tx.execute(insert, vec![]).await?) };
@@ -400,7 +406,7 @@ async fn transactions() {
     database.fail(On::Commit, 1, Busy, "database is locked");
     assert_eq!(put().await, Ok(1));
     assert_eq!((keys().await, sleeper.pauses().len()), (1, 1));
-    execute(&*database, "DELETE FROM config").await;
+    execute(&*database, "DELETE FROM quire_config").await;
     // The closure does not run again, because a repetition may be wrong.
     database.fail(On::Committed, 1, OutcomeUnknown, "no answer");
     assert_eq!(put().await, Err("no answer".to_owned()));
@@ -440,9 +446,12 @@ async fn the_exclusive_lock() {
         tokio::task::yield_now().await;
     }
     assert!(!waits.is_finished());
-    let rows = exclusive
-        .exit(|mut tx| async move { count(&mut *tx, "SELECT count(*) FROM nodes", vec![]).await })
-        .await;
+    let rows =
+        exclusive
+            .exit(|mut tx| async move {
+                count(&mut *tx, "SELECT count(*) FROM quire_nodes", vec![]).await
+            })
+            .await;
     assert_eq!(rows, Ok(1));
     waits.await.unwrap().unwrap();
 }
@@ -476,7 +485,7 @@ async fn the_exclusive_lock_times_out() {
     cluster.transaction(|_| async { Ok(()) }).await.unwrap();
 }
 
-/// The gate refuses a schema without the table `nodes`.
+/// The gate refuses a schema without the table `quire_nodes`.
 #[tokio::test]
 async fn a_schema_without_nodes() {
     let database = Arc::new(Scripted::new());
@@ -485,5 +494,5 @@ async fn a_schema_without_nodes() {
     let shared: Arc<dyn Database> = database.clone();
     let cluster = builder().schema_provider(Arc::new(Fixed(schema))).database(shared).build();
     let error = cluster.ensure_schema("1", dir()).await.unwrap_err().to_string();
-    assert_eq!(error, "failed to fetch unclustered nodes count: no such table: nodes");
+    assert_eq!(error, "failed to fetch unclustered nodes count: no such table: quire_nodes");
 }

@@ -1,6 +1,7 @@
 //! Rolling upgrades of three real nodes to the next schema, one after the other.
 
 mod fleet;
+mod killed;
 mod tools;
 mod waiting;
 
@@ -64,9 +65,40 @@ async fn three_nodes_are_upgraded_one_at_a_time_while_a_client_writes() -> Resul
     fleet.check_migrated(&[2, 3]).await
 }
 
+/// Follows "Give an existing database a gate" in docs/upgrades.md. Past bug: the gate had tables with
+/// these names, and could not begin with an existing database.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_existing_application_gets_a_gate_and_is_upgraded() -> Result<()> {
+    let tables = ["tasks", "nodes", "config", "operations"];
+    let first = tables.map(|name| format!("CREATE TABLE {name}(x);")).concat();
+    let builds = Builds::new()?;
+    let updates = [("0001_first.sql", first.as_str()), ("0002_words.sql", WORDS)];
+    let (old, new) = (builds.make("v1", &[], &updates[..1])?, builds.make("v2", &[], &updates)?);
+    let mut fleet =
+        Fleet { cluster: Cluster::start(3).await?, builds, old: old.clone(), new: new.clone() };
+    let rows = tables.map(|name| format!("INSERT INTO {name} VALUES ('{name}');")).concat();
+    let db = fleet.database()?;
+    db.execute_batch(&(first + &rows)).await?;
+    let mut writer = Writer::start(db.clone()).await?;
+    for id in [3, 2, 1] {
+        fleet.cluster.flag(id, &["--schema-baseline", "1"]);
+        fleet.upgrade(id, &old)?;
+        fleet.wait_open(&[id]).await?;
+        writer.wait_progress().await?;
+    }
+    fleet.wait_all_online((3, 0)).await?;
+    fleet.upgrade_all(&new).await?;
+    writer.finish(&db).await?;
+    assert_eq!(fleet.words().await?, ["first"]);
+    for name in tables {
+        assert_eq!(db.query_as::<String>(&format!("SELECT * FROM {name}"), ()).await?, [name]);
+    }
+    fleet.check_migrated(&[1, 2, 3, 4]).await
+}
+
 // Drill (a): an old build.
 
-/// A node that starts with the old build after an upgrade of another one ends with the reason.
+/// An old build may restart while other nodes wait for it, but not after the migration.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_build_gives_up() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -75,9 +107,7 @@ async fn an_old_build_gives_up() -> Result<()> {
     fleet.wait_gate(3, &waits_for(2)).await?;
     fleet.cluster.stop(2)?;
     fleet.cluster.restart(2)?;
-    let why = fleet.gives_up(2).await?;
-    assert_eq!(why, "quire: this node's version is behind, please upgrade");
-    // The node's row is unchanged.
+    fleet.wait_open(&[2]).await?;
     let still = [
         seen(1, "Needs upgrade", (2, 1)),
         seen(2, "Needs upgrade", (2, 1)),
@@ -100,8 +130,8 @@ async fn an_old_build_gives_up() -> Result<()> {
     Ok(())
 }
 
-/// With `--when-behind wait`, the node keeps running without clients. It continues when the new
-/// build is taken back, or after a start with the new one.
+/// With `--when-behind wait`, the node keeps running without clients. It continues after a start
+/// with the new build.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_build_waits_where_it_is_told_to() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -109,6 +139,8 @@ async fn an_old_build_waits_where_it_is_told_to() -> Result<()> {
     fleet.cluster.flag(2, &["--when-behind", "wait"]);
     fleet.upgrade(3, &new)?;
     fleet.wait_gate(3, &waits_for(2)).await?;
+    fleet.upgrade(2, &new)?;
+    fleet.wait_gate(2, &waits_for(1)).await?;
     fleet.upgrade(2, &old)?;
     fleet.wait_gate(2, BEHIND).await?;
     let refused = fleet.local(2)?.query("SELECT 1", vec![]).await.unwrap_err();
@@ -117,14 +149,6 @@ async fn an_old_build_waits_where_it_is_told_to() -> Result<()> {
     // Node 1 serves all the time.
     fleet.database()?.execute("CREATE TABLE t(a)", vec![]).await?;
 
-    fleet.upgrade(3, &old)?;
-    fleet.wait_open(&[1, 2, 3]).await?;
-    fleet.wait_all_online((2, 1)).await?;
-
-    fleet.upgrade(3, &new)?;
-    fleet.wait_gate(3, &waits_for(2)).await?;
-    fleet.upgrade(2, &old)?;
-    fleet.wait_gate(2, BEHIND).await?;
     fleet.upgrade(2, &new)?;
     fleet.wait_gate(2, &waits_for(1)).await?;
     fleet.upgrade(1, &new)?;
@@ -226,24 +250,16 @@ async fn an_upgrade_that_cannot_be_finished_is_taken_back() -> Result<()> {
         "quire: failed to apply update 2: 0001_wrong.sql: statement 1 (line 1, `INSERT INTO absent \
          VALUES (1);`): no such table: absent"
     );
-    // With the old build, node 1 is behind, so no node would serve.
     fleet.install(1, &old);
     fleet.cluster.restart(1)?;
-    assert_eq!(fleet.gives_up(1).await?, "quire: this node's version is behind, please upgrade");
-    let patch = fleet.cluster.dir(1).join("patch.global.sql");
-    std::fs::write(&patch, "UPDATE nodes SET schema = 2, api_extensions = 1;\n")?;
-    fleet.cluster.restart(1)?;
     fleet.wait_open(&[1]).await?;
-    ensure!(!patch.exists(), "the patch file is still there");
-
     for id in [2, 3] {
         fleet.cluster.stop(id)?;
-        let row = "UPDATE nodes SET schema = 2, api_extensions = 1 WHERE id = ?";
+        let row = "UPDATE quire_nodes SET schema = 2, api_extensions = 1 WHERE id = ?";
         fleet.database()?.execute(row, vec![Value::from(i64::try_from(id)?)]).await?;
         fleet.install(id, &old);
-        fleet.cluster.flag(id, &["--when-behind", "wait"]);
         fleet.cluster.restart(id)?;
-        fleet.wait_gate(id, if id == 2 { BEHIND } else { OPEN }).await?;
+        fleet.wait_gate(id, OPEN).await?;
     }
     fleet.wait_open(&[1, 2, 3]).await?;
     fleet.wait_all_online((2, 1)).await?;

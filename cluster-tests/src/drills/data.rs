@@ -1,0 +1,96 @@
+//! Drills in which a data directory is not what its node left.
+
+use std::fs;
+
+use anyhow::Result;
+
+use super::drill::Drill;
+use crate::{Cluster, Options, copy_dir};
+
+const SILENT: &str = "neither votes nor acknowledges";
+const CATCHES_UP: &str = "this node's vote was removed until it has caught up";
+
+/// Past bug: the founder founded a second cluster at the address of the first.
+pub async fn founder_emptied() -> Result<()> {
+    let mut drill = Drill::start_with(Options { listed: true, ..Options::new(3) }).await?;
+    drill.cluster.kill(1)?;
+    fs::remove_dir_all(drill.cluster.dir(1))?;
+    drill.cluster.restart(1)?;
+    drill.logs(1, "this node has joined the cluster").await?;
+    drill.cluster.wait_for_roles("VVV").await?;
+    drill.finish().await
+}
+
+pub async fn copied() -> Result<()> {
+    let mut drill = Drill::start().await?;
+    let copy = drill.cluster.prepare()?;
+    copy_running(&mut drill.cluster, 3, copy)?;
+    drill.start_writers();
+    drill.cluster.restart_as(copy, 3)?;
+    drill.exits(copy, 2, "and this is a copy of its data directory").await?;
+    drill.finish().await
+}
+
+/// Copies the directory of a running node at one moment, as a snapshot of its volume does.
+fn copy_running(cluster: &mut Cluster, from: usize, to: usize) -> Result<()> {
+    cluster.pause(from)?;
+    copy_dir(cluster.dir(from), cluster.dir(to))?;
+    cluster.resume(from)
+}
+
+pub async fn restored() -> Result<()> {
+    let mut drill = Drill::start().await?;
+    let ((_, id), yesterday) = (drill.leader_and_follower().await?, drill.cluster.prepare()?);
+    copy_running(&mut drill.cluster, id, yesterday)?;
+    // Without the third node, each acknowledged write is on this one.
+    let third = 6 - id - drill.cluster.wait_for_leader().await?;
+    drill.cluster.kill(third)?;
+    drill.wait_for_writes().await?;
+    drill.cluster.kill(id)?;
+    fs::remove_dir_all(drill.cluster.dir(id))?;
+    fs::rename(drill.cluster.dir(yesterday), drill.cluster.dir(id))?;
+    drill.cluster.restart(id)?;
+    drill.logs(id, "this node's data directory holds less than other members remember").await?;
+    drill.cluster.restart(third)?;
+    drill.logs(id, CATCHES_UP).await?;
+    drill.cluster.wait_for_roles("VVV").await?;
+    drill.finish().await
+}
+
+pub async fn swapped() -> Result<()> {
+    let mut drill = Drill::start().await?;
+    let [two, three] = [2, 3].map(|id| drill.cluster.dir(id).to_owned());
+    let aside = two.with_extension("aside");
+    drill.cluster.kill(2)?;
+    drill.cluster.kill(3)?;
+    for (from, to) in [(&two, &aside), (&three, &two), (&aside, &three)] {
+        fs::rename(from, to)?;
+    }
+    for (place, owner) in [(2, 3), (3, 2)] {
+        drill.cluster.restart(place)?;
+        let why = format!("the data directory belongs to node {owner}, not {place}");
+        drill.exits(place, 2, &why).await?;
+    }
+    // With the ids of their directories, the nodes are members that have traded addresses.
+    for (place, owner) in [(2, 3), (3, 2)] {
+        drill.cluster.restart_as(place, owner)?;
+        drill.logs(place, "this node has a new address").await?;
+    }
+    drill.finish().await
+}
+
+pub async fn incomplete() -> Result<()> {
+    let mut drill = Drill::start().await?;
+    drill.cluster.checkpoint("shop").await?;
+    for (id, missing, sentence) in
+        [(3, "log", SILENT), (2, "databases", "the damaged copy is repaired")]
+    {
+        drill.cluster.kill(id)?;
+        fs::remove_dir_all(drill.cluster.dir(id).join(missing))?;
+        drill.cluster.restart(id)?;
+        drill.logs(id, sentence).await?;
+        drill.prints(id, "health", 0, "ok").await?;
+        drill.cluster.wait_for_roles("VVV").await?;
+    }
+    drill.finish().await
+}

@@ -1,0 +1,194 @@
+//! Drills in which a disk, a clock or a neighbour fails a node.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use tempfile::TempDir;
+
+use super::drill::Drill;
+use crate::raw::{Raw, open};
+use crate::{Options, wait_for};
+
+/// Faults of disks and clocks, from `machine.c`.
+struct Faults(TempDir);
+
+impl Faults {
+    async fn start() -> Result<(Drill, Faults)> {
+        let dir = tempfile::tempdir()?;
+        let (source, library) = (dir.path().join("machine.c"), dir.path().join("machine.so"));
+        fs::write(&source, include_str!("machine.c"))?;
+        let built = Command::new("cc")
+            .args(["-shared", "-fPIC", "-o"])
+            .args([&library, &source])
+            .output()?;
+        ensure!(built.status.success(), "{built:?}");
+        let variables = [("LD_PRELOAD", library.as_path()), ("QUIRE_TEST_FAULTS", dir.path())];
+        let environment =
+            variables.map(|(name, path)| (name.to_owned(), path.display().to_string())).into();
+        Ok((Drill::start_with(Options { environment, ..Options::new(3) }).await?, Faults(dir)))
+    }
+
+    /// Begins a fault of node `id`. It ends with the process, or when the returned file is removed.
+    fn begin(&self, drill: &Drill, id: usize, fault: &str) -> Result<PathBuf> {
+        let pid = drill.cluster.pid(id).context("the node does not run")?;
+        let file = self.0.path().join(format!("{pid}.{fault}"));
+        fs::write(&file, "")?;
+        Ok(file)
+    }
+}
+
+/// Restarts node `id` with a disk of this size.
+fn resize_disk(drill: &mut Drill, id: usize, size: &str) -> Result<()> {
+    drill.cluster.kill(id)?;
+    drill.cluster.flag(id, &["--set", &format!("limits.disk_budget={size}")]);
+    drill.cluster.restart(id)
+}
+
+const SMALL_DISK: &str = "160 MiB";
+const MEGABYTE: &str = "CREATE TABLE IF NOT EXISTS b(x); INSERT INTO b VALUES(randomblob(1000000))";
+
+fn short_log() -> Options {
+    Options::new(3).set("limits.log_keep_bytes", "32 MiB")
+}
+
+pub async fn one_disk_full() -> Result<()> {
+    let mut drill = Drill::start_with(short_log()).await?;
+    let (leader, full) = drill.leader_and_follower().await?;
+    resize_disk(&mut drill, full, SMALL_DISK)?;
+    let mut raw = drill.cluster.raw("shop").await?;
+    for _ in 0..200 {
+        raw.run(MEGABYTE).await?;
+    }
+    drill
+        .logs(leader, "disks are full up to their reserve: these nodes get no new entries")
+        .await?;
+    for _ in 0..3 {
+        resize_disk(&mut drill, full, SMALL_DISK)?;
+        drill.prints(full, "health", 1, "its disk is full").await?;
+        drill
+            .prints(leader, "cluster list", 0, &format!("Member {full}: its disk is full"))
+            .await?;
+        drill.wait_for_writes().await?;
+    }
+    resize_disk(&mut drill, full, "4 GiB")?;
+    drill.finish().await
+}
+
+pub async fn all_disks_full() -> Result<()> {
+    let mut drill = Drill::start_with(short_log().set("limits.disk_budget", SMALL_DISK)).await?;
+    let shop = drill.cluster.client()?.database("shop");
+    // A checkpoint frees some space, so the first refusals pass.
+    let mut refusals = 0;
+    wait_for("the disks to stay full", async || {
+        let error = shop.execute(MEGABYTE, ()).await.err();
+        let is_full = error.is_some_and(|error| error.to_string().contains("space on the nodes"));
+        refusals = if is_full { refusals + 1 } else { 0 };
+        Ok((refusals == 100).then_some(()))
+    })
+    .await?;
+    let leader = drill.cluster.wait_for_leader().await?;
+    drill.logs(leader, "writes are refused until there is free space").await?;
+    for size in [SMALL_DISK, SMALL_DISK, SMALL_DISK, "4 GiB"] {
+        (1..=3).try_for_each(|id| resize_disk(&mut drill, id, size))?;
+        drill.cluster.wait_for_leader().await?;
+        shop.query("SELECT count(*) FROM b", ()).await?;
+    }
+    drill.finish().await
+}
+
+pub async fn disk_read_only() -> Result<()> {
+    let (mut drill, faults) = Faults::start().await?;
+    let (leader, follower) = drill.leader_and_follower().await?;
+    for id in [follower, leader] {
+        faults.begin(&drill, id, "read-only")?;
+        drill.exits(id, 1, "Read-only file system").await?;
+        drill.wait_for_writes().await?;
+        drill.cluster.restart(id)?;
+        drill.prints(id, "health", 0, "ok").await?;
+    }
+    drill.finish().await
+}
+
+/// Past bug: the leader lost its lease, and told clients "not leader" and "outcome unknown".
+pub async fn disks_stalled() -> Result<()> {
+    let (mut drill, faults) = Faults::start().await?;
+    let leader = drill.cluster.wait_for_leader().await?;
+    let term = drill.term(leader).await?;
+    drill.cluster.raw("shop").await?.run("CREATE TABLE u(x)").await?;
+    // Bare connections retry nothing.
+    let client = async |sql| -> Result<()> {
+        let mut raw = Raw::open(drill.cluster.address(leader), "shop").await?;
+        loop {
+            raw.run(sql).await?;
+            raw.integer("SELECT max(rowid) FROM u").await?;
+        }
+    };
+    let statements =
+        ["INSERT INTO u VALUES(1)", "BEGIN IMMEDIATE; INSERT INTO u VALUES(2); COMMIT"];
+    let clients = futures::future::try_join_all(statements.repeat(4).into_iter().map(&client));
+    let stalls = async {
+        for _ in 0..5 {
+            let followers = (1..=3).filter(|id| *id != leader);
+            let stalls = followers.map(|id| faults.begin(&drill, id, "stalled"));
+            let stalls = stalls.collect::<Result<Vec<_>>>()?;
+            tokio::time::sleep(Duration::from_millis(650)).await;
+            stalls.iter().try_for_each(fs::remove_file)?;
+            drill.wait_for_writes().await?;
+        }
+        anyhow::Ok(())
+    };
+    tokio::select! {
+        done = stalls => done?,
+        failed = clients => drop(failed.context("a client got an error")?),
+    }
+    ensure!(drill.term(leader).await? == term, "there was an election");
+    drill.finish().await
+}
+
+/// Past bug: a request was executed again after the leader's clock had jumped.
+pub async fn clock_wrong() -> Result<()> {
+    let (mut drill, faults) = Faults::start().await?;
+    let (leader, follower) = drill.leader_and_follower().await?;
+    let client = drill.cluster.client()?;
+    let (shop, id) = (client.database("shop"), client.request_id());
+    // A second execution would fail.
+    let sql = "CREATE TABLE once(x)";
+    shop.execute_once(&id, sql, ()).await?;
+    faults.begin(&drill, leader, "day-ahead")?;
+    faults.begin(&drill, follower, "day-behind")?;
+    for next in [follower, leader] {
+        shop.execute_once(&client.request_id(), "INSERT INTO once VALUES(1)", ()).await?;
+        shop.execute_once(&id, sql, ()).await?;
+        drill.command(&format!("cluster transfer {next}"))?;
+        drill.wait_for_writes().await?;
+    }
+    let log = drill.cluster.log(leader);
+    let date = |line: Option<&str>| line.and_then(|line| line.get(..10)).map(str::to_owned);
+    ensure!(date(log.lines().next()) < date(log.lines().last()), "the clock did not jump: {log}");
+    drill.finish().await
+}
+
+pub async fn connections_leaked() -> Result<()> {
+    let mut drill = Drill::start_with(Options::new(3).set("limits.connections", "200")).await?;
+    let leader = drill.cluster.wait_for_leader().await?;
+    let mut leaked = Vec::new();
+    let why = loop {
+        let mut raw =
+            Raw::connect_from([127, 0, 0, 2].into(), drill.cluster.address(leader)).await?;
+        if let Some((_, why)) = raw.ask(&open("shop")).await?.failure() {
+            break why;
+        }
+        leaked.push(raw);
+    };
+    ensure!(
+        why.contains("150 connections from 127.0.0.2 (limits.connections_per_address)"),
+        "{why}"
+    );
+    drill.logs(leader, &why).await?;
+    drill.prints(leader, "sessions", 0, "127.0.0.2").await?;
+    drill.start_writers();
+    drill.finish().await
+}

@@ -1,0 +1,119 @@
+//! Drills with gigabytes. Each prints its figures.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use quire_client::{Client, ReadLevel};
+
+use super::Size;
+use super::drill::Drill;
+use crate::Options;
+use crate::raw::Raw;
+
+const CATCH_UP_MAX: Duration = Duration::from_secs(120);
+
+/// Creates the database `big`, with 1,000 rows for each 2 MB.
+async fn fill(drill: &Drill, megabytes: u64) -> Result<Raw> {
+    let mut raw = drill.cluster.raw("big").await?;
+    raw.run("CREATE TABLE b(id INTEGER PRIMARY KEY, x)").await?;
+    for part in 0..megabytes / 2 {
+        write_part(&mut raw, part).await?;
+    }
+    Ok(raw)
+}
+
+/// Writes or overwrites the `part`-th 2 MB, in one transaction.
+async fn write_part(raw: &mut Raw, part: u64) -> Result<()> {
+    let rows =
+        format!("SELECT {part} * 1000 + value, randomblob(2000) FROM generate_series(0, 999)");
+    raw.run(&format!("REPLACE INTO b {rows}")).await.map(drop)
+}
+
+/// Waits until `member` has all that the leader had a second before.
+async fn wait_level(cluster: &Client, member: &str) -> Result<Duration> {
+    const LAST: &str = "SELECT max(id) FROM b";
+    let copy = cluster.at(member)?.database("big").read_level(ReadLevel::Local);
+    let begun = Instant::now();
+    loop {
+        let wanted: Vec<i64> = cluster.database("big").query_as(LAST, ()).await?;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let there = copy.query_as::<i64>(LAST, ()).await;
+        ensure!(begun.elapsed() < CATCH_UP_MAX, "{member} has row {there:?} of {wanted:?}");
+        if there.is_ok_and(|there| there >= wanted) {
+            return Ok(begun.elapsed());
+        }
+    }
+}
+
+/// A member that was away for too long catches up, and then a new one, while 2 MB transactions are
+/// written without pause. Past bug: each checkpoint of the leader ended the transfer.
+pub async fn far_behind(size: Size) -> Result<()> {
+    let log = format!("{} MiB", size.pick(32, 128));
+    let mut drill = Drill::start_with(Options::new(3).set("limits.log_keep_bytes", &log)).await?;
+    let (leader, away) = drill.leader_and_follower().await?;
+    drill.cluster.kill(away)?;
+    let megabytes = size.pick(200, 3000);
+    let (mut raw, mut part) = (fill(&drill, megabytes).await?, megabytes / 2);
+    drill.prints(leader, "cluster list", 0, "does not answer").await?;
+    let client = drill.cluster.client()?;
+    for id in [away, drill.cluster.prepare()?] {
+        drill.cluster.restart(id)?;
+        let (client, address) = (client.clone(), drill.cluster.address(id).to_owned());
+        let level = tokio::spawn(async move { wait_level(&client, &address).await });
+        let (first, mut said) = (part, String::new());
+        while !level.is_finished() {
+            write_part(&mut raw, part).await?;
+            part += 1;
+            if !said.contains("it receives a snapshot") {
+                said = String::from_utf8(drill.cluster.quire_at(id, &["health"])?.stderr)?;
+            }
+        }
+        let (before, meanwhile) = (first * 2, (part - first) * 2);
+        println!("{before} MB, {meanwhile} MB more meanwhile: level after {:.0?}", level.await??);
+        ensure!(said.contains("its copy is behind: it receives a snapshot"), "health: {said}");
+        drill.logs(id, "the snapshot is installed").await?;
+    }
+    drill.finish().await
+}
+
+/// Past bug: a reader was ended after 64 MiB of its pages had been overwritten.
+pub async fn long_reader(size: Size) -> Result<()> {
+    const SEEN: &str = "SELECT sum(unicode(hex(substr(x, 1, 1))) * id) FROM b";
+    let mut drill = Drill::start().await?;
+    let (mut writer, mut reader) = (fill(&drill, 100).await?, drill.cluster.raw("big").await?);
+    reader.run("BEGIN").await?;
+    let seen = reader.integer(SEEN).await?;
+    for part in 0..size.pick(100, 10_000) / 2 {
+        write_part(&mut writer, part % 50).await?;
+    }
+    drill.prints(drill.cluster.wait_for_leader().await?, "sessions", 0, "SELECT sum(").await?;
+    ensure!(reader.integer(SEEN).await? == seen, "the reader's version has changed");
+    ensure!(writer.integer(SEEN).await? != seen, "nothing was overwritten");
+    drill.finish().await
+}
+
+/// Past bug: the end of a VACUUM of gigabytes stopped all databases, and the leader was replaced.
+pub async fn vacuum(size: Size) -> Result<()> {
+    let mut drill = Drill::start().await?;
+    let megabytes = size.pick(100, 3000);
+    let mut raw = fill(&drill, megabytes).await?;
+    let leader = drill.cluster.wait_for_leader().await?;
+    let term = drill.term(leader).await?;
+    raw.run(&format!("DELETE FROM b WHERE id < {}", megabytes * 250)).await?;
+    let mut other = drill.cluster.raw("shop").await?;
+    other.run("CREATE TABLE u(x)").await?;
+    let big = drill.cluster.client()?.database("big").timeout(Duration::from_secs(1200));
+    let vacuum = tokio::spawn(async move { big.execute("VACUUM", ()).await });
+    let (begun, mut writes, mut slowest) = (Instant::now(), 0, Duration::ZERO);
+    while !vacuum.is_finished() {
+        let sent = Instant::now();
+        other.run("INSERT INTO u VALUES(1)").await?;
+        (writes, slowest) = (writes + 1, slowest.max(sent.elapsed()));
+    }
+    vacuum.await??;
+    let took = begun.elapsed();
+    println!("VACUUM: {took:.0?}; {writes} writes to another database, the slowest {slowest:.0?}");
+    drill.finish().await?;
+    ensure!(drill.term(leader).await? == term, "there was an election");
+    Ok(())
+}

@@ -1,0 +1,25 @@
+//! Drills of each family, in small size. `soak` runs all of them in full size.
+
+use cluster_tests::drills::{self, Size};
+
+macro_rules! in_ci {
+    ($($name:ident),*) => {$(
+        #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        async fn $name() -> anyhow::Result<()> {
+            drills::run(&stringify!($name).replace('_', "-"), Size::Small).await
+        }
+    )*};
+}
+
+in_ci!(all_killed, node_killed, quorum_lost, two_of_five_gone);
+in_ci!(founder_emptied, directory_copied, directories_swapped);
+in_ci!(one_disk_full, disk_read_only, disks_stalled, clock_wrong);
+in_ci!(far_behind);
+
+#[test]
+fn the_operators_guide_lists_every_drill() {
+    let guide = include_str!("../../../docs/operations.md");
+    for name in drills::NAMES {
+        assert!(guide.contains(&format!("`{name}`")), "{name}");
+    }
+}

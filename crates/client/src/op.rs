@@ -1,0 +1,209 @@
+//! Requests of calls, independent of a connection, and how each is sent on one.
+//!
+//! An old server does not know batches. It gets one text instead: BEGIN, the statements, COMMIT. If
+//! a statement fails there, the client closes the connection, and the server rolls back.
+//!
+//! *Invariant*: nothing is retried here.
+
+use std::sync::Arc;
+
+use tokio::time::Instant;
+
+use super::attempt::{Effect, Fault};
+use super::connection::Connection;
+use super::error::DriverError;
+use super::request_id::Sending;
+use super::sql;
+use crate::wire::{
+    self, EXTENSION_VERSION_BATCH, Params, Request, Response, RowsDecoder, Step, Text, ValueRef,
+    WireError,
+};
+
+/// Takes the write lock at once, because a batch cannot be retried from its middle.
+const BEGIN: &str = "BEGIN IMMEDIATE;\n";
+const COMMIT: &str = "COMMIT";
+
+/// A request before it gets the ids of its connection.
+#[derive(Clone, Debug)]
+pub(super) enum Op {
+    /// A request without a database and a statement.
+    Plain(Request),
+    Exec(Text, Params),
+    Query(Text, Params),
+    Prepare(Arc<str>),
+    ExecPrepared(Arc<str>, Params),
+    QueryPrepared(Arc<str>, Params),
+    Batch(Request),
+}
+
+impl Op {
+    fn sql(&self) -> Option<&str> {
+        match self {
+            Op::Plain(_) | Op::Batch(_) => None,
+            Op::Exec(sql, _) | Op::Query(sql, _) => sql.as_str(),
+            Op::Prepare(sql) | Op::ExecPrepared(sql, _) | Op::QueryPrepared(sql, _) => Some(sql),
+        }
+    }
+
+    /// Makes the tracing span of a call. It has the operation, the database and a fingerprint of
+    /// the statement, but never its text or parameters.
+    pub(super) fn span(&self, database: Option<&str>, effect: Effect) -> tracing::Span {
+        let span = tracing::debug_span!(
+            "quire.call",
+            db.system.name = "sqlite",
+            db.namespace = database,
+            db.operation.name = tracing::field::Empty,
+            quire.fingerprint = tracing::field::Empty,
+            quire.effect = ?effect,
+        );
+        if !span.is_disabled()
+            && let Some(text) = self.sql()
+        {
+            span.record("db.operation.name", sql::operation(text));
+            let fingerprint = format!("{:016x}", sql::fingerprint(text));
+            span.record("quire.fingerprint", fingerprint.as_str());
+        }
+        span
+    }
+
+    /// Refuses requests that every server refuses.
+    pub(super) fn check(&self) -> Result<(), DriverError> {
+        let (sql, params) = match self {
+            Op::Plain(request) | Op::Batch(request) => (request.encoded_bytes_max(), 0),
+            Op::Exec(sql, params) | Op::Query(sql, params) => {
+                if sql.has_nul() {
+                    return Err(DriverError::Invalid("a statement cannot hold a NUL".to_owned()));
+                }
+                (len_u64(sql.as_bytes().len()), params.encoded_bytes_max())
+            }
+            Op::Prepare(sql) => (len_u64(sql.len()), 0),
+            Op::ExecPrepared(sql, params) | Op::QueryPrepared(sql, params) => {
+                (len_u64(sql.len()), params.encoded_bytes_max())
+            }
+        };
+        const AROUND: u64 = 64;
+        let bytes = sql.saturating_add(params).saturating_add(AROUND);
+        if bytes > len_u64(quire_base::limits::FRAME_BYTES_MAX) {
+            let text = format!("a statement of {bytes} bytes is too large for one message");
+            return Err(DriverError::Invalid(text));
+        }
+        Ok(())
+    }
+
+    /// Sends the request and reads the first message of the answer.
+    pub(super) async fn perform(
+        &self,
+        connection: &mut Connection,
+        once: Option<&Sending<'_>>,
+        deadline: Instant,
+    ) -> Result<Response, Fault> {
+        let database = u64::from(connection.database_id());
+        // A repeated statement may no longer be valid, for example DROP TABLE. Preparing it would
+        // fail. As text it is safe, because the server looks for its id first.
+        let as_text = once.is_some_and(Sending::is_in_doubt);
+        let request = match self {
+            Op::Plain(request) => return connection.request(request, deadline).await,
+            Op::Batch(batch) => return perform_batch(batch, connection, once, deadline).await,
+            Op::ExecPrepared(sql, params) if as_text => {
+                Request::ExecSql { database, sql: (&**sql).into(), params: params.clone() }
+            }
+            Op::QueryPrepared(sql, params) if as_text => {
+                Request::QuerySql { database, sql: (&**sql).into(), params: params.clone() }
+            }
+            Op::Exec(sql, params) => {
+                Request::ExecSql { database, sql: sql.clone(), params: params.clone() }
+            }
+            Op::Query(sql, params) => {
+                Request::QuerySql { database, sql: sql.clone(), params: params.clone() }
+            }
+            Op::Prepare(sql) | Op::ExecPrepared(sql, _) | Op::QueryPrepared(sql, _) => {
+                let prepared = match connection.prepare(sql, deadline).await {
+                    Ok(Ok(prepared)) => prepared,
+                    Ok(Err(response)) => return Ok(response),
+                    // Preparing executes nothing.
+                    Err(fault) => return Err(Fault::NotSent(fault.cause().to_owned())),
+                };
+                let (database, statement) = (connection.database_id(), prepared.id);
+                match self {
+                    Op::ExecPrepared(_, params) => {
+                        Request::Exec { database, statement, params: params.clone() }
+                    }
+                    Op::QueryPrepared(_, params) => {
+                        Request::Query { database, statement, params: params.clone() }
+                    }
+                    _ => {
+                        let params = prepared.params;
+                        return Ok(Response::Stmt { database, statement, params, tail: None });
+                    }
+                }
+            }
+        };
+        match once {
+            Some(sending) => connection.request_once(sending, &request, deadline).await,
+            None => connection.request(&request, deadline).await,
+        }
+    }
+}
+
+fn len_u64(len: usize) -> u64 {
+    u64::try_from(len).unwrap_or(u64::MAX)
+}
+
+fn join(statements: &[wire::BatchStatement]) -> (String, Params) {
+    let mut text = BEGIN.to_owned();
+    for statement in statements {
+        for piece in sql::pieces(statement.sql.as_str().unwrap_or_default()) {
+            text.push_str(piece.text);
+            // The line break ends a `--` comment before the semicolon.
+            text.push_str(if piece.complete { "\n" } else { "\n;\n" });
+        }
+    }
+    text.push_str(COMMIT);
+    let params = statements.iter().flat_map(|statement| &statement.params);
+    (text, Params::new(params.filter_map(Result::ok)))
+}
+
+/// Sends a batch and reads the whole answer. Returns the result of the last statement.
+async fn perform_batch(
+    batch: &Request,
+    connection: &mut Connection,
+    once: Option<&Sending<'_>>,
+    deadline: Instant,
+) -> Result<Response, Fault> {
+    if let Request::Batch { statements, .. } = batch
+        && !connection.supports_version(EXTENSION_VERSION_BATCH)
+    {
+        let (text, params) = join(statements);
+        let database = u64::from(connection.database_id());
+        connection.set_in_transaction(true);
+        let request = Request::ExecSql { database, sql: text.into(), params };
+        let response = connection.request(&request, deadline).await?;
+        // On success COMMIT ran, too.
+        connection.set_in_transaction(!matches!(response, Response::Result { .. }));
+        return Ok(response);
+    }
+    let mut response = match once {
+        Some(sending) => connection.request_once(sending, batch, deadline).await?,
+        None => connection.request(batch, deadline).await?,
+    };
+    loop {
+        let Response::Rows(body) = &response else { return Ok(response) };
+        let last = last_row(body).map_err(|error| Fault::Lost(error.to_string()))?;
+        if !connection.is_busy() {
+            return Ok(last);
+        }
+        response = connection.response(deadline).await?;
+    }
+}
+
+/// Reads the last row of a message as the result of one statement.
+fn last_row(body: &[u8]) -> Result<Response, WireError> {
+    let mut rows = RowsDecoder::new(body)?;
+    let (mut last, mut row) = ((0, 0), Vec::new());
+    while let Step::Row = rows.next_row(&mut row)? {
+        if let [ValueRef::Integer(rowid), ValueRef::Integer(changes)] = row[..] {
+            last = (rowid, changes.unsigned_abs());
+        }
+    }
+    Ok(Response::Result { last_insert_id: last.0, rows_affected: last.1 })
+}
