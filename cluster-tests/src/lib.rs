@@ -401,6 +401,10 @@ impl Cluster {
         self.node_mut(id).flags.extend(flags.iter().map(|flag| (*flag).to_owned()));
     }
 
+    pub fn clear_flags(&mut self, id: usize) {
+        self.node_mut(id).flags.clear();
+    }
+
     /// Sets a key of every node's configuration from its next start.
     pub fn set(&mut self, key: &str, value: &str) {
         self.options = self.options.clone().set(key, value);
@@ -635,6 +639,10 @@ pub fn quire_on(servers: &str, arguments: &[&str]) -> Result<Output> {
     };
     let (names, rest) = arguments.split_at_checked(names).context("no quire command was given")?;
     command.args(names).args(["--server", servers]).args(rest);
+    if names == ["health"] {
+        // A machine that runs tests may need more than the default.
+        command.args(["--timeout", "30s"]);
+    }
     Ok(command.stdin(Stdio::null()).output()?)
 }
 

@@ -1,11 +1,13 @@
 //! `quire health`: checks that nodes serve, or only that they answer. Containers use it.
 //!
-//! *Invariant*: it succeeds only if *every* given address is healthy.
+//! *Invariant*: it succeeds only if *every* given address is healthy, and all name one leader.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
 use clap::Args;
+use futures::future::join_all;
 
 use super::args::{LogArgs, ServerArgs, parse_timeout};
 use super::{Failure, ask, logging, runtime, say};
@@ -18,7 +20,7 @@ pub struct HealthArgs {
     #[arg(long)]
     live: bool,
     /// Time limit for each node's answer
-    #[arg(long, value_name = "TIME", value_parser = parse_timeout, default_value = "3s")]
+    #[arg(long, value_name = "TIME", value_parser = parse_timeout, default_value = "1s")]
     timeout: Duration,
 }
 
@@ -28,21 +30,36 @@ pub fn run(args: &HealthArgs, log: &LogArgs) -> Result<(), Failure> {
 }
 
 async fn check(addresses: &[String], live: bool, within: Duration) -> anyhow::Result<()> {
-    for address in addresses {
-        if live {
-            ask::leader(address, within).await?;
-            say(format_args!("{address}: it answers"));
-            continue;
-        }
-        let status = ask::status(address, within).await?;
-        for trouble in [&status.why, &status.wrong] {
-            if !trouble.as_bytes().is_empty() {
-                bail!("{address}: {trouble}");
+    let answers = join_all(addresses.iter().map(|address| check_one(address, live, within))).await;
+    let (mut troubles, mut findings) = (Vec::new(), BTreeSet::new());
+    for (address, answer) in addresses.iter().zip(answers) {
+        match answer {
+            Ok(finding) => {
+                say(format_args!("{address}: {finding}"));
+                findings.insert(finding);
             }
+            Err(trouble) => troubles.push(format!("{trouble:#}")),
         }
-        let leader = status.members.iter().find(|member| member.id == status.leader);
-        let Some(leader) = leader else { bail!("{address}: it knows no leader") };
-        say(format_args!("{address}: ok, the leader is {} (node {})", leader.address, leader.id));
     }
+    ensure!(troubles.is_empty(), "{}", troubles.join("\n"));
+    ensure!(
+        findings.len() <= 1,
+        "these nodes name different leaders: if that lasts, they belong to different clusters"
+    );
     Ok(())
+}
+
+/// Returns the finding about a healthy node. It is the same for all members of a cluster.
+async fn check_one(address: &str, live: bool, within: Duration) -> anyhow::Result<String> {
+    if live {
+        ask::leader(address, within).await?;
+        return Ok("it answers".to_owned());
+    }
+    let status = ask::status(address, within).await?;
+    for trouble in [&status.why, &status.wrong] {
+        ensure!(trouble.as_bytes().is_empty(), "{address}: {trouble}");
+    }
+    let leader = status.members.iter().find(|member| member.id == status.leader);
+    let Some(leader) = leader else { bail!("{address}: it knows no leader") };
+    Ok(format!("ok, the leader is {} (node {})", leader.address, leader.id))
 }

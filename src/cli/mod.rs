@@ -24,8 +24,8 @@ mod salvage;
 mod schema;
 mod serve;
 mod sessions;
-pub mod shell;
-pub mod table;
+pub(crate) mod shell;
+pub(crate) mod table;
 mod up;
 
 use std::io::Write;

@@ -2,7 +2,7 @@
 //! is open. Until then it replicates and votes, and opens databases only for the gates of other
 //! members. It leads only if no other voter admits clients.
 //!
-//! *Invariant*: after [`Member::let_in`] a member admits clients until it stops.
+//! *Invariant*: after [`Member::admit_clients`] a member admits clients until it stops.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ impl Default for Entry {
 
 impl Member {
     /// Refuses clients from now on, for the reason `why`. Later calls replace the reason. Does
-    /// nothing after [`Member::let_in`].
+    /// nothing after [`Member::admit_clients`].
     pub fn shut(&self, why: &str) {
         self.entry.0.send_modify(|state| {
             if !matches!(state, State::Passed) {

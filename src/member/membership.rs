@@ -477,7 +477,7 @@ impl Member {
         encode_description(self.description())
     }
 
-    /// Answers [`Question::There`] with the number of this run.
+    /// Answers [`Question::Ping`] with the number of this run.
     pub fn answer_there(&self) -> Bytes {
         Bytes::copy_from_slice(&self.run.to_le_bytes())
     }

@@ -3,7 +3,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | [`write`] | the write slot of a database |
+//! | [`mod@write`] | the write slot of a database |
 //! | `propose` | the task that appends deltas to the log |
 //! | `read` | quorum rounds and the lease |
 //! | `room` | free disk space for writes |
@@ -19,20 +19,20 @@
 //! *Invariant*: no answer, also no error, depends on a version above applied. Only one task appends
 //! deltas to the log. A connection that has seen a dropped version is never used again.
 
-pub mod database;
-pub mod diagnosis;
+pub(crate) mod database;
+pub(crate) mod diagnosis;
 mod entry;
 mod keeper;
 mod lead;
-pub mod membership;
+pub(crate) mod membership;
 mod places;
 mod propose;
 mod read;
-pub mod repair;
-pub mod roles;
+pub(crate) mod repair;
+pub(crate) mod roles;
 mod room;
 pub mod session;
-pub mod write;
+pub(crate) mod write;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

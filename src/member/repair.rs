@@ -38,6 +38,10 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Shortest pause after a failed repair when this node is the only member.
 const PAUSE_ALONE: Duration = Duration::from_secs(60);
 
+/// Time limit of a comparison with the leader's copy, and the pause after one that failed.
+const COMPARE_MAX: Duration = Duration::from_secs(1);
+const COMPARE_PAUSE: Duration = Duration::from_secs(10);
+
 /// Pause after a handover of leadership that the other member did not take.
 const HANDOVER_PAUSE: Duration = Duration::from_secs(20);
 
@@ -186,6 +190,7 @@ struct Watch {
     /// Set while this member campaigns despite its damaged copy, because there is no leader.
     campaigns: bool,
     repair_after: Duration,
+    compare_after: Duration,
     /// Last logged error, by database.
     last_logged: BTreeMap<DatabaseId, String>,
 }
@@ -195,6 +200,7 @@ impl Watch {
     async fn look(&mut self, member: &Weak<Member>) -> bool {
         let Some(member) = member.upgrade() else { return false };
         member.forget_idle_views();
+        self.settle_doubts(&member).await;
         let mut damaged = member.catalog.changed();
         damaged.retain(|store| store.damage().is_some());
         if damaged.is_empty() {
@@ -230,6 +236,21 @@ impl Watch {
             }
         }
         true
+    }
+
+    /// Compares each copy that has refused a delta with the leader's copy.
+    async fn settle_doubts(&mut self, member: &Member) {
+        if member.env.clock.monotonic() < self.compare_after {
+            return;
+        }
+        for store in member.catalog.changed().iter().filter(|store| store.take_doubt()) {
+            let compared = tokio::time::timeout(COMPARE_MAX, member.compare_with_leader(store));
+            if !matches!(compared.await, Ok(Some(()))) {
+                store.note_doubt();
+                self.compare_after = member.env.clock.monotonic() + COMPARE_PAUSE;
+                return;
+            }
+        }
     }
 
     /// Lets this member campaign while there is no leader. A leader without the damaged database is
@@ -318,6 +339,27 @@ impl Member {
             while core.view().leads && core.changed().await {}
         };
         tokio::time::timeout(limit, handed).await.is_ok()
+    }
+
+    /// Marks the copy as damaged if it has refused the last delta that the leader applied. `None`
+    /// if the comparison is not possible now.
+    async fn compare_with_leader(&self, store: &Arc<Store>) -> Option<()> {
+        let (id, address) = self.core.view().leader?;
+        if id == self.id {
+            return Some(());
+        }
+        let leaders = self.borrow_view(store, id, &address).await.ok()?.1.folded;
+        self.core.wait_applied(leaders.place.index, COMPARE_MAX).await.then_some(())?;
+        let store = store.clone();
+        let compare = move || {
+            if store.place() < leaders.place && store.damage().is_none() && !store.is_retired() {
+                store.set_damaged(format!(
+                    "it differs from the leader's copy, and cannot apply version {}",
+                    leaders.point.version
+                ));
+            }
+        };
+        self.env.executor.blocking(compare).await
     }
 
     /// Repairs `store` from another member's copy and puts the repaired copy in place.

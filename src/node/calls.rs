@@ -223,12 +223,12 @@ impl Hooks {
     }
 
     /// Number of log entries that this node needs before it may campaign, if it lacked some.
-    pub fn lacks(&self) -> Option<u64> {
+    pub fn entries_needed(&self) -> Option<u64> {
         self.stored.lock().entries_needed
     }
 
     /// Notes that the log has the entries that it lacked.
-    pub async fn lacks_nothing(self: &Arc<Hooks>) -> io::Result<()> {
+    pub async fn note_caught_up(self: &Arc<Hooks>) -> io::Result<()> {
         self.note(|stored| StoredIdentity { entries_needed: None, others: Vec::new(), ..stored })
             .await
     }
@@ -302,7 +302,7 @@ impl Hooks {
         if changed.entries_needed != stored.entries_needed
             && let Some(member) = self.member.get().and_then(Weak::upgrade)
         {
-            member.core().set_lacks(changed.entries_needed);
+            member.core().set_entries_needed(changed.entries_needed);
         }
         *stored = changed;
         Ok(())

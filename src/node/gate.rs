@@ -397,7 +397,7 @@ impl NodeGate {
             for id in written.iter().flatten() {
                 tracing::info!(
                     node = id,
-                    "the row of a removed member was deleted from the table nodes"
+                    "the row of a removed member was deleted from quire_nodes"
                 );
             }
             if let Err(error) = written {

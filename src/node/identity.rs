@@ -25,7 +25,7 @@ const FORMAT: u32 = 1;
 /// Format for a silent node or a recovered cluster. Builds that do not know these states refuse it.
 const FORMAT_MORE: u32 = 2;
 
-/// Value of [`StoredIdentity::lacks`] until a leader gives the number: the greatest one in TOML.
+/// Value of `entries_needed` until a leader gives the number: the greatest one in TOML.
 pub const ENTRIES_NEEDED_UNKNOWN: u64 = i64::MAX as u64;
 
 /// First line of a file with a checksum.
@@ -50,7 +50,7 @@ pub struct StoredIdentity {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub silent: bool,
     /// Number of log entries that the node needs before it may campaign, because other members had
-    /// more. [`LACKS_UNKNOWN`] until a leader has given the number.
+    /// more. [`ENTRIES_NEEDED_UNKNOWN`] until a leader has given the number.
     #[serde(rename = "lacks", default, skip_serializing_if = "Option::is_none")]
     pub entries_needed: Option<u64>,
     /// Other members' addresses, after a damaged log was set aside and until the node catches up.

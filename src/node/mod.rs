@@ -298,7 +298,7 @@ impl Node {
             env: env.clone(),
         });
         hooks.attach(&member, gate.as_ref(), &founding);
-        core.set_lacks(stored.entries_needed);
+        core.set_entries_needed(stored.entries_needed);
         let peers = Arc::new(PeerHandler {
             raft: Arc::new(core.raft().clone()),
             identity: identity.clone(),
@@ -580,7 +580,7 @@ async fn identify(
             None if config.bootstrap => 1,
             None => new(),
         };
-        // Founding a cluster clears `lacks`.
+        // Founding a cluster clears `entries_needed`.
         return Ok(StoredIdentity::new(id, &config.address).with_entries_needed());
     };
     match config.id {

@@ -37,7 +37,8 @@ pub async fn found(
     env: &Env,
 ) -> Result<(), NodeError> {
     // An empty log proves nothing: a damaged log is set aside and replaced by an empty one.
-    let has_belonged = hooks.has_joined() || identity.cluster() != 0 && hooks.lacks().is_some();
+    let has_belonged =
+        hooks.has_joined() || identity.cluster() != 0 && hooks.entries_needed().is_some();
     if !config.bootstrap || !config.join.is_empty() || has_belonged {
         return Ok(());
     }
@@ -99,7 +100,7 @@ impl Belonging {
                 biased;
                 _ = stopping.wait_for(|stopping| *stopping) => return,
                 () = promises.wait_until_silent(), if !is_silent => {}
-                () = self.catch_up(), if self.hooks.lacks().is_some() => {}
+                () = self.catch_up(), if self.hooks.entries_needed().is_some() => {}
                 () = tokio::time::sleep(pause) => {}
             }
         }
@@ -107,12 +108,12 @@ impl Belonging {
 
     /// Waits until this node has applied the entries that it lacked, and notes that in `node.toml`.
     async fn catch_up(&self) {
-        while let Some(entries) = self.hooks.lacks() {
+        while let Some(entries) = self.hooks.entries_needed() {
             let last = entries.saturating_sub(1);
             if !self.member.core().wait_applied(last, LOOK).await {
                 continue;
             }
-            match self.hooks.lacks_nothing().await {
+            match self.hooks.note_caught_up().await {
                 Ok(()) => return,
                 Err(error) => {
                     tracing::warn!(%error, "cannot store in node.toml that this node has caught up")

@@ -330,7 +330,7 @@ impl Core {
     /// Forbids campaigns until the log of this node has this many `entries`. The cluster had them
     /// when it let this node in. Until then the newest known membership may be an old one. This
     /// node may be the only voter in it.
-    pub fn set_lacks(&self, entries: Option<u64>) {
+    pub fn set_entries_needed(&self, entries: Option<u64>) {
         self.weigh(|against| against.lacks = entries);
         let Some(entries) = entries else { return };
         let core = self.clone();

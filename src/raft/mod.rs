@@ -25,29 +25,29 @@
 //! *Invariant*: openraft's names appear in this module only. Nothing here makes a system call on a
 //! file on the asynchronous runtime.
 
-pub mod append;
-pub mod calls;
-pub mod changes;
+pub(crate) mod append;
+pub(crate) mod calls;
+pub(crate) mod changes;
 pub mod command;
-pub mod config;
+pub(crate) mod config;
 pub mod connection;
-pub mod core;
-pub mod fields;
+pub(crate) mod core;
+pub(crate) mod fields;
 pub mod frames;
-pub mod holds;
-pub mod lease;
-pub mod log_store;
+pub(crate) mod holds;
+pub(crate) mod lease;
+pub(crate) mod log_store;
 pub mod machine;
 pub mod membership;
 pub mod messages;
-pub mod network;
-pub mod peers;
+pub(crate) mod network;
+pub(crate) mod peers;
 pub mod promises;
 pub mod runtime;
-pub mod snapshot;
-pub mod transfer;
-pub mod types;
-pub mod view;
+pub(crate) mod snapshot;
+pub(crate) mod transfer;
+pub(crate) mod types;
+pub(crate) mod view;
 
 pub use self::changes::{ChangeFailure, Turn};
 pub use self::core::{Core, CoreView, Raft, WriteFailure};

@@ -85,9 +85,6 @@ openraft::declare_raft_types!(
         AsyncRuntime = super::runtime::Runtime,
 );
 
-/// Receiver of a watched state: `borrow_watched` reads it, `changed` waits for it.
-pub use openraft::async_runtime::watch::WatchReceiver as Watch;
-
 pub type RaftOf<M> = openraft::Raft<TypeConfig, M>;
 pub type RaftEntry = EntryOf<TypeConfig>;
 pub type RaftLogId = LogIdOf<TypeConfig>;
@@ -104,7 +101,6 @@ pub type Snapshot = SnapshotOf<TypeConfig, SnapshotHandle>;
 pub type Metrics = openraft::RaftMetrics<TypeConfig>;
 /// Part of [`Metrics`] that does not change with every entry.
 pub type ServerMetrics = openraft::metrics::RaftServerMetrics<TypeConfig>;
-pub type RaftLogState = openraft::LogState<TypeConfig>;
 pub type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
 pub type AppendAnswer = openraft::raft::AppendEntriesResponse<TypeConfig>;
 pub type VoteRequest = openraft::raft::VoteRequest<TypeConfig>;

@@ -7,6 +7,7 @@ use crate::common::{Member, NAME, Replicas, apply, numbers, query, run};
 use quire_disk::read_all;
 use quire_fake_disk::FakeDisk;
 use quire_store::pages::{ApplyOutcome, Catalog, Outgoing};
+use rusqlite::ErrorCode::NotADatabase;
 
 /// Each durable record: the number of disk calls until then, and its version.
 struct Run {
@@ -24,9 +25,13 @@ fn file(disk: &FakeDisk) -> Vec<u8> {
     read_all(disk, &format!("databases/{NAME}.db")).unwrap_or_default()
 }
 
-/// True when SQLite refuses the file. SQLite knows only the versions 1 and 2 of its format.
+/// True when stock SQLite refuses the file, or the file is empty.
 fn is_refused(file: &[u8]) -> bool {
-    !file.starts_with(b"SQLite format 3\0") || file[19] > 2
+    let copy = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&copy, file).unwrap();
+    let read = rusqlite::Connection::open(&copy)
+        .and_then(|stock| stock.execute_batch("SELECT 1 FROM sqlite_schema WHERE 0"));
+    file.is_empty() || read.is_err_and(|error| error.sqlite_error_code() == Some(NotADatabase))
 }
 
 fn run_checkpoints() -> Run {
@@ -101,7 +106,8 @@ fn every_cut_opens_and_nothing_that_was_recorded_is_lost() {
     let calls = run.disk.calls();
     let mut cuts = 0;
     for n in 0..=calls {
-        // Loses all, keeps all, or keeps a random part that differs at every call.
+        // Loses all, keeps all, or keeps a random part that differs at every call. To keep all is
+        // the same as a snapshot of a running node's volume.
         for seed in [n % 2, 2 + n, 1000 + n] {
             check_cut(&run, n, seed);
             cuts += 1;
@@ -114,15 +120,21 @@ fn every_cut_opens_and_nothing_that_was_recorded_is_lost() {
     assert_ne!(count, [["0"]]);
 }
 
-/// Cuts the power again while a start repeats the interrupted checkpoint.
+/// Cuts the power again while a start repeats the interrupted checkpoint. Past bug: such a start
+/// logged nothing, even if it took twenty seconds.
 #[test]
 fn a_cut_during_the_repair_of_a_cut() {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).finish();
+    let _logging = tracing::subscriber::set_default(subscriber);
     let run = run_checkpoints();
     let calls = run.disk.calls();
     let mut redone = 0;
     for n in (0..=calls).step_by(3) {
         let disk = run.disk.after_cut(n, 2 + n);
         let before = disk.calls();
+        // Another test may have reached the log line first, without a subscriber.
+        tracing::callsite::rebuild_interest_cache();
         let Ok(catalog) = Catalog::open(std::sync::Arc::new(disk.clone())) else { panic!("{n}") };
         drop(catalog);
         if disk.calls() < before + 8 {
@@ -139,4 +151,5 @@ fn a_cut_during_the_repair_of_a_cut() {
         }
     }
     assert!(redone > 5, "{redone}");
+    assert!(std::fs::read_to_string(&log).unwrap().contains("finishing an interrupted checkpoint"));
 }

@@ -23,7 +23,7 @@ use quire_base::{NodeId, ReadLevel, RequestId};
 use quire_client::wire::{FrameDecoder, Handshake, Header, Request, Response, Text, Value};
 use quire_client::{Client, DriverError};
 use quire_fake_disk::FakeDisk;
-use quire_store::pages::{PagesError, Resolution};
+use quire_store::pages::{PagesError, Resolution, Store};
 use rusqlite::ffi;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::sleep;
@@ -178,17 +178,7 @@ async fn the_first_of_three_proposals_is_refused_and_the_others_are_appended() {
     let term = trio.without_a_lease(leader).await;
 
     // Bypasses the member's proposer, which must not know these transactions.
-    let options = ConnectionOptions {
-        view: View::Head,
-        shared: false,
-        transaction_bytes_max: 1 << 20,
-        cache_kib: 100,
-        space: TempSpace::new(Arc::new(FakeDisk::unrecorded()), 1 << 20),
-        time_limit: None,
-        requests: Arc::default(),
-    };
-    let writer = Connection::open(store.clone(), &options).unwrap();
-    writer.link().allow_write(true);
+    let writer = bare_writer(store.clone());
     common::run(
         &writer,
         "INSERT INTO t VALUES(2); INSERT INTO t VALUES(3); INSERT INTO t VALUES(4)",
@@ -257,17 +247,7 @@ async fn ahead(trio: &Trio) -> (Arc<Member>, Connection) {
     let setup = "CREATE TABLE t(id INTEGER PRIMARY KEY); INSERT INTO t VALUES(1)";
     trio.client().database("shop").execute_batch(setup).await.unwrap();
     let leader = trio.leader().await;
-    let options = ConnectionOptions {
-        view: View::Head,
-        shared: false,
-        transaction_bytes_max: 1 << 20,
-        cache_kib: 100,
-        space: TempSpace::new(Arc::new(FakeDisk::unrecorded()), 1 << 20),
-        time_limit: None,
-        requests: Arc::default(),
-    };
-    let writer = Connection::open(trio.store(leader), &options).unwrap();
-    writer.link().allow_write(true);
+    let writer = bare_writer(trio.store(leader));
     (trio.member(leader).clone(), writer)
 }
 
@@ -596,5 +576,40 @@ async fn unfinished_requests_release_their_memory() {
     assert!(told > 0, "no client got an error");
     assert!(memory.used_bytes() <= SLACK, "{} bytes are left", memory.used_bytes());
     assert_eq!(integers(&client, "SELECT count(*) FROM t").await, [rows]);
+    trio.stop_all().await;
+}
+
+/// Opens a connection that writes to the store without its member.
+fn bare_writer(store: Arc<Store>) -> Connection {
+    let options = ConnectionOptions {
+        view: View::Head,
+        shared: false,
+        transaction_bytes_max: 1 << 20,
+        cache_kib: 100,
+        space: TempSpace::new(Arc::new(FakeDisk::unrecorded()), 1 << 20),
+        time_limit: None,
+        requests: Arc::default(),
+    };
+    let writer = Connection::open(store, &options).unwrap();
+    writer.link().allow_write(true);
+    writer
+}
+
+/// Past bug: a follower's copy had a version that the log never had. The follower acknowledged all
+/// later entries, applied none of them, and logged nothing.
+#[tokio::test(start_paused = true)]
+async fn a_copy_with_another_history_is_found_and_repaired() {
+    let trio = Trio::start().await;
+    let shop = trio.client().database("shop");
+    shop.execute("CREATE TABLE t(x)", ()).await.unwrap();
+    trio.agree().await;
+    let store = trio.store(trio.leader().await % 3 + 1);
+    store.open_slot(77);
+    common::run(&bare_writer(store.clone()), "INSERT INTO t VALUES('only here')");
+    common::apply(&store, &store.take_outgoing().unwrap(), store.place().index);
+
+    shop.execute("INSERT INTO t VALUES('everywhere')", ()).await.unwrap();
+    trio.agree().await;
+    assert!(store.damage().unwrap().contains("it differs from the leader's copy"));
     trio.stop_all().await;
 }

@@ -22,16 +22,15 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use futures::future::{join_all, try_join_all};
+use futures::future::join_all;
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use quire_client::params;
-use quire_client::wire::Request;
 use quire_client::{self, Client, Database};
 use tokio::task::JoinSet;
 
 use crate::raw::{Raw, open};
-use crate::{Cluster, Options, PATIENCE, wait_for};
+use crate::{Cluster, Options, PATIENCE, quire_on, wait_for};
 
 /// Loopback addresses that hostile and ordinary clients share.
 const SOURCES: [Ipv4Addr; 4] = [
@@ -102,16 +101,19 @@ impl Mob {
         Raw::connect_from(source, &self.leader).await
     }
 
-    async fn client(&self, number: usize) -> Result<Raw> {
-        let mut raw = self.connect(number).await?;
-        let said = raw.ask(&open("shop")).await?;
-        ensure!(said.failure().is_none(), "a hostile client is refused: {said:?}");
-        Ok(raw)
+    /// Opens a database. All clients together are close to `limits.connections`, so this retries.
+    async fn open(&self, number: usize, database: &str) -> Result<Raw> {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let mut raw = self.connect(number).await?;
+            let Some((_, why)) = raw.ask(&open(database)).await?.failure() else { return Ok(raw) };
+            ensure!(why.contains("limits.connections") && Instant::now() < deadline, "{why}");
+        }
     }
 
     /// Requests about 20 MB and reads nothing.
     async fn read_slowly(self: Arc<Mob>, number: usize) -> Result<()> {
-        let mut raw = self.client(number).await?;
+        let mut raw = self.open(number, "shop").await?;
         raw.send(&[crate::raw::query_sql("SELECT id, hex(filling) FROM big")]).await?;
         while self.goes_on() {
             tokio::time::sleep(Duration::from_millis(100)).await;
@@ -120,7 +122,7 @@ impl Mob {
     }
 
     async fn step_long(self: Arc<Mob>, number: usize, sql: String) -> Result<()> {
-        let mut raw = self.client(number).await?;
+        let mut raw = self.open(number, "shop").await?;
         while self.goes_on() {
             if raw.query(&sql).await?.failure().is_some() {
                 self.refused.fetch_add(1, Ordering::Relaxed);
@@ -132,7 +134,7 @@ impl Mob {
     /// Sends 63 MiB of a 64 MiB frame. The node may refuse it or close the connection.
     async fn leave_frame(self: Arc<Mob>, number: usize) -> Result<()> {
         while self.goes_on() {
-            let mut raw = self.client(number).await?;
+            let mut raw = self.open(number, "shop").await?;
             let words = u32::try_from((64 << 20) / 8 - 1)?;
             let mut head = words.to_le_bytes().to_vec();
             // An ExecSql, of schema 0.
@@ -166,8 +168,7 @@ impl Mob {
 
     /// Keeps a write transaction open for as long as the node allows.
     async fn hold(self: Arc<Mob>, number: usize) -> Result<()> {
-        let mut raw = self.connect(number).await?;
-        raw.ask(&open("held")).await?;
+        let mut raw = self.open(number, "held").await?;
         while self.goes_on() {
             raw.exec("BEGIN IMMEDIATE").await?;
             while self.goes_on() && raw.query("SELECT 1").await?.failure().is_none() {
@@ -273,9 +274,7 @@ pub type Counts = BTreeMap<&'static str, u64>;
 ///
 /// A required property does not hold.
 pub async fn run(plan: Plan) -> Result<Counts> {
-    // The limit admits all clients: this test is not about their number.
-    let options = Options::new(3).set("limits.memory", MEMORY.0).set("limits.connections", "2048");
-    let cluster = Cluster::start_with(options).await?;
+    let cluster = Cluster::start_with(Options::new(3).set("limits.memory", MEMORY.0)).await?;
     let client = Client::new(
         cluster.addresses(),
         quire_client::Options {
@@ -327,7 +326,7 @@ pub async fn run(plan: Plan) -> Result<Counts> {
 
     let watched = watch(&cluster, leader, plan.lasting);
     let (p99, (most, longest)) = tokio::try_join!(ordinary.measure(plan.lasting), watched)?;
-    counts.insert("longest time until members were told, us", u64::try_from(longest.as_micros())?);
+    counts.insert("slowest `health` or `cluster list`, us", u64::try_from(longest.as_micros())?);
     counts.insert("p99 of writes beside hostile clients, us", p99);
     counts.insert("resident bytes at most", most);
     mob.stop.store(true, Ordering::Release);
@@ -351,13 +350,14 @@ pub async fn run(plan: Plan) -> Result<Counts> {
     let rows: Vec<i64> = ordinary.database.query_as("SELECT count(*) FROM sold", vec![]).await?;
     let acknowledged = ordinary.acknowledged.load(Ordering::Relaxed);
     ensure!(rows == [acknowledged], "{acknowledged} rows were acknowledged, {rows:?} are there");
-    for id in 1..=3 {
-        let log = cluster.log(id);
-        let line = log.lines().find(|line| line.contains("the consensus thread"));
-        ensure!(line.is_none(), "node {id}: {line:?}");
-    }
     ensure!(most < MEMORY.1 + MEMORY_BEYOND_BYTES, "a node had {most} bytes in memory");
     released(&cluster, leader, before).await?;
+    // A node logs it when consensus waits for SQL or a file, or when a closed account is not empty.
+    for id in 1..=3 {
+        let log = cluster.log(id);
+        let line = log.lines().find(|line| line.contains("this is a bug"));
+        ensure!(line.is_none(), "node {id}: {line:?}");
+    }
     counts.insert("acknowledged", acknowledged.unsigned_abs());
     counts.insert("hostile requests refused", mob.refused.load(Ordering::Relaxed));
     counts.insert("databases created", mob.created.load(Ordering::Relaxed));
@@ -370,41 +370,40 @@ const SCHEMA: &str = "
     WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 20000)
     INSERT INTO big SELECT i, randomblob(500) FROM n;";
 
-/// Asks for the leader and the members in a loop. Returns the highest resident memory of any node,
+/// Runs the commands of an operator in a loop. Returns the highest resident memory of any node,
 /// and the longest time until an answer.
 async fn watch(cluster: &Cluster, leader: usize, lasting: Duration) -> Result<(u64, Duration)> {
     let end = Instant::now() + lasting;
     let (mut most, mut longest) = (0, Duration::ZERO);
-    // The leader has to answer here. The time until then is only reported.
-    let patient = || quire_client::Options {
-        call_timeout: PATIENCE,
-        dial_timeout: PATIENCE,
-        probe_timeout: PATIENCE,
-        ..quire_client::Options::default()
-    };
     while Instant::now() < end {
-        let began = Instant::now();
-        let client = Client::new([cluster.address(leader)], patient())?;
-        let told = try_join_all([
-            client.request(Request::Leader),
-            client.request(Request::Cluster { format: 1 }),
-        ]);
-        told.await.context("the leader did not answer the request for its members")?;
-        longest = longest.max(began.elapsed());
+        for command in ["health", "cluster list --timeout 60s"] {
+            let address = cluster.address(leader).to_owned();
+            let run = move || {
+                let began = Instant::now();
+                let output = quire_on(&address, &command.split(' ').collect::<Vec<_>>())?;
+                ensure!(output.status.success(), "quire {command}: {output:?}");
+                Ok(began.elapsed())
+            };
+            longest = longest.max(tokio::task::spawn_blocking(run).await??);
+        }
         for id in cluster.running() {
             most = most.max(footprint(cluster, id)?.resident_bytes);
         }
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        tokio::time::sleep(Duration::from_millis(500)).await;
     }
     Ok((most, longest))
 }
 
 /// Waits until the leader has freed what the hostile clients used.
 async fn released(cluster: &Cluster, leader: usize, before: Footprint) -> Result<()> {
-    let mut now = before;
+    let (mut now, client) = (before, cluster.client()?);
     let given_back = wait_for("the leader to give back what it used", async || {
         now = footprint(cluster, leader)?;
-        let back = now.threads <= before.threads + THREADS_SLACK
+        let sessions = client.sessions().await?.sessions;
+        let with_database =
+            sessions.iter().filter(|session| !session.database.as_bytes().is_empty());
+        let back = with_database.count() <= ORDINARY
+            && now.threads <= before.threads + THREADS_SLACK
             && now.files <= before.files + FILES_SLACK
             && now.resident_bytes <= before.resident_bytes + LEFT_BYTES_MAX;
         Ok(back.then_some(()))

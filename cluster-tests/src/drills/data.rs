@@ -15,6 +15,10 @@ pub async fn founder_emptied() -> Result<()> {
     let mut drill = Drill::start_with(Options { listed: true, ..Options::new(3) }).await?;
     drill.cluster.kill(1)?;
     fs::remove_dir_all(drill.cluster.dir(1))?;
+    drill.cluster.flag(1, &["--bootstrap"]);
+    drill.cluster.restart(1)?;
+    drill.exits(1, 2, "this one would found a second").await?;
+    drill.cluster.clear_flags(1);
     drill.cluster.restart(1)?;
     drill.logs(1, "this node has joined the cluster").await?;
     drill.cluster.wait_for_roles("VVV").await?;

@@ -1,5 +1,6 @@
 //! Drills in which members stop, move, come and go.
 
+use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
@@ -188,16 +189,26 @@ pub async fn removed_returns() -> Result<()> {
     drill.finish().await
 }
 
-/// Upgrades the program `$QUIRE_TEST_EARLIER` node by node. The nodes have a schema gate.
+/// Returns `$QUIRE_TEST_EARLIER`, or builds Quire 0.1 from the repository's history.
+fn earlier_program() -> Result<PathBuf> {
+    const BUILD: &str = "mkdir -p target/earlier && git archive 30eaa2b | tar -xC target/earlier \
+                         && cd target/earlier && cargo build --release --target-dir target";
+    if let Some(program) = std::env::var_os("QUIRE_TEST_EARLIER") {
+        return Ok(program.into());
+    }
+    let root = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
+    let built = Command::new("sh").args(["-c", BUILD]).current_dir(&root).output()?;
+    ensure!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    Ok(root.join("target/earlier/target/release/quire"))
+}
+
+/// Upgrades an earlier Quire node by node. The nodes have a schema gate.
 pub async fn earlier_version() -> Result<()> {
-    let Some(earlier) = std::env::var_os("QUIRE_TEST_EARLIER") else {
-        println!("skipped: QUIRE_TEST_EARLIER does not name the program of an earlier Quire");
-        return Ok(());
-    };
+    let earlier = earlier_program()?;
     let schema = tempfile::tempdir()?;
     std::fs::write(schema.path().join("0001_words.sql"), "CREATE TABLE words(word)")?;
     let options = Options::new(3).set("schema.dir", &schema.path().display().to_string());
-    let mut drill = Drill::start_with(Options { program: Some(earlier.into()), ..options }).await?;
+    let mut drill = Drill::start_with(Options { program: Some(earlier), ..options }).await?;
     drill.cluster.upgrade();
     for id in [3, 2, 1] {
         ensure!(drill.cluster.stop(id)? == Some(0));

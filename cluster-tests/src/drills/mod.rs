@@ -73,7 +73,9 @@ drills! { size:
     "clock-wrong" => machines::clock_wrong(),
     "connections-leaked" => machines::connections_leaked(),
     "far-behind" => sizes::far_behind(size),
+    "bulk-load" => sizes::bulk_load(size),
     "long-reader" => sizes::long_reader(size),
+    "long-statements" => sizes::long_statements(size),
     "vacuum" => sizes::vacuum(size),
 }
 

@@ -1,14 +1,17 @@
 //! Drills with gigabytes. Each prints its figures.
 
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use quire_client::{Client, ReadLevel};
+use quire_base::limits;
+use quire_client::{Client, ReadLevel, Value};
 
 use super::Size;
 use super::drill::Drill;
-use crate::Options;
 use crate::raw::Raw;
+use crate::{Options, wait_for};
 
 const CATCH_UP_MAX: Duration = Duration::from_secs(120);
 
@@ -92,6 +95,52 @@ pub async fn long_reader(size: Size) -> Result<()> {
     drill.finish().await
 }
 
+/// Runs a statement on `big`, while clients read that database and write to another one.
+async fn run_long(drill: &Drill, sql: &str) -> Result<()> {
+    let (mut writer, mut reader) =
+        (drill.cluster.raw("shop").await?, drill.cluster.raw("big").await?);
+    writer.run("CREATE TABLE IF NOT EXISTS u(x)").await?;
+    let big = drill.cluster.client()?.database("big").timeout(Duration::from_secs(1200));
+    let text = sql.to_owned();
+    let long = tokio::spawn(async move { big.query(&text, ()).await });
+    let (begun, mut turns, mut slowest) = (Instant::now(), 0, Duration::ZERO);
+    while !long.is_finished() {
+        let sent = Instant::now();
+        writer.run("INSERT INTO u VALUES(1)").await?;
+        reader.integer("SELECT count(*) FROM sqlite_schema").await?;
+        (turns, slowest) = (turns + 1, slowest.max(sent.elapsed()));
+    }
+    long.await??;
+    let took = begun.elapsed();
+    println!("{sql}: {took:.1?}; {turns} other writes and reads, the slowest pair {slowest:.0?}");
+    ensure!(took < Duration::from_millis(250) || turns >= 5, "{sql} kept the others waiting");
+    Ok(())
+}
+
+/// Past bug: these statements ran on the thread of consensus, so the leader lost its leadership.
+pub async fn long_statements(size: Size) -> Result<()> {
+    let mut drill = Drill::start().await?;
+    let mut raw = fill(&drill, size.pick(100, 1000)).await?;
+    let leader = drill.cluster.wait_for_leader().await?;
+    let term = drill.term(leader).await?;
+    raw.run("CREATE TABLE n(i)").await?;
+    for _ in 0..size.pick(1, 10) {
+        raw.run("INSERT INTO n SELECT random() FROM generate_series(1, 1000000)").await?;
+    }
+    // With the row's header, this is the longest possible row.
+    let largest = limits::VALUE_BYTES_MAX - 100;
+    run_long(&drill, &format!("INSERT INTO b VALUES(-1, randomblob({largest}))")).await?;
+    let read =
+        drill.cluster.client()?.database("big").query("SELECT x FROM b WHERE id = -1", ()).await?;
+    ensure!(matches!(&read.rows[0][0], Value::Blob(x) if x.len() == largest as usize));
+    for sql in ["SELECT count(*) FROM b", "CREATE INDEX n_i ON n(i)", "DROP TABLE b"] {
+        run_long(&drill, sql).await?;
+    }
+    drill.finish().await?;
+    ensure!(drill.term(leader).await? == term, "there was an election");
+    Ok(())
+}
+
 /// Past bug: the end of a VACUUM of gigabytes stopped all databases, and the leader was replaced.
 pub async fn vacuum(size: Size) -> Result<()> {
     let mut drill = Drill::start().await?;
@@ -100,20 +149,42 @@ pub async fn vacuum(size: Size) -> Result<()> {
     let leader = drill.cluster.wait_for_leader().await?;
     let term = drill.term(leader).await?;
     raw.run(&format!("DELETE FROM b WHERE id < {}", megabytes * 250)).await?;
-    let mut other = drill.cluster.raw("shop").await?;
-    other.run("CREATE TABLE u(x)").await?;
-    let big = drill.cluster.client()?.database("big").timeout(Duration::from_secs(1200));
-    let vacuum = tokio::spawn(async move { big.execute("VACUUM", ()).await });
-    let (begun, mut writes, mut slowest) = (Instant::now(), 0, Duration::ZERO);
-    while !vacuum.is_finished() {
-        let sent = Instant::now();
-        other.run("INSERT INTO u VALUES(1)").await?;
-        (writes, slowest) = (writes + 1, slowest.max(sent.elapsed()));
-    }
-    vacuum.await??;
-    let took = begun.elapsed();
-    println!("VACUUM: {took:.0?}; {writes} writes to another database, the slowest {slowest:.0?}");
+    run_long(&drill, "VACUUM").await?;
     drill.finish().await?;
     ensure!(drill.term(leader).await? == term, "there was an election");
     Ok(())
+}
+
+/// Past bugs: in a large load the leader wrote far more than its followers. Afterwards it kept
+/// memory and unnamed files for as long as any client wrote.
+pub async fn bulk_load(size: Size) -> Result<()> {
+    let mut drill = Drill::start().await?;
+    let (leader, follower) = drill.leader_and_follower().await?;
+    let mut raw = fill(&drill, 0).await?;
+    raw.run("CREATE INDEX scattered ON b(substr(x, 1, 100))").await?;
+    let megabytes = size.pick(200, 1000);
+    for part in 0..megabytes / 2 {
+        write_part(&mut raw, part).await?;
+    }
+    let process = |id| format!("/proc/{}", drill.cluster.pid(id).unwrap_or_default());
+    let written = |id| -> Result<u64> {
+        let counts = fs::read_to_string(process(id) + "/io")?;
+        let bytes = counts.lines().find_map(|line| line.strip_prefix("write_bytes: "));
+        Ok(bytes.unwrap_or_default().parse::<u64>()? / 1_000_000)
+    };
+    let is_small = async || {
+        let files = fs::read_dir(process(leader) + "/fd")?.flatten();
+        let mut files = files.filter_map(|file| fs::metadata(file.path()).ok());
+        let has_unnamed = files.any(|file| file.nlink() == 0 && file.len() > 1 << 20);
+        Ok((!has_unnamed && drill.cluster.memory_bytes(leader, "RssAnon")? < 120 << 20)
+            .then_some(()))
+    };
+    // The next checkpoint may be a minute away.
+    if wait_for("a checkpoint", is_small).await.is_err() {
+        wait_for("the leader to free memory and files", is_small).await?;
+    }
+    let (by_leader, by_follower) = (written(leader)?, written(follower)?);
+    println!("{megabytes} MB loaded: the leader wrote {by_leader} MB, a follower {by_follower} MB");
+    ensure!(by_leader <= by_follower * 5 / 4, "the leader wrote more than a follower");
+    drill.finish().await
 }

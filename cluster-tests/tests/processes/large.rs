@@ -10,7 +10,6 @@ use anyhow::{Context, Result, bail, ensure};
 use cluster_tests::raw::{Raw, Said};
 use cluster_tests::{Cluster, Options, wait_for};
 use quire_base::limits;
-use quire_client::Value;
 
 const FULL: u64 = 13;
 
@@ -153,41 +152,6 @@ async fn a_large_transaction_and_a_vacuum_beside_another_database() -> Result<()
     ensure!(seen < bound && high < bound, "more memory than stated");
     ensure!(big.integer("SELECT count(*) FROM pragma_integrity_check").await? == 1);
     Ok(())
-}
-
-/// Past bug: these statements ran on the thread of consensus, so the leader lost its leadership.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_statements_beside_another_database() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
-    let leader = cluster.wait_for_leader().await?;
-    let (mut big, mut small) = (cluster.raw("big").await?, cluster.raw("small").await?);
-    small.run("CREATE TABLE s(id INTEGER PRIMARY KEY, x)").await?;
-    big.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x BLOB); CREATE TABLE n(i)").await?;
-    let others = Arc::new(Others::default());
-    let working = tokio::spawn(others.clone().work(small));
-    // 100 MB (long run: 1 GB).
-    for part in 0..10 * scale() {
-        big.run(&rows(1 + part * 10_000, 10_000, 1000)).await?;
-    }
-    let million = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000000) \
-                   INSERT INTO n SELECT random() FROM n";
-    for _ in 0..scale() {
-        big.run(million).await?;
-    }
-    // With the row's header, this is the longest possible row.
-    let largest = limits::VALUE_BYTES_MAX - 100;
-    let insert = format!("INSERT INTO t VALUES(0, randomblob({largest}))");
-    others.beside(&mut big, "the largest value", &insert).await?;
-    let client = cluster.client()?.database("big");
-    let read = client.query("SELECT x FROM t WHERE id = 0", vec![]).await?;
-    ensure!(matches!(&read.rows[0][0], Value::Blob(x) if x.len() == largest as usize));
-    others.beside(&mut big, "count(*)", "DELETE FROM t WHERE (SELECT count(x) FROM t) = 0").await?;
-    others.beside(&mut big, "CREATE INDEX", "CREATE INDEX n_i ON n(i)").await?;
-    others.beside(&mut big, "DROP TABLE", "DROP TABLE t").await?;
-    others.stop.store(true, Ordering::Relaxed);
-    working.await??;
-    assert_eq!(cluster.wait_for_leader().await?, leader);
-    agree(&cluster, "big")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

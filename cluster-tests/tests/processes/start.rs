@@ -209,3 +209,16 @@ async fn a_directory_of_an_early_build_opens() -> Result<()> {
     ensure!(!cluster.log(1).contains("WARN"), "{}", cluster.log(1));
     Ok(())
 }
+
+/// Past bug: `quire health` said ok about two clusters at the addresses of one.
+#[tokio::test]
+async fn two_leaders_are_not_healthy() -> Result<()> {
+    let (one, other) = (Cluster::start(1).await?, Cluster::start(1).await?);
+    let output = std::process::Command::new(cluster_tests::program()?)
+        .args(["health", "--timeout", "60s"])
+        .env("QUIRE_CLUSTER", format!("{},{}", one.address(1), other.address(1)))
+        .output()?;
+    let said = String::from_utf8(output.stderr)?;
+    assert!(output.status.code() == Some(1) && said.contains("different leaders"), "{said}");
+    Ok(())
+}

@@ -371,6 +371,9 @@ async fn a_node_that_waits_serves_no_clients() -> Result<()> {
     ensure!(at.leader().await?.id == 1);
     at.status().await?;
     at.describe().await?;
+    let health = fleet.cluster.quire_at(3, &["health"])?;
+    ensure!(String::from_utf8(health.stderr)?.contains("it accepts no clients yet"));
+    ensure!(health.status.code() == Some(1));
     ensure!(fleet.cluster.quire_at(3, &["cluster", "list"])?.status.success());
     Ok(())
 }

@@ -8,16 +8,18 @@
 //!
 //! The feature `node` adds what only a node needs: `Env`, threads, memory of clients.
 
+#![warn(unreachable_pub)]
+
 pub mod address;
 pub mod codec;
 #[cfg(feature = "node")]
-pub mod end;
+mod end;
 #[cfg(feature = "node")]
 mod env;
 #[cfg(feature = "node")]
-pub mod exec;
-pub mod ids;
-pub mod level;
+mod exec;
+mod ids;
+mod level;
 pub mod limits;
 #[cfg(feature = "node")]
 pub mod memory;

@@ -136,6 +136,15 @@ impl Account {
     }
 }
 
+impl Drop for Account {
+    fn drop(&mut self) {
+        let bytes = self.used_bytes();
+        if bytes > 0 {
+            tracing::error!(bytes, "a closed memory account was not empty: this is a bug");
+        }
+    }
+}
+
 impl Held {
     pub fn bytes(&self) -> u64 {
         self.bytes

@@ -74,7 +74,7 @@ enum State {
     Normal,
     /// After EXPLAIN [QUERY PLAN].
     Explain,
-    /// After CREATE [TEMP].
+    /// After `CREATE [TEMP]`.
     Create,
     /// Within CREATE TRIGGER.
     Trigger,

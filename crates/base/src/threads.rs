@@ -9,7 +9,7 @@
 //! | SQL | up to 32, blocking pool of clients | all other statements |
 //!
 //! [`Executor::blocking`](super::Executor::blocking) uses the pool of its caller's runtime. The
-//! threads of both pools have a [lower priority](give_way).
+//! threads of both pools have a [lower priority](lower_priority).
 //!
 //! Consensus must never wait for SQLite or a file, because the node would lose its leadership.
 //! SQLite and the real disk call [`note_blocking`], and [`consensus_blocked`] returns the count.

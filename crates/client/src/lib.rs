@@ -43,7 +43,7 @@
 //!
 //! *Invariant*: every wait has a deadline, and every queue has a limit.
 
-#![warn(missing_docs, missing_debug_implementations)]
+#![warn(missing_docs, missing_debug_implementations, unreachable_pub)]
 
 /// Implements `Debug` with some fields of a type, never with parameters.
 macro_rules! debug_fields {

@@ -27,7 +27,7 @@ use super::sql;
 use crate::wire::{Params, Text, Value};
 
 /// Parameters of a statement: `()`, a tuple of up to 16 values, an array, a `Vec<Value>`,
-/// [`params!`](crate::params) or [`named_params!`](crate::named_params).
+/// [`params!`](crate::params!) or [`named_params!`](crate::named_params).
 pub trait IntoParams {
     /// Returns the values by position. Named parameters take their positions from the text.
     ///

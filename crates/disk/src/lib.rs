@@ -6,7 +6,9 @@
 //!
 //! *Invariant*: no other module opens, renames or removes a file of the data directory.
 
-pub mod real;
+#![warn(unreachable_pub)]
+
+mod real;
 mod room;
 
 use std::io;

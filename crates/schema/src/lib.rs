@@ -47,7 +47,7 @@
 //! *Invariant*: a migration is committed only in a transaction that has read the same level in
 //! every node's row. Only a transaction of the database decides which node migrates.
 
-#![warn(missing_docs)]
+#![warn(missing_docs, unreachable_pub)]
 
 mod backup;
 mod builder;

@@ -70,6 +70,7 @@ pub(super) async fn rename(tx: &mut dyn Tx, is_named: impl Fn(&str) -> bool) -> 
         {
             tracing::info!(table = name, "the schema gate leaves this table to the application");
         } else {
+            tracing::info!(table = name, "the schema gate drops its unused, empty table");
             tx.execute(&format!("DROP TABLE {name}"), params![]).await?;
         }
     }

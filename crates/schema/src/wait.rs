@@ -24,10 +24,10 @@ use super::transaction::run;
 use quire_client::params;
 
 /// Longest time between two checks.
-pub const RECHECK_MAX: Duration = Duration::from_secs(30);
+pub(crate) const RECHECK_MAX: Duration = Duration::from_secs(30);
 
 /// Shortest time between two checks.
-pub const PAUSE_MIN: Duration = Duration::from_millis(250);
+pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(250);
 
 /// Counter that grows whenever the nodes' rows may have changed.
 pub trait Watch: Send + Sync {

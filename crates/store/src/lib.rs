@@ -3,5 +3,7 @@
 //!
 //! The two only share a disk. Neither knows SQLite or Raft.
 
+#![warn(unreachable_pub)]
+
 pub mod log;
 pub mod pages;

@@ -71,6 +71,12 @@ const REWIND: Way = Way::new("rewind");
 const MOVED: Way = Way::new("moved");
 /// Needs a file for its rollback journal: see [`MORE`].
 const FULL: Way = Way { second: "UPDATE large SET x = randomblob(3000)", ..Way::new("full") };
+const NO_MEMORY: Way =
+    Way { second: "INSERT INTO t VALUES(randomblob(66000000))", ..Way::new("no-memory") };
+const OPERATOR: Way = Way::new("operator");
+/// A checkpoint has no space to keep the pages of the transaction's snapshot.
+const GIVEN_UP: Way =
+    Way { name: "given-up", second: "SELECT x FROM large WHERE length(x) < 0", ..SNAPSHOT };
 const REPAIRED: Way = Way::new("repaired");
 
 #[derive(Clone, Serialize)]
@@ -399,6 +405,17 @@ async fn rewind(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
+async fn end_sessions(client: &Client) -> Result<()> {
+    for session in client.sessions().await?.sessions {
+        if session.database.to_string().starts_with(OPERATOR.name)
+            && session.transaction_ms != u64::MAX
+        {
+            client.end_session(session.id).await?;
+        }
+    }
+    Ok(())
+}
+
 async fn move_and_return(cluster: &Cluster, client: &Client) -> Result<()> {
     let leader = cluster.wait_for_leader().await?;
     let other = cluster.running().into_iter().find(|id| *id != leader).context("a follower")?;
@@ -453,7 +470,7 @@ async fn what_is_there_is_what_the_client_was_told() -> Result<()> {
     let options = options.set("timeouts.statement", "1s").set("timeouts.idle_writer", "300ms");
     // Prevents unplanned changes of leader, even on a busy machine.
     let options = options.set("timeouts.election_min", "1s").set("timeouts.election_max", "1500ms");
-    let options = options.set("timeouts.transaction", "1500ms");
+    let options = options.set("timeouts.transaction", "1500ms").set("limits.memory", "120MiB");
     let mut cluster = Cluster::start_with(options).await?;
     let mut addresses = cluster.addresses();
     addresses.swap(0, cluster.wait_for_leader().await? - 1);
@@ -474,23 +491,32 @@ async fn what_is_there_is_what_the_client_was_told() -> Result<()> {
         .await?;
     stage.play(&[REWIND], async |_| rewind(&mut cluster).await).await?;
     stage.play(&[MOVED], async |_| move_and_return(&cluster, &client).await).await?;
-    stage
-        .play(&[FULL], async |_| {
-            budget("1 MiB")?;
-            (1..=3).try_for_each(|id| cluster.reload(id))?;
-            wait_for("the disks to be full", async || {
-                let told = client.database("probe").execute(CONTENDER, vec![]).await;
-                Ok(matches!(told, Err(DriverError::Sqlite { code: 13, .. })).then_some(()))
+    stage.play(&[NO_MEMORY, OPERATOR], async |_| end_sessions(&client).await).await?;
+    let set_full = async |full: bool| {
+        budget(if full { "1 MiB" } else { "none" })?;
+        (1..=3).try_for_each(|id| cluster.reload(id))?;
+        wait_for("the disks to have their new size", async || {
+            Ok(match client.database("probe").execute(CONTENDER, ()).await {
+                Ok(_) => (!full).then_some(()),
+                Err(DriverError::Sqlite { code: 13, .. }) => full.then_some(()),
+                Err(_) => None,
             })
-            .await
+        })
+        .await
+    };
+    stage.play(&[FULL], async |_| set_full(true).await).await?;
+    set_full(false).await?;
+    stage
+        .play(&[GIVEN_UP], async |rows| {
+            cluster.checkpoint("probe").await?;
+            for row in rows {
+                client.database(&row.database).execute(CONTENDER, ()).await?;
+            }
+            set_full(true).await?;
+            cluster.checkpoint("probe").await?;
+            set_full(false).await
         })
         .await?;
-    budget("none")?;
-    (1..=3).try_for_each(|id| cluster.reload(id))?;
-    wait_for("room on the disks", async || {
-        Ok(client.database("probe").execute(CONTENDER, vec![]).await.ok())
-    })
-    .await?;
     stage
         .play(&[REPAIRED], async |rows| {
             cluster.checkpoint(&rows[0].database).await?;

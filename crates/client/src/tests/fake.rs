@@ -17,7 +17,7 @@ use crate::wire::{
 use crate::{Role, Stream};
 
 #[derive(Clone, Debug)]
-pub enum Reply {
+pub(crate) enum Reply {
     One(Response),
     /// Messages with these numbers of rows. Their only column `n` counts up from 0.
     Parts(Vec<usize>),
@@ -30,7 +30,7 @@ pub enum Reply {
     Stall(Option<Response>),
 }
 
-pub struct Fake {
+pub(crate) struct Fake {
     pub address: String,
     shared: Arc<Shared>,
     task: JoinHandle<()>,
@@ -53,7 +53,7 @@ struct Shared {
 }
 
 impl Fake {
-    pub async fn tcp() -> Fake {
+    pub(crate) async fn tcp() -> Fake {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         Fake::start(address, async move |shared| {
@@ -63,7 +63,7 @@ impl Fake {
         })
     }
 
-    pub async fn unix(address: &str) -> Fake {
+    pub(crate) async fn unix(address: &str) -> Fake {
         let path = match address.strip_prefix('@') {
             Some(name) => format!("\0{name}"),
             None => address.strip_prefix("unix:").unwrap_or(address).to_owned(),
@@ -89,12 +89,12 @@ impl Fake {
     }
 
     /// Sets the leader that the server names. "" means that it knows none.
-    pub fn follow(&self, leader: &str) {
+    pub(crate) fn follow(&self, leader: &str) {
         *self.shared.leader.lock() = leader.to_owned();
     }
 
     /// Sets the members that the server lists. Their ids count from 1.
-    pub fn list(&self, members: &[(&str, Role)]) {
+    pub(crate) fn list(&self, members: &[(&str, Role)]) {
         let node = |(id, (address, role)): (u64, &(&str, Role))| NodeInfo {
             id,
             address: (*address).into(),
@@ -104,35 +104,35 @@ impl Fake {
     }
 
     /// Sets the answer to Status.
-    pub fn tell(&self, status: Status) {
+    pub(crate) fn tell(&self, status: Status) {
         *self.shared.status.lock() = Some(status);
     }
 
-    pub fn extend(&self) {
+    pub(crate) fn extend(&self) {
         self.extend_to(1);
     }
 
     /// Lets the server know this version of Quire's own requests.
-    pub fn extend_to(&self, version: u64) {
+    pub(crate) fn extend_to(&self, version: u64) {
         *self.shared.extension.lock() = Some(version);
     }
 
     /// Sets the answer to the next request of this type.
-    pub fn next(&self, kind: u8, reply: Reply) {
+    pub(crate) fn next(&self, kind: u8, reply: Reply) {
         self.shared.replies.lock().entry(kind).or_default().push_back(reply);
     }
 
-    pub fn fail_next(&self, kind: u8, code: u64, text: &str) {
+    pub(crate) fn fail_next(&self, kind: u8, code: u64, text: &str) {
         self.next(kind, Reply::One(Response::failure(code, text)));
     }
 
     /// Closes all connections. New ones are possible.
-    pub fn cut(&self) {
+    pub(crate) fn cut(&self) {
         *self.shared.cut.lock() = Some(tokio::sync::broadcast::channel(1).0);
     }
 
     /// Returns the received requests, without those of a search.
-    pub fn log(&self) -> Vec<Request> {
+    pub(crate) fn log(&self) -> Vec<Request> {
         let log = self.shared.log.lock();
         let search = |request: &&Request| {
             matches!(request, Request::Leader | Request::Cluster { .. } | Request::Status)
@@ -140,7 +140,7 @@ impl Fake {
         log.iter().filter(|request| !search(request)).cloned().collect()
     }
 
-    pub fn sql(&self) -> Vec<String> {
+    pub(crate) fn sql(&self) -> Vec<String> {
         let sql = |request: &Request| match request {
             Request::ExecSql { sql, .. } | Request::QuerySql { sql, .. } => Some(sql.to_string()),
             _ => None,
@@ -148,20 +148,20 @@ impl Fake {
         self.shared.log.lock().iter().filter_map(sql).collect()
     }
 
-    pub fn count(&self, kind: u8) -> usize {
+    pub(crate) fn count(&self, kind: u8) -> usize {
         self.shared.log.lock().iter().filter(|request| request.kind() == kind).count()
     }
 
-    pub fn accepted(&self) -> usize {
+    pub(crate) fn accepted(&self) -> usize {
         self.shared.accepted.load(Ordering::SeqCst)
     }
 
-    pub fn open(&self) -> usize {
+    pub(crate) fn open(&self) -> usize {
         self.shared.open.load(Ordering::SeqCst)
     }
 
     /// Stops the server. No new connection is possible.
-    pub async fn stop(mut self) -> String {
+    pub(crate) async fn stop(mut self) -> String {
         self.task.abort();
         let _ = (&mut self.task).await;
         self.cut();
@@ -285,6 +285,6 @@ fn put_parts(out: &mut BytesMut, parts: &[usize]) {
 }
 
 /// Returns the rows that [`Reply::Parts`] sends.
-pub fn counted(rows: i64) -> Vec<Vec<Value>> {
+pub(crate) fn counted(rows: i64) -> Vec<Vec<Value>> {
     (0..rows).map(|n| vec![Value::Integer(n)]).collect()
 }

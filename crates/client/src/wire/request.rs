@@ -241,7 +241,7 @@ pub enum Request {
     Hello {
         /// Version that the client asks for.
         version: u64,
-        /// Bits [`HELLO_FOLLOWER_READS`] and [`HELLO_EXEMPT`]; unknown bits are ignored.
+        /// Bits [`HELLO_FOLLOWER_READS`] and [`HELLO_NO_TIME_LIMIT`]; unknown bits are ignored.
         flags: u64,
     },
     /// Sets the level of the connection's later reads. Answered by Empty.

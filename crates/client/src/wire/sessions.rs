@@ -43,7 +43,7 @@ pub struct SessionInfo {
     pub database: Text,
     /// Beginning of the running or last statement, on one line; or empty.
     pub statement: Text,
-    /// Bits [`SESSION_RUNNING`], [`SESSION_EXEMPT`] and [`SESSION_MEMBER`].
+    /// Bits [`SESSION_RUNNING`], [`SESSION_NO_TIME_LIMIT`] and [`SESSION_MEMBER`].
     pub flags: u64,
     /// Time since the running statement began, or since the last one ended.
     pub since_ms: u64,

@@ -288,6 +288,7 @@ impl Store {
                 && header.parent == applied.delta
         });
         if !passes {
+            self.note_doubt();
             self.rewind_refused(header.id);
         }
         passes

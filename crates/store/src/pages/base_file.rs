@@ -21,7 +21,7 @@ const VERSIONS_AT: usize = 18;
 const UNKNOWN: [u8; 2] = [0xFF; 2];
 
 /// The files of one copy of a database: its pages and their hashes.
-pub struct BaseFile {
+pub(crate) struct BaseFile {
     pages: Arc<dyn DiskFile>,
     sums: Arc<dyn DiskFile>,
     page_size: usize,
@@ -30,7 +30,7 @@ pub struct BaseFile {
 /// Copies pages of another version into a base, in ascending order. SQLite must refuse the file
 /// until all are copied. A mark in the first page achieves this: every transaction changes that
 /// page. After a crash the mark may stay until the next start.
-pub struct Copying<'base> {
+pub(crate) struct Copying<'base> {
     base: &'base BaseFile,
     /// Original content of the marked bytes in the first page.
     versions: Option<[u8; 2]>,
@@ -38,29 +38,29 @@ pub struct Copying<'base> {
 
 /// Result of reading a page from the base.
 #[derive(Debug, PartialEq, Eq)]
-pub enum BaseRead {
+pub(crate) enum BaseRead {
     /// The page matches this hash.
     Good(u128),
     /// The page is incomplete or does not match its hash.
     Mismatch,
 }
 
-pub fn pages_path(name: &str) -> String {
+pub(crate) fn pages_path(name: &str) -> String {
     format!("databases/{name}.db")
 }
 
-pub fn sums_path(name: &str) -> String {
+pub(crate) fn sums_path(name: &str) -> String {
     format!("databases/{name}.sum")
 }
 
 impl BaseFile {
     /// Opens the files of database `name`, and creates missing ones.
-    pub fn open(disk: &dyn Disk, name: &str, page_size: usize) -> io::Result<BaseFile> {
+    pub(crate) fn open(disk: &dyn Disk, name: &str, page_size: usize) -> io::Result<BaseFile> {
         BaseFile::open_at(disk, "databases", &[pages_path(name), sums_path(name)], page_size, true)
     }
 
     /// Opens the files of pages and hashes, both in `dir`. If `creates`, creates missing files.
-    pub fn open_at(
+    pub(crate) fn open_at(
         disk: &dyn Disk,
         dir: &str,
         [pages, sums]: &[String; 2],
@@ -85,7 +85,7 @@ impl BaseFile {
     }
 
     /// Reads a whole page into `out` and compares it with its hash.
-    pub fn read(&self, page: PageNo, out: &mut [u8]) -> io::Result<BaseRead> {
+    pub(crate) fn read(&self, page: PageNo, out: &mut [u8]) -> io::Result<BaseRead> {
         assert!(page > 0 && out.len() == self.page_size, "one whole page");
         let got = self.pages.read_at(out, self.offset(page))?;
         if got < out.len() {
@@ -98,7 +98,7 @@ impl BaseFile {
     }
 
     /// Returns the hash of a page from `NAME.sum`.
-    pub fn hash(&self, page: PageNo) -> io::Result<Option<u128>> {
+    pub(crate) fn hash(&self, page: PageNo) -> io::Result<Option<u128>> {
         let mut bytes = [0; HASH_BYTES as usize];
         match read_exact_at(&*self.sums, &mut bytes, (u64::from(page) - 1) * HASH_BYTES) {
             Ok(()) => Ok(Some(u128::from_le_bytes(bytes))),
@@ -108,7 +108,7 @@ impl BaseFile {
     }
 
     /// Returns the digest of the pages from their stored hashes, or `None` if a hash is missing.
-    pub fn digest_of(&self, pages: RangeInclusive<PageNo>) -> io::Result<Option<u128>> {
+    pub(crate) fn digest_of(&self, pages: RangeInclusive<PageNo>) -> io::Result<Option<u128>> {
         let mut digest = 0;
         for page in pages {
             let Some(hash) = self.hash(page)? else { return Ok(None) };
@@ -119,7 +119,7 @@ impl BaseFile {
 
     /// Computes the hashes again from the pages. Writes them if they differ from the stored ones
     /// and their digest is `digest`. Returns true if it wrote them.
-    pub fn remake_hashes(&self, page_count: u32, digest: u128) -> io::Result<bool> {
+    pub(crate) fn remake_hashes(&self, page_count: u32, digest: u128) -> io::Result<bool> {
         let (mut found, mut differs) = (0, false);
         let mut hashes = Vec::new();
         let mut content = vec![0; self.page_size];
@@ -141,7 +141,7 @@ impl BaseFile {
     }
 
     /// Reserves space for `page_count` pages, so that copying cannot fill the disk. Never shrinks.
-    pub fn allocate(&self, page_count: u32) -> io::Result<()> {
+    pub(crate) fn allocate(&self, page_count: u32) -> io::Result<()> {
         let pages = u64::from(page_count);
         if self.pages.len()? < pages * self.page_size as u64 {
             self.pages.allocate(pages * self.page_size as u64)?;
@@ -153,18 +153,18 @@ impl BaseFile {
     }
 
     /// Writes a page and its hash without a sync.
-    pub fn write(&self, page: PageNo, bytes: &[u8], hash: u128) -> io::Result<()> {
+    pub(crate) fn write(&self, page: PageNo, bytes: &[u8], hash: u128) -> io::Result<()> {
         assert!(page > 0 && bytes.len() == self.page_size, "one whole page");
         self.pages.write_at(bytes, self.offset(page))?;
         self.sums.write_at(&hash.to_le_bytes(), (u64::from(page) - 1) * HASH_BYTES)
     }
 
-    pub fn copying(&self) -> Copying<'_> {
+    pub(crate) fn copying(&self) -> Copying<'_> {
         Copying { base: self, versions: None }
     }
 
     /// Sets the length to `page_count` pages and syncs both files.
-    pub fn finish(&self, page_count: u32) -> io::Result<()> {
+    pub(crate) fn finish(&self, page_count: u32) -> io::Result<()> {
         self.pages.set_len(u64::from(page_count) * self.page_size as u64)?;
         self.sums.set_len(u64::from(page_count) * HASH_BYTES)?;
         self.pages.sync()?;
@@ -172,14 +172,14 @@ impl BaseFile {
     }
 
     /// Changes SQLite's own lock on the file to `level`.
-    pub fn lock(&self, level: SqliteLock) -> io::Result<()> {
+    pub(crate) fn lock(&self, level: SqliteLock) -> io::Result<()> {
         self.pages.sqlite_lock(level)
     }
 }
 
 impl Copying<'_> {
     /// Writes a page and its hash. Marks the first page, so that SQLite refuses the file.
-    pub fn write(&mut self, page: PageNo, bytes: &[u8], hash: u128) -> io::Result<()> {
+    pub(crate) fn write(&mut self, page: PageNo, bytes: &[u8], hash: u128) -> io::Result<()> {
         if page != 1 {
             return self.base.write(page, bytes, hash);
         }
@@ -194,7 +194,7 @@ impl Copying<'_> {
     }
 
     /// Syncs both files, then removes the mark, so that SQLite can read the file again.
-    pub fn finish(self, page_count: u32) -> io::Result<()> {
+    pub(crate) fn finish(self, page_count: u32) -> io::Result<()> {
         self.base.finish(page_count)?;
         let Some(versions) = self.versions else { return Ok(()) };
         self.base.pages.write_at(&versions, VERSIONS_AT as u64)?;

@@ -24,14 +24,14 @@ const CHANGED_PAGE_BYTES_MAX: usize = 65_536 + 16;
 const PART_BYTES: usize = limits::PART_BYTES_MAX - CHANGED_PAGE_BYTES_MAX - DeltaHeader::BYTES;
 
 #[derive(Clone)]
-pub enum Encoded {
+pub(crate) enum Encoded {
     /// Fits into one log entry.
     Whole(Bytes),
     Parts(Arc<Parts>),
 }
 
 impl Encoded {
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         match self {
             Encoded::Whole(bytes) => bytes.len(),
             Encoded::Parts(parts) => usize::try_from(parts.file.bytes()).unwrap_or(usize::MAX),
@@ -72,7 +72,7 @@ impl Parts {
 }
 
 /// Collects the changed pages of a delta. [`Ended::stamp`] adds the header at the end.
-pub struct Writer {
+pub(crate) struct Writer {
     space: Arc<SpillSpace>,
     /// Space for the header, then all pages. With a file: only the pages after the last part.
     pending: Vec<u8>,
@@ -84,18 +84,18 @@ pub struct Writer {
 }
 
 impl Writer {
-    pub fn new(space: &Arc<SpillSpace>) -> Writer {
+    pub(crate) fn new(space: &Arc<SpillSpace>) -> Writer {
         let pending = vec![0; DeltaHeader::BYTES];
         Writer { space: space.clone(), pending, ends: Vec::new(), ended: 0, file: None }
     }
 
     /// Returns the buffer for the next changed page. [`Writer::page_done`] must follow.
-    pub fn page(&mut self) -> &mut Vec<u8> {
+    pub(crate) fn page(&mut self) -> &mut Vec<u8> {
         &mut self.pending
     }
 
     /// Ends the part if it is large enough. Moves a delta that is too large for an entry to a file.
-    pub fn page_done(&mut self) -> io::Result<()> {
+    pub(crate) fn page_done(&mut self) -> io::Result<()> {
         let written = match &self.file {
             None => (self.pending.len() - DeltaHeader::BYTES) as u64,
             Some(_) => self.ended + self.pending.len() as u64,
@@ -121,7 +121,7 @@ impl Writer {
     }
 
     /// Writes the remaining pages. After that only the header is missing.
-    pub fn end(mut self) -> io::Result<Ended> {
+    pub(crate) fn end(mut self) -> io::Result<Ended> {
         if self.file.is_none() && self.pending.len() > limits::ENTRY_BYTES_MAX {
             let file = SpillFile::new(&self.space)?;
             file.append(&self.pending[DeltaHeader::BYTES..])?;
@@ -140,7 +140,7 @@ impl Writer {
 }
 
 /// The pages of a delta, still without a header.
-pub enum Ended {
+pub(crate) enum Ended {
     /// Begins with empty space for the header.
     Whole(Vec<u8>),
     Parts {
@@ -152,7 +152,7 @@ pub enum Ended {
 
 impl Ended {
     /// Puts the header before the pages.
-    pub fn stamp(self, header: &DeltaHeader) -> Encoded {
+    pub(crate) fn stamp(self, header: &DeltaHeader) -> Encoded {
         let mut encoded = Vec::with_capacity(DeltaHeader::BYTES);
         header.encode(&mut encoded);
         match self {

@@ -30,7 +30,7 @@ use super::position::{Applied, DatabaseDescription};
 use super::store::Store;
 
 /// Directory of the databases that are being received.
-pub const DIR: &str = "incoming";
+pub(crate) const DIR: &str = "incoming";
 
 /// Path of a received file before the install. `kind` is `db` or `sum`.
 pub(super) fn staged_path(id: DatabaseId, kind: &str) -> String {

@@ -185,7 +185,7 @@ pub(super) fn recover(disk: &dyn Disk) -> Result<Option<LogId>, PagesError> {
 impl Catalog {
     /// Puts received databases in place and returns their new stores. Blocks. A whole snapshot
     /// takes effect at once, and `covered` purges the log up to the last covered entry. The
-    /// databases of a part are not served until [`Store::heal`].
+    /// databases of a part are not served until [`Store::finish_catching_up`].
     pub fn install(
         &self,
         ready: Ready,
@@ -291,7 +291,7 @@ impl Catalog {
     }
 
     /// Opens a database again on its existing base file, after its copy was damaged. The returned
-    /// store is not served until [`Store::heal`]. Blocks.
+    /// store is not served until [`Store::finish_catching_up`]. Blocks.
     pub fn reopen(&self, old: &Store) -> Arc<Store> {
         let _no_checkpoint = self.checkpointing.lock();
         let store = Store::open_with(&self.node, old.described());

@@ -16,7 +16,7 @@ use super::page::{Image, PageNo};
 
 /// Hasher for page numbers. They are small and dense, so one multiplication spreads them well.
 #[derive(Default)]
-pub struct PageNoHasher(u64);
+pub(crate) struct PageNoHasher(u64);
 
 impl Hasher for PageNoHasher {
     fn finish(&self) -> u64 {
@@ -34,12 +34,12 @@ impl Hasher for PageNoHasher {
     }
 }
 
-pub type PageMap<T> = HashMap<PageNo, T, BuildHasherDefault<PageNoHasher>>;
+pub(crate) type PageMap<T> = HashMap<PageNo, T, BuildHasherDefault<PageNoHasher>>;
 
 /// Entries of a page by version: an image, or `None` as the mark.
 type Chain = Vec<(u64, Option<Image>)>;
 
-pub struct Overlay {
+pub(crate) struct Overlay {
     chains: PageMap<Chain>,
     base_version: u64,
     held: Held,
@@ -49,7 +49,7 @@ pub struct Overlay {
 
 /// Number of images in memory and in files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Held {
+pub(crate) struct Held {
     pub heap: usize,
     pub spilled: usize,
 }
@@ -79,23 +79,23 @@ impl Held {
         self.spilled -= less.spilled;
     }
 
-    pub fn total(self) -> usize {
+    pub(crate) fn total(self) -> usize {
         self.heap + self.spilled
     }
 }
 
 impl Overlay {
     /// Creates an empty overlay above a base at `base_version`.
-    pub fn new(base_version: u64) -> Overlay {
+    pub(crate) fn new(base_version: u64) -> Overlay {
         Overlay { chains: PageMap::default(), base_version, held: Held::default(), below_base: 0 }
     }
 
-    pub fn held(&self) -> Held {
+    pub(crate) fn held(&self) -> Held {
         self.held
     }
 
     /// Frees the memory of the map if no image is left. Returns true in that case.
-    pub fn free_unused(&mut self) -> bool {
+    pub(crate) fn free_unused(&mut self) -> bool {
         if self.chains.is_empty() {
             self.chains = PageMap::default();
         }
@@ -103,12 +103,12 @@ impl Overlay {
     }
 
     /// Returns the number of images that only readers below the base use.
-    pub fn len_below_base(&self) -> usize {
+    pub(crate) fn len_below_base(&self) -> usize {
         self.below_base
     }
 
     /// Returns the image of `page` for a snapshot at `version`, or `None` if the base has the page.
-    pub fn find(&self, page: PageNo, version: u64) -> Option<&Image> {
+    pub(crate) fn find(&self, page: PageNo, version: u64) -> Option<&Image> {
         let chain = self.chains.get(&page)?;
         newest(chain, version)?.1.as_ref()
     }
@@ -116,7 +116,7 @@ impl Overlay {
     /// Adds the newest image of a page and drops images that no reader needs. For each version in
     /// `keep` (ascending), the newest image at or below that version stays. All images above the
     /// last version in `keep` stay, too.
-    pub fn push(&mut self, page: PageNo, version: u64, image: Image, keep: &[u64]) {
+    pub(crate) fn push(&mut self, page: PageNo, version: u64, image: Image, keep: &[u64]) {
         self.held.add(&image);
         // Saves memory: most pages have one image, and a large transaction has many pages.
         let chain = self.chains.entry(page).or_insert_with(|| Vec::with_capacity(1));
@@ -130,12 +130,12 @@ impl Overlay {
     }
 
     /// True when one of the readers at `versions` uses the base's content of `page`.
-    pub fn is_base_read(&self, page: PageNo, versions: &[u64]) -> bool {
+    pub(crate) fn is_base_read(&self, page: PageNo, versions: &[u64]) -> bool {
         versions.iter().any(|version| self.find(page, *version).is_none())
     }
 
     /// Keeps the base's content of `page` as an image, before a fold replaces it.
-    pub fn preserve(&mut self, page: PageNo, image: Image) {
+    pub(crate) fn preserve(&mut self, page: PageNo, image: Image) {
         self.held.add(&image);
         let chain = self.chains.entry(page).or_default();
         match chain.iter_mut().find(|(_, image)| image.is_none()) {
@@ -145,7 +145,7 @@ impl Overlay {
     }
 
     /// Drops the images of `page` above `version`.
-    pub fn rewind(&mut self, page: PageNo, version: u64) {
+    pub(crate) fn rewind(&mut self, page: PageNo, version: u64) {
         if let Some(chain) = self.chains.get_mut(&page) {
             let kept = chain.partition_point(|(at, _)| *at <= version);
             // A mark is never above applied.
@@ -158,7 +158,7 @@ impl Overlay {
     }
 
     /// Returns the newest image at or below `target` of each page that changed after the base.
-    pub fn newest_up_to(&self, target: u64) -> Vec<(PageNo, Image)> {
+    pub(crate) fn newest_up_to(&self, target: u64) -> Vec<(PageNo, Image)> {
         let mut pages: Vec<(PageNo, Image)> = self
             .chains
             .iter()
@@ -173,7 +173,7 @@ impl Overlay {
 
     /// Notes that the base is now at `version` with `page_count` pages. Drops the images that the
     /// base contains, except those that readers at the versions in `keep` (ascending) still need.
-    pub fn folded(&mut self, version: u64, page_count: u32, keep: &[u64]) {
+    pub(crate) fn folded(&mut self, version: u64, page_count: u32, keep: &[u64]) {
         let before = std::mem::replace(&mut self.base_version, version);
         let older = &keep[..keep.partition_point(|k| *k < version)];
         let (mut held, mut below) = (Held::default(), 0);

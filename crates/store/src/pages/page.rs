@@ -77,7 +77,7 @@ impl fmt::Debug for Body {
 }
 
 #[derive(Clone, Debug)]
-pub struct Image {
+pub(crate) struct Image {
     pub body: Body,
     pub hash: u128,
 }

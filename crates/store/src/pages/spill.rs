@@ -57,13 +57,13 @@ impl Drop for HeapPage {
 }
 
 /// Bytes of a published delta. They count in `ahead_bytes` until the delta is applied or dropped.
-pub struct PendingBytes {
+pub(crate) struct PendingBytes {
     bytes: usize,
     space: Arc<SpillSpace>,
 }
 
 impl PendingBytes {
-    pub fn new(space: &Arc<SpillSpace>, bytes: usize) -> PendingBytes {
+    pub(crate) fn new(space: &Arc<SpillSpace>, bytes: usize) -> PendingBytes {
         space.ahead_bytes.fetch_add(bytes, Ordering::Relaxed);
         PendingBytes { bytes, space: space.clone() }
     }
@@ -171,7 +171,7 @@ impl Drop for SpillFile {
 }
 
 /// Storage for the pages of one transaction: the first ones in memory, the others in a file.
-pub struct Spill {
+pub(crate) struct Spill {
     space: Arc<SpillSpace>,
     file: Option<Arc<SpillFile>>,
     heap_left: usize,
@@ -180,17 +180,17 @@ pub struct Spill {
 
 impl Spill {
     /// Creates storage for an uncommitted transaction, with up to `heap_bytes` in memory.
-    pub fn new(space: &Arc<SpillSpace>, heap_bytes: usize) -> Spill {
+    pub(crate) fn new(space: &Arc<SpillSpace>, heap_bytes: usize) -> Spill {
         let heap_left = heap_bytes.min(limits::TRANSACTION_HEAP_BYTES_MAX);
         Spill { space: space.clone(), file: None, heap_left, bounded: true }
     }
 
     /// Creates storage without a limit, for committed data and for other data that must be kept.
-    pub fn unbounded(space: &Arc<SpillSpace>, heap_bytes: usize) -> Spill {
+    pub(crate) fn unbounded(space: &Arc<SpillSpace>, heap_bytes: usize) -> Spill {
         Spill { bounded: false, ..Spill::new(space, heap_bytes) }
     }
 
-    pub fn keep(&mut self, content: &[u8]) -> io::Result<Body> {
+    pub(crate) fn keep(&mut self, content: &[u8]) -> io::Result<Body> {
         let heap_bytes = self.space.heap_bytes().saturating_add(content.len());
         if self.heap_left >= content.len() && heap_bytes <= limits::PAGES_HEAP_BYTES_MAX {
             self.heap_left -= content.len();
@@ -209,7 +209,7 @@ impl Spill {
     }
 
     /// Stores a page in memory if no file can take it: committed pages must be applied.
-    pub fn keep_or_use_memory(&mut self, content: &[u8]) -> Body {
+    pub(crate) fn keep_or_use_memory(&mut self, content: &[u8]) -> Body {
         let kept = self.keep(content);
         kept.unwrap_or_else(|_| Body::Heap(HeapPage::new(&self.space, content)))
     }

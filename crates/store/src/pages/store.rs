@@ -249,6 +249,8 @@ pub struct Store {
     catching_up: AtomicBool,
     /// True when no member can repair this copy. Its undamaged pages are still served.
     partial: AtomicBool,
+    /// Set when the fence has refused a delta, until the copy is compared with the leader's.
+    in_doubt: AtomicBool,
     damage: Mutex<Option<String>>,
     pub(super) folding: Mutex<()>,
     /// Locked before the publish permit.
@@ -316,6 +318,7 @@ impl Store {
             retired: AtomicBool::new(false),
             catching_up: AtomicBool::new(false),
             partial: AtomicBool::new(false),
+            in_doubt: AtomicBool::new(false),
             damage: Mutex::new(None),
             folding: Mutex::new(()),
             stage: Mutex::new(None),
@@ -657,6 +660,7 @@ impl Store {
     fn is_at_rest(&self) -> bool {
         self.damage().is_none()
             && !self.is_partial()
+            && !self.in_doubt.load(Ordering::Acquire)
             && self.overlay.write().free_unused()
             && self.with_state(|state| state.free_unused())
     }

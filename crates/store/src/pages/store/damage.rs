@@ -33,6 +33,17 @@ impl Store {
         PagesError::Damaged { database: self.name.to_string(), what }
     }
 
+    /// Notes that the fence refused a delta. All replicas refuse it too, unless this copy differs.
+    pub fn note_doubt(&self) {
+        self.in_doubt.store(true, Ordering::Release);
+        self.note_changed();
+    }
+
+    /// True once after [`Store::note_doubt`]. The caller compares this copy with the leader's.
+    pub fn take_doubt(&self) -> bool {
+        self.in_doubt.swap(false, Ordering::AcqRel)
+    }
+
     /// Reports damage that a read found. A copy that no member can repair still serves other pages.
     pub(in crate::pages) fn cannot_read(&self, what: String) -> PagesError {
         if !self.is_partial() || self.damaged.load(Ordering::Acquire) {
@@ -47,12 +58,12 @@ impl Store {
         self.note_changed();
     }
 
-    /// True after [`Store::serve_what_is_whole`].
+    /// True after [`Store::serve_undamaged_pages`].
     pub fn is_partial(&self) -> bool {
         self.partial.load(Ordering::Acquire)
     }
 
-    /// Stops serving and applying until [`Store::heal`], although the copy is not damaged.
+    /// Stops serving and applying until [`Store::finish_catching_up`], although the copy is not damaged.
     pub(in crate::pages) fn begin_catching_up(&self, why: &str) {
         self.catching_up.store(true, Ordering::Release);
         *self.damage.lock() = Some(why.to_owned());
@@ -65,7 +76,7 @@ impl Store {
         self.catching_up.load(Ordering::Acquire)
     }
 
-    /// Ends [`Store::hold_back`] when the repaired copy has caught up.
+    /// Ends [`Store::begin_catching_up`] when the repaired copy has caught up.
     pub fn finish_catching_up(&self) {
         self.catching_up.store(false, Ordering::Release);
         *self.damage.lock() = None;
