@@ -84,6 +84,8 @@ pub mod kind {
     pub const BATCH: u8 = 139;
     /// Type of [`super::Request::Replace`].
     pub const REPLACE: u8 = 140;
+    /// Highest type of our own requests.
+    pub const LAST: u8 = REPLACE;
 }
 
 /// Flag of Hello: the connection may use Open and Query on a node that does not lead.
@@ -369,7 +371,7 @@ impl Request {
             kind::PREPARE | kind::EXEC | kind::QUERY | kind::EXEC_SQL | kind::QUERY_SQL => true,
             kind::LEADER | kind::CLIENT | kind::OPEN => false,
             kind::FINALIZE | kind::INTERRUPT..=kind::WEIGHT => false,
-            kind::HELLO..=kind::REPLACE => false,
+            kind::HELLO..=kind::LAST => false,
             _ => return Err(WireError::UnknownRequest(kind)),
         };
         if schema > u8::from(two_schemas) {

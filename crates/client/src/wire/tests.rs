@@ -645,7 +645,7 @@ proptest! {
 
     #[test]
     fn noise_never_panics(
-        kind in prop_oneof![0_u8..20, 128_u8..139, any::<u8>()], schema in 0_u8..3,
+        kind in prop_oneof![0_u8..20, 128..=super::request::kind::LAST, any::<u8>()], schema in 0_u8..3,
         words in prop::collection::vec(
             prop_oneof![any::<u64>(), 0_u64..20, Just(u64::MAX), Just(0xEEEE_EEEE_EEEE_EEEE)], 1..20,
         ),
