@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use tikv_jemallocator::Jemalloc;
 
-/// The system's allocator kept over 100 MB after a thousand clients had left.
+/// Replaces the system's allocator, which kept over 100 MB after a thousand clients had left.
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 

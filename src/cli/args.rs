@@ -17,7 +17,7 @@ use super::Failure;
 /// Default server of the client commands.
 const DEFAULT_SERVER: &str = "127.0.0.1:9001";
 
-/// Longest time for which a command searches for the leader without a message.
+/// Longest search for the leader before the command tells the user why it waits.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 
 const TIMEOUT_MAX: Duration = Duration::from_secs(366 * 24 * 3600);

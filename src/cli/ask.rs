@@ -20,7 +20,7 @@ pub struct Member {
 ///
 /// # Errors
 ///
-/// The node does not answer within that time, or does not use this protocol.
+/// The node does not answer in time, or does not use this protocol.
 pub async fn leader(address: &str, within: Duration) -> Result<Option<Member>, DriverError> {
     let leader = client(address, within)?.leader().await?;
     let member = Member { id: leader.id, address: leader.address };
@@ -31,7 +31,7 @@ pub async fn leader(address: &str, within: Duration) -> Result<Option<Member>, D
 ///
 /// # Errors
 ///
-/// The node does not answer within that time, or does not use this protocol.
+/// The node does not answer in time, or does not use this protocol.
 pub async fn status(address: &str, within: Duration) -> Result<Status, DriverError> {
     client(address, within)?.status().await
 }
@@ -40,7 +40,7 @@ pub async fn status(address: &str, within: Duration) -> Result<Status, DriverErr
 ///
 /// # Errors
 ///
-/// The node does not answer within that time, or does not use this protocol.
+/// The node does not answer in time, or does not use this protocol.
 pub async fn members(address: &str, within: Duration) -> Result<Vec<Member>, DriverError> {
     let nodes = client(address, within)?.cluster().await?;
     let member =
@@ -72,7 +72,7 @@ mod tests {
 
     const SOON: Duration = Duration::from_secs(5);
 
-    /// Starts a server with `known` as leader and only member, or without a leader if it is empty.
+    /// Starts a server that names `known` as leader and only member. Empty `known` means no leader.
     async fn server(known: &'static str) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();

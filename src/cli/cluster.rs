@@ -19,7 +19,7 @@ use quire_client::{self, Client, DriverError, Options};
 use super::args::{LogArgs, ServerArgs, parse_timeout};
 use super::{Failure, logging, recover, runtime, say, schema};
 
-/// Time limit of a member's description in a list.
+/// Time that `list` waits for a member to describe itself.
 const DESCRIBE_MAX: Duration = Duration::from_secs(2);
 
 /// Pause before the next attempt while another change is in progress.
@@ -234,7 +234,7 @@ impl Asked {
         let one = async |member: &quire_client::NodeInfo| {
             let mut line = Line::new(member);
             line.leader = member.id == leader;
-            // The line itself shows a member that does not answer.
+            // The error is not needed: the member's line says "does not answer".
             let _ = tokio::time::timeout(DESCRIBE_MAX, line.ask_member(&client)).await;
             line
         };
@@ -244,7 +244,7 @@ impl Asked {
             client.status(),
         )
         .await;
-        // A dqlite server does not support this question.
+        // A dqlite server does not support the status request.
         for known in status.map(|status| status.members).unwrap_or_default() {
             if let Some(line) = lines.iter_mut().find(|line| line.id == known.id) {
                 line.behind = Some(known.missing_entries).filter(|behind| *behind != UNKNOWN);
@@ -309,10 +309,10 @@ struct Line {
     leader: bool,
     failure_domain: Option<u64>,
     weight: Option<u64>,
-    /// Log entries that it lacks.
+    /// Number of log entries that the member lacks.
     behind: Option<u64>,
     room_bytes: Option<u64>,
-    /// Its status at the schema gate, if the cluster has one.
+    /// Status of the member at the schema gate, if the cluster has a gate.
     #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<String>,
     /// Reason why the member is not healthy.

@@ -145,7 +145,7 @@ async fn compare(args: &DigestArgs) -> Result<(Vec<Answer>, Verdict)> {
     let members: Vec<(u64, String)> =
         client.cluster().await?.iter().map(|n| (n.id, n.address.to_string())).collect();
 
-    // The first questions are without --deep, because waiting costs little then.
+    // Polls without --deep until the members have caught up, because such requests are cheap.
     let mut answers = ask(&client, &members, leader.id, &args.database, false).await?;
     let target = answers.iter().find(|a| a.leads).map_or(0, |a| a.digest.version);
     while answers.iter().any(|a| a.digest.version < target) {
@@ -159,7 +159,7 @@ async fn compare(args: &DigestArgs) -> Result<(Vec<Answer>, Verdict)> {
     let mut deadline = deadline;
     if args.deep {
         // With --deep each member compares its pages with its own digest, at any version. The
-        // digests are compared below, where the members reach the same version sooner.
+        // digests are compared below without --deep: fast answers are more often of one version.
         let options = Options { call_timeout: DEEP_MAX, ..options };
         let deep = args.server.client(options)?;
         answers = ask(&deep, &members, leader.id, &args.database, true).await?;

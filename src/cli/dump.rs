@@ -29,7 +29,7 @@ pub struct DumpArgs {
 
 pub fn run(args: &DumpArgs, log: &LogArgs) -> Result<(), Failure> {
     logging::start_client(log)?;
-    // This early check saves a useless download. The hard link at the end makes sure.
+    // This check only saves a useless download. The hard link in `dump` prevents overwriting.
     if args.file.symlink_metadata().is_ok() {
         return Err(exists(&args.file));
     }
@@ -55,7 +55,7 @@ async fn dump(args: &DumpArgs) -> Result<u64, Failure> {
     partial.push(format!(".{}.partial", std::process::id()));
     let partial = PathBuf::from(partial);
     let written = write(&mut dump, &partial).await;
-    // A hard link fails if the file exists meanwhile. A rename would replace it.
+    // A hard link fails if the file was created meanwhile. A rename would replace the file.
     let placed = match written {
         Ok(()) => fs::hard_link(&partial, &args.file).await.map_err(|error| match error.kind() {
             std::io::ErrorKind::AlreadyExists => exists(&args.file),

@@ -49,7 +49,7 @@ async fn check(addresses: &[String], live: bool, within: Duration) -> anyhow::Re
     Ok(())
 }
 
-/// Returns the finding about a healthy node. It is the same for all members of a cluster.
+/// Returns the text to print for a healthy node. All members of a cluster give the same text.
 async fn check_one(address: &str, live: bool, within: Duration) -> anyhow::Result<String> {
     if live {
         ask::leader(address, within).await?;

@@ -34,11 +34,11 @@ const RESTART_PAUSE_MIN: Duration = Duration::from_millis(100);
 /// Longest pause before a node is restarted.
 const RESTART_PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// After a run of this length the pause starts again at the first value.
+/// A node that ran this long is restarted after the shortest pause again.
 const RAN_WELL: Duration = Duration::from_secs(2);
 
-/// Number of exits with code 2 in a row after which a node is given up. That code means that a
-/// person must fix something.
+/// Number of exits with code 2 in a row after which a node is not restarted. That code means that
+/// the operator must fix something.
 const REFUSALS_MAX: u32 = 3;
 
 /// Size from which a log is renamed to `node.log.old` when the cluster starts.
@@ -122,8 +122,8 @@ impl LocalCluster {
         &self.addresses
     }
 
-    /// Waits until too few nodes for a majority can be kept running, and returns the reason. While
-    /// a majority runs, it only prints each failure.
+    /// Waits until no majority of the nodes can be kept running, and returns the reason. Until
+    /// then, failures of nodes are only printed.
     pub async fn broken(&mut self) -> anyhow::Error {
         loop {
             match self.keepers.join_next().await {
@@ -283,8 +283,8 @@ fn remove_pid(node: &NodePlan) {
     let _ = std::fs::remove_file(node.pid_path());
 }
 
-/// Stops a node. Its standard input ends first. That tells the node that the whole cluster stops,
-/// so it hands no leadership over. After the time limit it is killed.
+/// Stops a node by closing its standard input. That tells the node that the whole cluster stops, so
+/// it hands no leadership over. A node that still runs after [`STOP_MAX`] is killed.
 async fn terminate(node: &NodePlan, child: &mut Child, parent_pipe: Option<ChildStdin>) {
     drop(parent_pipe);
     // The child is not reaped yet, so no other process can have its id.
@@ -298,12 +298,12 @@ async fn terminate(node: &NodePlan, child: &mut Child, parent_pipe: Option<Child
     }
 }
 
-/// Copies warnings from a node's log to stderr, after the node's number.
+/// Copies warnings from a node's log to stderr, with the node's id as prefix.
 async fn copy_warnings(id: u16, path: PathBuf, ended: CancellationToken) {
     let mut offset = std::fs::metadata(&path).map_or(0, |data| data.len());
     let mut partial = Vec::new();
     loop {
-        // Reads again after the end, because the last lines matter most.
+        // Reads once more after the node has ended, because the last lines matter most.
         let last_look = ended.is_cancelled();
         let news = read_from(&path, offset).unwrap_or_default();
         offset += news.len() as u64;

@@ -22,9 +22,9 @@ pub fn start(log: &Log) -> Result<(), Failure> {
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal())
-        // It would use eprintln!, which panics if stderr is closed.
+        // The subscriber would report its errors by eprintln!, which panics if stderr is closed.
         .log_internal_errors(false);
-    // Only tests start it twice. The first start counts.
+    // Only tests start logging twice. The second start is ignored.
     let _ = match log.format {
         LogFormat::Text => builder.try_init(),
         LogFormat::Json => builder.json().flatten_event(true).try_init(),

@@ -6,7 +6,7 @@
 //! stderr, and results to stdout.
 //!
 //! *Invariant*: only this module reads the command line and decides exit codes. Modules below it
-//! print nothing, with one exception: the reason for the end of an embedded node without a log.
+//! print nothing, with one exception: an embedded node without logging prints why it ended.
 
 mod args;
 pub mod ask;
@@ -105,7 +105,7 @@ pub fn main() -> ExitCode {
 fn run(cli: Cli) -> Result<ExitCode, Failure> {
     let log = &cli.log;
     match cli.command {
-        // Its exit code depends on the statements.
+        // The exit code of `sql` depends on the statements.
         Command::Sql(args) => return sql(args, log),
         Command::Serve(args) => serve::run(&args, log)?,
         Command::Up(args) => up::run(&args, log)?,

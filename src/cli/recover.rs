@@ -1,10 +1,10 @@
-//! `quire cluster recover`: makes a cluster of one data directory when the quorum is lost for good.
+//! `quire cluster recover`: makes a cluster of one data directory after a permanent loss of quorum.
 //!
 //! It shows the content of each directory and chooses the newest one (last term, then index). The
 //! node of that directory becomes the only member. The other nodes join again with new directories.
 //!
-//! It refuses while any member of the old cluster answers. With a quorum nothing is lost, and a
-//! single member may have more data than the given directories.
+//! The command refuses to run while any member of the old cluster answers. If a quorum answers,
+//! nothing is lost. Even a single member may have more data than the given directories.
 //!
 //! *Invariant*: it changes nothing before all checks have passed and the user has agreed.
 

@@ -89,7 +89,7 @@ fn client(server: &ServerArgs) -> Result<Client> {
     Ok(server.client(Options::default())?)
 }
 
-/// The text has its own line end.
+/// Prints `text` with exactly one line end.
 fn print(text: &str) -> Result<()> {
     say(text.trim_end());
     Ok(())

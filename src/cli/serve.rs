@@ -3,7 +3,8 @@
 //! SIGHUP makes it read its configuration again. `limits.disk_budget` changes at once, and all
 //! other changes wait for the next start.
 //!
-//! *Invariant*: the process ends within [`STOP_MAX`] after a signal, and at once after a second.
+//! *Invariant*: the process ends within [`STOP_MAX`] after a signal. A second signal ends it at
+//! once.
 
 use std::os::fd::AsFd;
 use std::time::Duration;
@@ -43,13 +44,13 @@ pub fn run(args: &ServeArgs, log: &LogArgs) -> Result<(), Failure> {
     let runtime = runtime.map_err(|error| anyhow!("cannot wait for signals: {error}"))?;
     raise_file_limit();
     let outcome = runtime.block_on(serve(config, args.parent_pipe, || args.node.load(log)));
-    // All necessary work is done here, so the exit does not wait for the rest.
+    // All necessary work is done, so the exit does not wait for the remaining tasks.
     runtime.shutdown_background();
     outcome
 }
 
 /// Raises the limit of open files and sockets to the system's maximum. The default is often 1,024,
-/// but that many clients alone may connect.
+/// and the clients alone may need that many.
 fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Nofile);
@@ -107,7 +108,7 @@ async fn serve(
     }
 }
 
-/// Reads the configuration again and applies what may change now. Returns the one in effect.
+/// Reloads the configuration and applies `limits.disk_budget`. Returns the configuration in effect.
 fn reloaded(node: &Node, now: Config, load: &impl Fn() -> Result<Config, Failure>) -> Config {
     let read = match load() {
         Ok(read) => read,

@@ -25,7 +25,7 @@ use super::args::{LogArgs, ServerArgs};
 use super::ask::{self, Member};
 use super::{Failure, logging, runtime, say};
 
-/// Time limits of an answer. The end of a session takes up to 5 s.
+/// Time limits of a member's answer. Ending a session takes up to 5 s, so that limit is longer.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
 const END_MAX: Duration = Duration::from_secs(10);
 
@@ -96,7 +96,7 @@ pub fn run(args: &SessionsArgs, log: &LogArgs) -> Result<(), Failure> {
     Ok(runtime()?.block_on(work)?)
 }
 
-/// Returns the members as the first server that answers knows them.
+/// Returns the member list of the first server that has one.
 async fn members(servers: &[String]) -> Result<Vec<Member>> {
     let mut failure = anyhow!("no server is given");
     for server in servers {

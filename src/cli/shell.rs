@@ -111,7 +111,7 @@ pub async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
 }
 
 fn connect<W: Write>(args: &SqlArgs, out: W) -> anyhow::Result<Shell<W>> {
-    // Temporary tables and pragmas belong to a connection. With only one, all statements see them.
+    // Temporary tables and pragmas belong to a connection, so all statements use the same one.
     let options = Options { connections_max: 1, call_timeout: args.timeout, ..Options::default() };
     let client = match (args.read, args.server.addresses().first()) {
         (ReadLevel::Local, Some(first)) => Client::new([first], options)?.at(first)?,
@@ -122,7 +122,7 @@ fn connect<W: Write>(args: &SqlArgs, out: W) -> anyhow::Result<Shell<W>> {
     Ok(Shell { session: database.session(), output, timer: false, depth: 0 })
 }
 
-/// Returns a bar on the terminal for a long script. It disappears when it is dropped.
+/// Returns a progress bar for a long script. The bar disappears when it is dropped.
 fn progress_bar(script: &str) -> ProgressBar {
     match ProgressStyle::with_template("{wide_bar} {bytes} of {total_bytes}, {eta} left") {
         Ok(style) if script.len() > 4 * script::BATCH_BYTES => {
@@ -203,7 +203,7 @@ impl<W: Write> Shell<W> {
         let undone =
             !self.session.in_transaction() || self.session.execute(undo, params![]).await.is_ok();
         if !refused || !undone {
-            // The batch may not be undone, so it must not run again.
+            // The batch may have taken effect, so it must not run again.
             let line = batch.first().map_or(1, |piece| piece.line);
             let last = batch.last().map_or(1, |piece| piece.line);
             let message = format!("{error} (in the statements from here to line {last})");

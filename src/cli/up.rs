@@ -1,10 +1,10 @@
 //! `quire up`: runs a whole cluster on this machine until Ctrl-C.
 //!
 //! Its directory has the file `up.toml` and a data directory for each node: `1`, `2`, ... `up.toml`
-//! has the number of nodes and the first port. It is locked while a cluster runs.
+//! has the number of nodes and the first port. That file is locked while a cluster runs.
 //!
 //! *Invariant*: nothing is written or removed before the directory and the ports have been checked.
-//! Only files that `quire up` made are ever removed.
+//! Files are removed only from a directory that has `up.toml`.
 
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! One database on this member: its write slot, and pools of connections that sessions borrow.
 //!
 //! *Invariant*: a connection returns to a pool only without an open transaction and without state
-//! of a session. It is reused only in the epoch in which it was opened.
+//! of a session. A connection on the head is reused only in the epoch in which it was opened.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -62,7 +62,7 @@ pub struct Database {
     published: Arc<Notify>,
     /// Statements that were fast in a transaction at their last run.
     quick: Shapes,
-    /// Statements that blocked a thread of the sockets for too long.
+    /// Statements that ran too long on a thread that serves sockets.
     slow: Shapes,
     /// Memory account of the connections that no client uses.
     idle: Arc<Account>,
@@ -158,8 +158,8 @@ impl Database {
         self.quick.has(shape)
     }
 
-    /// Returns true if a statement of this shape blocked a thread of the sockets for too long. The
-    /// shape is computed only if any statement ever did.
+    /// Returns true if a statement of this shape ran too long on a thread that serves sockets.
+    /// `shape` is called only if any statement was ever that slow.
     pub fn is_slow(&self, shape: impl FnOnce() -> u64) -> bool {
         self.slow.any.load(Ordering::Relaxed) && self.slow.has(shape())
     }

@@ -3,7 +3,7 @@
 //! A follower that hears no leader, or a leader that hears no quorum, asks all other members once a
 //! second. This module keeps the results. While there is a leader it asks no member.
 //!
-//! *Invariant*: this module decides nothing. It logs a sentence only if the last one differs.
+//! *Invariant*: this module decides nothing. A reason is logged only when it changes.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -39,14 +39,14 @@ const BEHIND_MAX: Duration = Duration::from_secs(5);
 /// Age of this node's copy. A number of missing entries would say little: they differ in size.
 #[derive(Debug, Default)]
 struct CopyAge {
-    /// Index that was committed at that time, and is not applied here yet.
+    /// A committed index that is not applied here yet, and the time when this node saw it.
     awaited: Option<(u64, Instant)>,
-    /// Latest time of which this node has applied all that was committed.
+    /// Latest time up to which all commits are applied on this node.
     level_at: Option<Instant>,
 }
 
 impl CopyAge {
-    /// Notes the present indices. Returns true when the copy is too old, or was never level.
+    /// Notes the current indices. Returns true when the copy is too old, or has never caught up.
     fn is_too_old(&mut self, applied: u64, committed: u64, now: Instant) -> bool {
         if applied >= committed {
             *self = CopyAge { awaited: None, level_at: Some(now) };
@@ -88,13 +88,13 @@ pub struct MemberStatus {
     pub id: NodeId,
     pub address: String,
     pub role: Role,
-    /// Time since its last answer to a question of this module, or `None` without any answer.
+    /// Time since the member last answered this module, or `None` if it never did.
     pub answered: Option<Duration>,
     /// Error of the last question, if it failed.
     pub trouble: Option<String>,
-    /// Log entries that it lacks. Only the leader knows this.
+    /// Number of log entries that the member lacks. Only the leader knows this.
     pub behind: Option<u64>,
-    /// Bytes of free space on its disk. Only the leader knows this.
+    /// Bytes of free space on the member's disk. Only the leader knows this.
     pub room_bytes: Option<u64>,
 }
 
@@ -103,10 +103,10 @@ pub struct ClusterStatus {
     pub term: u64,
     /// Last leader that this node heard, or this node itself.
     pub leader: Option<NodeId>,
-    /// Time since then.
+    /// Time since this node heard that leader. On the leader: since a quorum answered.
     pub heard: Option<Duration>,
     pub members: Vec<MemberStatus>,
-    /// Reason why there is no leader, if so.
+    /// Reason why there is no leader, if there is none.
     pub why: Option<String>,
     /// Another reason why this node does not serve, if any.
     pub wrong: Option<String>,
@@ -145,8 +145,8 @@ impl Member {
         ClusterStatus { term: view.term, leader, heard, members, why, wrong }
     }
 
-    /// Returns false while this node is silent. Then it reports only that: other members may be
-    /// silent as well, so their answers prove nothing.
+    /// Returns false while this node is silent. A silent node gives no reason for a missing leader:
+    /// other members may be silent too, so their answers prove nothing.
     fn speaks(&self) -> bool {
         self.network.promises().check(self.id).is_ok()
     }
@@ -242,7 +242,7 @@ impl Member {
         quorum::no_leader(&voters, true)
     }
 
-    /// Asks all other members at once whether they answer.
+    /// Pings all other members at once, and stores the results.
     async fn ask_around(&self, view: &CoreView) {
         let others = view.members.iter().filter(|member| member.id != self.id);
         let ask = others.map(|MemberInfo { id, address, .. }| async move {

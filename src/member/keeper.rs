@@ -27,7 +27,7 @@ const LOOK: Duration = Duration::from_secs(1);
 /// Interval while a new member waits for its promotion.
 const LOOK_AT_JOINED: Duration = Duration::from_millis(50);
 
-/// Time that a change must be needed, with unchanged members, before the keeper makes it.
+/// Delay of a change. The change must stay needed, and the members unchanged, for this long.
 const SETTLE: Duration = Duration::from_secs(5);
 
 /// Longest silence of a member that can be promoted.
@@ -36,7 +36,7 @@ const READY_SILENCE_MAX: Duration = Duration::from_secs(2);
 /// Largest number of log entries that a member may lack when it is promoted.
 const READY_LAG_MAX: u64 = 5000;
 
-/// Silence after which the log reports a member.
+/// Time without an answer from a member after which a warning is logged.
 const AWAY_AFTER: Duration = Duration::from_secs(5);
 
 /// Pause before a member that did not catch up is considered again.
@@ -71,7 +71,7 @@ struct Traits {
 struct Memory {
     /// Term in which this node leads, and the start of its leadership.
     leads: Option<(u64, Duration)>,
-    /// Members at the last change, and its time.
+    /// Current members, and the time when the list last changed.
     members: (Vec<MemberInfo>, Duration),
     /// Next change that is needed, and since when.
     wanted: Option<(Next, Duration)>,
@@ -79,7 +79,7 @@ struct Memory {
     last_logged: Option<String>,
     /// Members that did not catch up, and when. Other members are preferred for a while.
     stalled: BTreeMap<NodeId, Duration>,
-    /// Members that the log reported as silent.
+    /// Members that were logged as not answering.
     away: BTreeSet<NodeId>,
 }
 
@@ -119,7 +119,7 @@ impl Memory {
         if member.hand_over_to_serving_voter().await {
             return;
         }
-        // Also needed without automatic roles: it sends the voters' promises to the members.
+        // The survey also sends the voters' promises, so it runs even without automatic roles.
         let mut known = member.survey(self.led_for(now)).await;
         if !member.options.roles.automatic {
             return member.keeper.joined.lock().clear();
@@ -238,7 +238,7 @@ impl Keeper {
         self.wake.notify_one();
     }
 
-    /// Stores the new descriptions in `now`. Returns the last description of each member.
+    /// Stores the new descriptions from `now`. Returns the last description of each member.
     fn note_described(
         &self,
         members: &[MemberInfo],
@@ -355,8 +355,8 @@ mod tests {
         }
     }
 
-    /// A member of failure domain 2 missed one question. The keeper took it for one of domain 0 and
-    /// made another voter to cover domain 2. The next answer undid that.
+    /// Past bug: a member of failure domain 2 missed one question. The keeper assumed domain 0 for
+    /// it, and promoted another member to cover domain 2. The next answer undid that.
     #[test]
     fn a_member_that_does_not_answer_for_once_is_what_it_was() {
         let member = |id| MemberInfo { id, address: format!("a:{id}"), role: Role::Voter };

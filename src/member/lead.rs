@@ -1,5 +1,5 @@
-//! Gain and loss of leadership. The write slots open when this node leads a term and everything
-//! before is applied. When another node leads or a newer term begins, pending transactions are
+//! Gain and loss of leadership. The write slots open when this node leads and has applied all
+//! earlier log entries. When another node leads or a newer term begins, pending transactions are
 //! dropped.
 //!
 //! Slots open and close on the apply worker. A change may wait for a writer that publishes, and
@@ -130,7 +130,7 @@ impl Member {
         self.closed_again(stores).await || is_open
     }
 
-    /// Opens the slots in `term`, after everything before is applied.
+    /// Opens the slots in `term`. All earlier log entries must be applied.
     async fn open(&self, view: &CoreView, term: u64) {
         if !view.leads || view.term != term {
             return;

@@ -28,7 +28,7 @@ const REMOVE: u8 = 1;
 const ASSIGN: u8 = 2;
 const STOPPING: u8 = 3;
 
-/// Time limit of a handover. After it leadership stays here.
+/// Time limit of a handover. After a timeout this node stays the leader.
 pub const TRANSFER_MAX: Duration = Duration::from_secs(3);
 
 /// Time limit until the new leader is known here and ready.
@@ -37,7 +37,7 @@ const SUCCESSION_MAX: Duration = Duration::from_secs(5);
 /// Time limit of a change that a member asks of the leader.
 const CHANGE_MAX: Duration = Duration::from_secs(20);
 
-/// Largest number of entries that a successor may lack when writes pause. It gets them then.
+/// Largest number of entries that a successor may lack. The successor gets them while writes pause.
 const SUCCESSOR_LAG_MAX: u64 = 1000;
 
 /// Time limit of an answer to [`Question::Describe`] during a handover.
@@ -49,7 +49,7 @@ const JOINER_MAX: Duration = Duration::from_secs(2);
 /// Interval between questions whether the new leader is ready.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Pause before a change is asked again of a leader that does not take changes yet.
+/// Pause before a retry when the leader does not accept membership changes yet.
 const ASK_PAUSE: Duration = Duration::from_millis(50);
 
 /// Interval between questions whether a member may lead.
@@ -57,13 +57,13 @@ const FITNESS_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Description {
-    /// True while it leads and accepts writes.
+    /// True while the member leads and accepts writes.
     pub leads: bool,
-    /// True if it takes over leadership on request.
+    /// True if the member takes over leadership on request.
     pub may_lead: bool,
-    /// True if it admits clients.
+    /// True if the member admits clients.
     pub lets_in: bool,
-    /// Number of its failure domain. Nodes with the same number can fail together.
+    /// Number of the member's failure domain. Nodes with the same number can fail together.
     pub failure_domain: u64,
     /// Weight for the choice of voters. Lower weights are preferred.
     pub weight: u64,
@@ -99,15 +99,16 @@ pub fn decode_description(bytes: &[u8]) -> Result<Description, Malformed> {
 /// History of a node that asks to be a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Past {
-    /// It has a log or a vote, and has never seen its own membership.
+    /// The node has a log or a vote, but has never seen itself in a membership.
     Unknown,
-    /// It has no log and no vote.
+    /// The node has no log and no vote.
     Fresh,
-    /// It has no log and no vote, but a leader has told it that it is a member.
+    /// The node has no log and no vote, but a leader has called it a member.
     Told,
-    /// It has seen its own membership. Or a leader has told it so, and it has a log or a vote.
+    /// The node has seen itself in a membership. Or the node has a log or a vote, and a leader has
+    /// called it a member.
     Member,
-    /// It is a member that may have forgotten its votes or acknowledgements.
+    /// The node is a member that may have forgotten its votes or acknowledgements.
     Forgot,
 }
 
@@ -116,14 +117,15 @@ pub enum Past {
 pub enum Admission {
     /// The node is a member at its address.
     Member {
-        /// Number of entries in the leader's log by then, or 0 from an earlier build.
+        /// Number of entries that the leader has applied. A leader of an earlier build gives 0.
         entries: u64,
     },
     /// The node was a member and was removed.
     Removed,
     /// The node is not a member, for this reason.
     Refused(String),
-    /// Another process runs as this member at this address. The asker has a copy of its directory.
+    /// Another process runs as this member at this address. The asking node runs on a copy of the
+    /// member's data directory.
     Runs(String),
 }
 
@@ -222,7 +224,8 @@ impl Member {
         )))
     }
 
-    /// Makes `new` vote instead of `old` and removes `old`. 0 means the best member without a vote.
+    /// Makes `new` vote instead of `old`, and removes `old`. If `new` is 0, chooses the best member
+    /// without a vote.
     pub async fn replace_member(&self, old: NodeId, new: NodeId) -> Result<(), ChangeFailure> {
         self.check_leads()?;
         let refuse = |why: &str| Err(ChangeFailure::Refused(format!("node {old} {why}")));
@@ -348,7 +351,7 @@ impl Member {
         tokio::time::timeout(SUCCESSION_MAX, ready).await.ok().flatten()
     }
 
-    /// Hands leadership over and makes the next leader change this member.
+    /// Hands leadership over, then asks the new leader to remove this member or change its role.
     async fn have_successor_change(
         self: &Arc<Member>,
         word: u8,
@@ -375,8 +378,8 @@ impl Member {
         }
     }
 
-    /// Before a stop: hands leadership over if another member can take it. Returns true if it made
-    /// another member a voter for that; that member then votes alone.
+    /// Before a stop: hands leadership over if another member can take it. Returns true if this
+    /// node was the only voter, and promoted another member for the handover.
     pub async fn leave_leadership(self: &Arc<Member>) -> bool {
         if self.leading_term().is_err() {
             return false;
@@ -404,7 +407,7 @@ impl Member {
             }
         };
         if self.hand_over(to, TRANSFER_MAX).await {
-            // The new leader must only be known here: the role is handed over next.
+            // Waits only until the new leader is known here, because `leave_role` asks it next.
             let mut leadership = self.watch_leadership();
             let other = |leader: &Option<(NodeId, String)>| {
                 leader.as_ref().is_some_and(|(id, _)| *id != self.id)
@@ -477,13 +480,13 @@ impl Member {
         encode_description(self.description())
     }
 
-    /// Answers [`Question::Ping`] with the number of this run.
+    /// Answers [`Question::Ping`] with the random number that this node chose at its start.
     pub fn answer_there(&self) -> Bytes {
         Bytes::copy_from_slice(&self.run.to_le_bytes())
     }
 
     /// On the leader: admits a node as a member, or stores its new address. Returns `None` if this
-    /// leader cannot be sure: it answers only what a quorum holds.
+    /// leader cannot be sure that a quorum agrees with the answer.
     pub async fn admit_node(&self, id: NodeId, past: Past, address: &str) -> Option<Admission> {
         let members = self.leadership().members;
         // A voter without a log or vote has lost entries that it had acknowledged.
@@ -492,7 +495,7 @@ impl Member {
             None if matches!(past, Past::Member | Past::Told | Past::Forgot) => {
                 return self.is_certainly_not_member(id).await.then_some(Admission::Removed);
             }
-            // Any node may ask for any id, so the leader first checks that this node answers there.
+            // Any node may ask for any id, so the leader first pings that id at `address`.
             None if !self.answers_at(id, address).await => {
                 return Some(Admission::Refused(format!(
                     "node {id} does not answer at {address}: set its `address` to one that the \
@@ -523,7 +526,7 @@ impl Member {
             Some(_) => Ok(()),
         };
         match changed {
-            // The list may contain an addition that no quorum holds, so the applied one counts.
+            // Checks the applied list: the newest list may have an addition that no quorum holds.
             Ok(()) => {
                 let entries = self.core.applied_index().map_or(0, |index| index + 1);
                 self.has_applied(id).await.then_some(Admission::Member { entries })
@@ -536,7 +539,7 @@ impl Member {
         }
     }
 
-    /// Returns true if the node answers at `address`. A refusal by an earlier build counts, too.
+    /// Returns true if the node answers at `address`, even with a refusal by an earlier build.
     async fn answers_at(&self, id: NodeId, address: &str) -> bool {
         let asked =
             self.network.call_address(id, address, Question::Ping, Bytes::new(), JOINER_MAX);
@@ -553,8 +556,8 @@ impl Member {
         listed.is_ok_and(|run| !run.is_empty() && here.is_ok_and(|other| other != run))
     }
 
-    /// Removes the vote of a member that may have forgotten its promises. A majority without it
-    /// confirms that. Then the member may take part again and receives the entries that it lacks.
+    /// Removes the vote of a member that may have forgotten its promises. A majority without that
+    /// member confirms the removal. Then the member takes part again and receives missing entries.
     async fn remove_vote(&self, known: &MemberInfo, address: &str) -> Result<(), ChangeFailure> {
         self.core.take_vote(known.id, address).await?;
         tracing::warn!(
@@ -609,15 +612,15 @@ impl Member {
 
     /// Returns true if the applied membership contains the node. An applied membership is final.
     pub async fn has_applied(&self, id: NodeId) -> bool {
-        // On another thread: apply may hold the membership while it reads pages.
+        // On another thread: apply may hold the membership's lock while it reads pages.
         let catalog = self.catalog.clone();
         let members = self.env.executor.blocking(move || applied_members(&catalog)).await;
         members.unwrap_or_default().iter().any(|member| member.id == id)
     }
 
     /// On the leader: returns true if the node is certainly not a member. A quorum must confirm
-    /// this leader first, because a deposed leader knows old members. The applied membership counts
-    /// as well, because a removal in progress may fail.
+    /// this leader first, because a deposed leader may have an outdated member list. The applied
+    /// membership counts as well, because a removal in progress may fail.
     async fn is_certainly_not_member(&self, id: NodeId) -> bool {
         let confirmed = self.confirm_by_quorum().await.is_ok();
         let named = self.core.view().members.iter().any(|member| member.id == id);

@@ -16,8 +16,8 @@
 //! | [`database`] | slot and connections of one database |
 //! | [`session`] | statements, transactions and answers of one client |
 //!
-//! *Invariant*: no answer, also no error, depends on a version above applied. Only one task appends
-//! deltas to the log. A connection that has seen a dropped version is never used again.
+//! *Invariant*: no answer, not even an error, depends on a version above applied. Only one task
+//! appends deltas to the log. A connection that has seen a dropped version is never used again.
 
 pub(crate) mod database;
 pub(crate) mod diagnosis;
@@ -64,7 +64,7 @@ pub struct MemberOptions {
     pub busy_timeout: Duration,
     /// Time that other writers wait for an idle transaction. Then the node rolls it back.
     pub idle_writer_max: Duration,
-    /// Time that other writers wait for a transaction in all. Then the node rolls it back.
+    /// Total time that other writers wait for any transaction before the node rolls it back.
     pub transaction_max: Duration,
     pub statement_max: Option<Duration>,
     pub databases_max: usize,
@@ -224,7 +224,7 @@ pub struct Member {
     keeper: keeper::Keeper,
     entry: entry::Entry,
     weight: AtomicU64,
-    /// Random number of this run. A node on a copy of the data directory has another one.
+    /// Random number chosen at each start. Tells two processes with the same node id apart.
     run: u64,
     /// Keeps a restarted node out of elections while a lease that it forgot may be valid.
     lease: Arc<LeaseGuard>,
@@ -326,7 +326,7 @@ impl Member {
         &self.catalog
     }
 
-    /// Number of databases that the proposer has checked. An insert adds one, however many exist.
+    /// Counts the proposer's checks of databases. An INSERT adds one, however many databases exist.
     pub fn proposer_looks(&self) -> u64 {
         self.proposer_looks.load(Ordering::Relaxed)
     }
@@ -369,9 +369,10 @@ impl Member {
         let (space, published) = (&self.space, &self.published);
         let (idle, requests) = (&self.idle, &self.requests);
         let database = Database::new(store, env, &self.options, space, published, idle, requests);
-        // An older entry has a store that was replaced. Its connections close with their sessions.
+        // Replaces the entry of a retired store, if any. The old connections close with their
+        // sessions.
         databases.insert(id, database.clone());
-        // Closes the connections without the lock.
+        // Releases the lock before the unused databases close their connections.
         drop(databases);
         drop(unused);
         Some(database)
@@ -382,9 +383,9 @@ impl Member {
         self.databases.lock().values().map(|database| database.slot().used_by()).collect()
     }
 
-    /// Opens a database on the leader. A replicated entry creates a missing one. Only this function
-    /// checks the limit: replicas apply what is in the log. Clients that create databases at the
-    /// same moment may exceed it by one each.
+    /// Opens a database on the leader, and creates a missing database through the log. Only this
+    /// function checks `databases_max`: replicas apply what is in the log. Clients that create
+    /// databases at the same moment may exceed the limit by one each.
     pub async fn open_database(&self, name: &DatabaseName) -> Result<Arc<Database>, Failure> {
         let term = self.leading_term()?;
         if self.catalog.by_name(name).is_none() {

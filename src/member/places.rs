@@ -1,5 +1,5 @@
-//! Places for short statements on the threads that serve clients. There are fewer places than
-//! threads. So a thread is left for the sockets when statements take longer than expected.
+//! A place is a permit to run a short statement on a thread that serves clients. There are fewer
+//! places than threads. So a thread is left for the sockets even when statements are slow.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

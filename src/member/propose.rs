@@ -25,7 +25,7 @@ use super::Member;
 struct Proposal {
     store: Arc<Store>,
     ids: Vec<DeltaId>,
-    /// Permit of a part. It limits the parts on their way.
+    /// Permit that a part holds until it is applied. Limits the number of parts in flight.
     in_flight: Option<OwnedSemaphorePermit>,
 }
 

@@ -40,7 +40,7 @@ struct Awake {
     since: Duration,
 }
 
-/// Shortest suspension that counts: the system's two clocks are not read at the same moment.
+/// Shorter suspensions are ignored: the system's two clocks are not read at the same moment.
 const SLEEP_MIN: Duration = Duration::from_millis(10);
 
 impl Awake {
@@ -121,7 +121,7 @@ impl Member {
     }
 
     /// Waits until everything applied before the last stop is applied again. With `staleness_max`,
-    /// it also confirms that this node's data is no older.
+    /// also confirms that this node's data is at most that old.
     pub async fn confirm_local(&self, staleness_max: Option<Duration>) -> Result<(), Failure> {
         let limit = self.options.commit_timeout;
         let mut recovered = self.reads.recovered.subscribe();
@@ -146,7 +146,7 @@ impl Member {
     }
 
     /// Returns true while the leader's lease is valid, so that no other node can lead. Voters may
-    /// have different leases; the shortest one counts.
+    /// have different leases; the leader uses the shortest lease.
     pub fn lease_holds(&self) -> bool {
         if planted(Bug::LeaseOutlived) {
             return self.leading_term().is_ok();
@@ -164,8 +164,8 @@ impl Member {
 mod tests {
     use super::*;
 
-    /// A leader's machine was suspended for a minute, and its clock stopped. Afterwards it answered
-    /// from its lease, though another node had led for most of that minute.
+    /// Past bug: a leader's machine was suspended for a minute, and its clock stopped. Afterwards
+    /// the node still trusted its lease, though another node had led for most of that minute.
     #[test]
     fn what_a_quorum_said_before_the_machine_slept_counts_no_more() {
         let ms = Duration::from_millis;

@@ -1,12 +1,13 @@
 //! Repair of a damaged copy of a database from other members.
 //!
-//! A leader with a damaged copy first hands over. Another member with one campaigns only if there
-//! is no leader. The member fetches the pages that differ from a healthy member's copy, at one
-//! position. It puts them in place, follows the log from there, and may lead again. If every copy
-//! is damaged, it collects each missing page from any member with a whole one.
+//! A leader with a damaged copy first hands leadership over. A follower with a damaged copy
+//! campaigns only if there is no leader. The member fetches the pages that differ from a healthy
+//! member's copy, at one position. The member installs them, follows the log from there, and may
+//! lead again. If every copy is damaged, each missing page comes from any member that has it
+//! intact.
 //!
-//! Its log is intact meanwhile: it votes, acknowledges entries and serves its other databases. The
-//! asked member keeps a *view* of the database as long as the questions continue.
+//! The member's log stays intact, so it votes, acknowledges entries and serves its other databases.
+//! The asked member keeps a *view* of the database as long as the questions continue.
 //!
 //! *Invariant*: every page in place matches its hash, and every copy its digest. A member sends
 //! pages of a damaged copy only if the asker knows their hashes.
@@ -253,8 +254,8 @@ impl Watch {
         }
     }
 
-    /// Lets this member campaign while there is no leader. A leader without the damaged database is
-    /// better than none. Once it leads, it hands over to a healthy member.
+    /// Lets this member campaign while there is no leader. A leader that cannot serve one database
+    /// is better than no leader. Once this member leads, it hands over to a healthy member.
     fn campaign_without_a_leader(&mut self, member: &Member) {
         let leaderless = member.is_leaderless(&member.core.view());
         if leaderless == self.campaigns {
@@ -386,7 +387,7 @@ impl Member {
                 Err(error) => why = format!("member {id}: {error}"),
             }
         }
-        // Each copy may have other damaged pages.
+        // All copies may be damaged, but in different pages. Collects the pages one by one.
         if !members.is_empty() {
             let (described, store, members) = (store.described(), store.clone(), members.clone());
             match self.fetch(&Source::Pieces { store, members }, described).await {
@@ -583,7 +584,7 @@ impl Member {
         answer.map_err(|error| error.to_string())
     }
 
-    /// Runs a step of the reception on a thread that may block.
+    /// Runs `work` on the incoming copy, on a thread that may block.
     async fn step<T: Send + 'static>(
         &self,
         mut incoming: Incoming,

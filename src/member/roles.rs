@@ -20,11 +20,11 @@ use quire_base::{NodeId, Role};
 pub struct Known {
     pub id: NodeId,
     pub role: Role,
-    /// False once it has been offline so long that another member should take its role.
+    /// False once the member has been offline so long that another member should take its role.
     pub online: bool,
-    /// True if it answers and has nearly the whole log, so that it can be promoted at once.
+    /// True if the member answers and has nearly the whole log, so it can be promoted at once.
     pub ready: bool,
-    /// Number of its failure domain, or `None` until it has described itself.
+    /// Number of the failure domain, or `None` until the member has described itself.
     pub failure_domain: Option<u64>,
     /// Weight for the choice of voters. Lower weights are preferred.
     pub weight: u64,
@@ -119,8 +119,8 @@ impl InRole {
         known.failure_domain.and_then(|of| self.domains.get(&of)).copied().unwrap_or_default()
     }
 
-    /// Returns the first member to demote. Members that do not answer come first, then those of the
-    /// largest failure domain, then the heaviest.
+    /// Returns the first member to demote. Members that are not ready come first, then members of
+    /// the largest failure domain, then the highest weight.
     fn worst_but(&self, leader: NodeId) -> Option<Known> {
         let others = self.online.iter().filter(|known| known.id != leader);
         let key = |known: &&Known| (!known.ready, self.in_domain(known), known.weight, known.id);
@@ -128,7 +128,8 @@ impl InRole {
     }
 }
 
-/// Returns the first member to promote: from a failure domain without this role, then the lightest.
+/// Returns the first member to promote. Prefers a failure domain that has no member in `there`,
+/// then the lowest weight.
 fn best_candidate(members: &[Known], from: &[Role], there: &InRole) -> Option<Known> {
     let candidates = members.iter().filter(|known| known.ready && from.contains(&known.role));
     let key = |known: &&Known| (there.in_domain(known) > 0, known.weight, known.role, known.id);
@@ -136,7 +137,7 @@ fn best_candidate(members: &[Known], from: &[Role], there: &InRole) -> Option<Kn
 }
 
 /// Returns a candidate from a failure domain without a voter, if another domain has several.
-/// Returns `None` until every voter has described itself: its domain may be that one.
+/// Returns `None` while an online voter's domain is unknown: it may be the candidate's domain.
 fn of_another_domain(members: &[Known], voters: &InRole) -> Option<Known> {
     let crowded = voters.domains.values().any(|count| *count > 1);
     let told = voters.online.iter().all(|known| known.failure_domain.is_some());
@@ -273,8 +274,8 @@ mod tests {
         assert_eq!(settled(all, TARGETS), "VVVSS.", "each has its own: nothing to change");
     }
 
-    /// A new leader had no description of two voters yet, and took both for members of one domain.
-    /// It made another voter to cover a domain that had one already.
+    /// Past bug: a new leader had no description of two voters yet, and assumed one domain for
+    /// both. The leader promoted a member to cover a domain that had a voter already.
     #[test]
     fn a_voter_that_has_not_said_where_it_is_may_be_anywhere() {
         let mut all = members("VVV-");

@@ -120,7 +120,7 @@ impl Member {
         Some(short)
     }
 
-    /// Returns the other voters that answered lately and have free space for which `such` is true.
+    /// Returns the other voters that answered lately, filtered by `such` on their free bytes.
     fn others_with(&self, such: impl Fn(u64) -> bool) -> Vec<NodeId> {
         let mut others = self.core.heard_lately(SILENCE_MAX);
         others.retain(|id| such(self.network.room_bytes(*id).unwrap_or(u64::MAX)));

@@ -8,7 +8,7 @@
 //! when its debts are settled. If a version was dropped, an error replaces the answer.
 //!
 //! A large result is read slice by slice. [`Session::query`] returns [`Answer::More`] when the sink
-//! is full, and [`Session::next_rows`] reads the next slice. Between them the query holds no thread.
+//! is full, and [`Session::next_rows`] reads the next slice. Between slices no thread is held.
 //!
 //! *Invariant*: no answer leaves before its debts are settled. After every statement, also a failed
 //! one, slot and connection follow SQLite's own autocommit flag. The holder of the write slot also
@@ -92,7 +92,7 @@ enum Next<S> {
     Elsewhere(Where, Work<S>),
 }
 
-/// Connection of one session. In this order of fields it closes before the slot is released.
+/// Connection of one session. The field order closes the connection before the slot is released.
 struct Own {
     borrowed: Borrowed,
     slot: Option<SlotGuard>,
@@ -120,7 +120,7 @@ pub struct Session {
     believed: ClientTransaction,
     /// Set after state of the client (temp tables, pragmas) was lost with its connection.
     state_lost: bool,
-    /// Set after SQLite refused the last transaction with 517. The next BEGIN takes the write slot.
+    /// Set after a transaction failed with `SQLITE_BUSY_SNAPSHOT`. The next BEGIN takes the slot.
     begins_with_slot: bool,
     /// Set after a slow statement in the open transaction. Its COMMIT may be slow, too.
     is_long: bool,
@@ -190,7 +190,7 @@ impl Session {
         self.state_lost
     }
 
-    /// Removes the time limits of the open transaction. Returns true if there is one.
+    /// Removes the time limits of the open transaction. Returns true if a transaction is open.
     pub fn exempt_transaction(&mut self) -> bool {
         self.is_exempt = self.in_transaction();
         self.is_exempt
@@ -379,8 +379,8 @@ impl Session {
         }
     }
 
-    /// Ends a transaction after its debts could not be settled. The client must not see what it has
-    /// read, and its later answers would have no debts.
+    /// Ends a transaction if its debts could not be settled. Otherwise its later answers would have
+    /// no debts, and could show the client uncommitted data.
     fn abandon_unsettled(&mut self, settled: &Result<(), Failure>) {
         if settled.is_err() && self.in_transaction() {
             self.drop_own();
@@ -513,7 +513,7 @@ impl Session {
             Ok(described) if described.needs_own_connection => Some(Where::Own),
             Ok(described) if !described.readonly => Some(Where::Slot),
             Ok(_) => None,
-            // A repeat may not prepare any more. Its stored result is looked up first.
+            // A repeated request may fail to prepare now. So its stored result is looked up first.
             Err(_) if work.request.is_some() => Some(Where::Slot),
             Err(error) => {
                 self.database.return_reader(reader);
@@ -826,7 +826,7 @@ impl Session {
             return;
         }
         if !self.in_transaction() {
-            // `after_own` has handled COMMIT and ROLLBACK, so another statement ended it.
+            // `after_own` has handled COMMIT and ROLLBACK. Any other end means a failed statement.
             self.believed.end("a statement in it failed");
             self.once = None;
             if self.own.is_some() {
@@ -839,7 +839,7 @@ impl Session {
         }
     }
 
-    /// Takes a place for `work` on this thread, unless such a statement blocked a thread before.
+    /// Takes a permit to run `work` on this thread, unless such a statement was too slow before.
     fn place_for<S: RowSink>(&self, work: &Work<S>) -> Option<Place> {
         if self.database.is_slow(|| work.shape()) { None } else { self.member.place() }
     }

@@ -1,8 +1,8 @@
 //! The *write slot* of one database: its holder may write. Sessions get the slot in the order of
 //! their requests. With the slot comes an open SQLite connection for autocommit statements.
 //!
-//! A transaction returns the slot as soon as it has published its delta. The next one runs on top
-//! of it before a quorum has acknowledged it. Only the client's answer waits for the quorum.
+//! A transaction returns the slot as soon as it has published its delta. The next transaction runs
+//! on top of that delta at once. Only the client's answer waits for the quorum.
 //!
 //! The slot measures how long other sessions have waited for its holder. That time decides when the
 //! node rolls an idle transaction back. It does not grow while the queue is empty.
@@ -133,7 +133,7 @@ impl Shared {
 
 impl SlotGuard {
     /// Takes the connection for autocommit statements, or `None` if none can be opened.
-    /// [`SlotGuard::keep_warm`] returns it. `account` pays for its memory until then.
+    /// [`SlotGuard::keep_warm`] puts the connection back. `account` pays for its memory until then.
     pub fn connection(&self, account: &Arc<Account>) -> Option<(u64, Connection)> {
         let epoch = self.shared.store.epoch();
         let warm = self.shared.line.lock().warm.take();
@@ -201,7 +201,7 @@ impl WriteSlot {
         }
     }
 
-    /// Waits for the slot, at most for `patience` and until `cancel`.
+    /// Waits for the slot, at most for `timeout` and until `cancel`.
     pub async fn take(
         &self,
         session: u64,

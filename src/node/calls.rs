@@ -233,7 +233,7 @@ impl Hooks {
             .await
     }
 
-    /// Members of the cluster before its recovery that do not know of its end yet.
+    /// Members of the old cluster that do not know yet that a recovered cluster has replaced it.
     pub fn old_members(&self) -> Vec<String> {
         self.stored.lock().old_members.clone()
     }
@@ -263,7 +263,7 @@ impl Hooks {
         let why = ended::why(&address);
         let noted =
             self.note(|stored| StoredIdentity { recovered_at: Some(address), ..stored }).await;
-        // The node stops even without the note: the recovered cluster calls again.
+        // The node stops even if `node.toml` was not written: the recovered cluster calls again.
         member.catalog().node_end().fail(&why);
         noted.map(|()| Bytes::new()).map_err(Refusal::new)
     }
@@ -277,7 +277,7 @@ impl Hooks {
         .await
     }
 
-    /// Calls [`Hooks::change_stored`] where it may block, if `change` has an effect.
+    /// Calls [`Hooks::change_stored`] on a thread that may block, if `change` has an effect.
     async fn note(
         self: &Arc<Hooks>,
         change: impl FnOnce(StoredIdentity) -> StoredIdentity + Clone + Send + 'static,

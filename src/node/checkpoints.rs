@@ -104,7 +104,8 @@ fn is_due(member: &Member, log: &Log, limits: &Limits) -> bool {
         || log.bytes_since(from) > limits.log_keep_bytes
 }
 
-/// Purges folded entries, except the newest `keep_bytes` and up to `held_bytes` for a snapshot.
+/// Purges entries up to `folded`, except the newest `keep_bytes`. Keeps up to `held_bytes` more for
+/// a follower that receives a snapshot.
 async fn purge(
     member: &Arc<Member>,
     log: &Log,

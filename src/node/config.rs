@@ -40,10 +40,10 @@ pub struct Config {
     /// Address that clients get instead of `address`. Empty text means none. Default none.
     #[serde(with = "text::optional")]
     pub advertise: Option<String>,
-    /// Addresses of all founders of the cluster, the same on each. The first one founds when all of
-    /// them answer. Later the list only helps to find members. Default none.
+    /// Addresses of all founders, the same list on each. The first node founds the cluster when all
+    /// of them answer. Later the list only helps to find members. Default none.
     pub cluster: Vec<String>,
-    /// Addresses of members to join, any of them. Ignored by a member. Default none.
+    /// Addresses of any members of the cluster to join. Ignored once joined. Default none.
     pub join: Vec<String>,
     /// True when a node with an empty data directory founds a cluster alone. Default false.
     pub bootstrap: bool,
@@ -52,7 +52,7 @@ pub struct Config {
     /// True when this start accepts the loss of the log's end. Only a flag sets it.
     #[serde(skip)]
     pub accept_loss: bool,
-    /// True when plain text may leave this machine, to addresses off loopback. Default false.
+    /// True when unencrypted traffic is allowed on addresses other than loopback. Default false.
     pub insecure: bool,
     pub member: Member,
     pub roles: Roles,
@@ -72,7 +72,7 @@ pub struct Member {
     pub weight: u64,
 }
 
-/// Numbers of members in each role. Only the leader's settings count, so give all nodes the same.
+/// Numbers of members in each role. Only the leader's settings apply, so give all nodes the same.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Roles {
@@ -130,18 +130,19 @@ pub struct Timeouts {
     /// Longest wait of a writer for the write slot, before `database is locked`. Default 5 s.
     #[serde(with = "text::duration")]
     pub busy: Duration,
-    /// Wait of other writers after which an idle transaction is rolled back. It must be less than
-    /// `busy`, else one idle writer makes all of them fail. Default 3 s.
+    /// Time that other writers wait before an idle transaction is rolled back. Must be less than
+    /// `busy`, else one idle writer makes all waiting writers fail. Default 3 s.
     #[serde(with = "text::duration")]
     pub idle_writer: Duration,
-    /// Wait of other writers after which any transaction is rolled back. Default 30 s.
+    /// Time that other writers wait before any transaction is rolled back. Default 30 s.
     #[serde(with = "text::duration")]
     pub transaction: Duration,
     /// Time limit of a statement; `none` in text for no limit. The wait before the statement starts
     /// does not count. The time in which the client takes the rows counts. Default none.
     #[serde(with = "text::optional_duration")]
     pub statement: Option<Duration>,
-    /// Time for each 256 KiB of a request, else the connection is closed. Default 30 s.
+    /// Time limit for receiving each 256 KiB of a request. A timeout closes the connection. Default
+    /// 30 s.
     #[serde(with = "text::duration")]
     pub frame: Duration,
 }
@@ -188,7 +189,7 @@ pub struct Limits {
     pub disk_budget: Option<u64>,
 }
 
-/// Settings of the log. It goes to stderr.
+/// Settings of the log messages, which go to stderr.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Log {

@@ -8,8 +8,9 @@
 //!
 //! So no second cluster begins while the members of the first one are away.
 //!
-//! The founder draws the cluster's number and sends it to the other nodes. Each node begins its log
-//! with the whole membership. A node that stops in between repeats this; it has not voted yet.
+//! The founder chooses a random cluster id and sends it to the other nodes. Each node begins its
+//! log with the whole membership. A node that stops between these steps repeats them. It has not
+//! voted yet.
 //!
 //! *Invariant*: a node that ever heard from a leader founds nothing. No node founds while a node of
 //! the list does not answer.
@@ -171,7 +172,7 @@ impl Founding {
                 self.network.call_address(0, &address, Question::Found, word, ANSWER_MAX).await
             }
         };
-        // A node that misses this message asks by itself.
+        // A node that misses this message learns the cluster id in its own next attempt.
         join_all(answers.iter().map(tell)).await;
         self.core.begin_cluster(&numbered(&self.list)).await?;
         tracing::info!(cluster = format!("{cluster:016x}"), "the cluster is founded");
@@ -194,7 +195,8 @@ impl Founding {
     }
 }
 
-/// Asks for the id of this node in its cluster. `None` if no node that answers has a cluster.
+/// Asks the other nodes for this node's id. `None` if no answering node has a cluster. `Some(None)`
+/// if their cluster does not list this node.
 pub async fn known_as(
     config: &Config,
     dialer: &Arc<dyn Dial>,
@@ -224,7 +226,7 @@ pub async fn known_as(
     answers.first().map(|_| listed)
 }
 
-/// Id of a founder that has no configured id: its place in the list.
+/// Id of a founder that has no configured id: its position in the list.
 pub fn number_of(config: &Config) -> Option<NodeId> {
     let numbered = numbered(&config.cluster);
     numbered.into_iter().find(|(_, address)| *address == config.address).map(|(id, _)| id)

@@ -1,8 +1,9 @@
 //! Schema gate of the node (`schema.dir`): no client is let in until all nodes of the cluster have
-//! its level. The last node to arrive migrates the database.
+//! this node's schema level. The last node to reach that level migrates the database.
 //!
 //! [`quire_schema`] has the gate itself. Its driver connects on channel 4 of the peers' protocol,
-//! because members may let no clients in. The leader also writes heartbeats for all nodes.
+//! because a member with a closed gate refuses clients. The leader also writes heartbeats for all
+//! nodes.
 //!
 //! *Invariant*: a node with a gate never serves a client before the gate is open.
 
@@ -46,17 +47,17 @@ pub const EXTENSIONS: &str = "extensions";
 /// Interval of the heartbeats that the leader writes to the table of nodes.
 const HEARTBEAT_EVERY: Duration = Duration::from_secs(4);
 
-/// Longest silence of a member that still gets a heartbeat.
+/// A member gets a heartbeat only if it answered the leader within this time.
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 
 /// Shortest time until a node counts as offline, even if `quire_config` has less. A heartbeat
 /// may be this late when the leader changes.
 const OFFLINE_MIN: Duration = Duration::from_secs(10);
 
-/// Shortest pause between two looks at the replica's table of nodes.
+/// Shortest pause between two reads of this replica's table of nodes.
 const LOOK_MIN: Duration = Duration::from_millis(250);
 
-/// Longest such pause, while nothing is applied.
+/// Longest pause between two reads of the table of nodes, while nothing is applied.
 const LOOK_MAX: Duration = Duration::from_secs(5);
 
 const TELL_MAX: Duration = Duration::from_secs(2);
@@ -362,7 +363,7 @@ impl NodeGate {
                     store.wait_applied(version + 1, epoch).resolved().await;
                 }
             };
-            // The loop looks again after every result.
+            // The loop reads the table again, after a timeout too.
             let _ = tokio::time::timeout(LOOK_MAX, next).await;
         }
     }

@@ -2,8 +2,8 @@
 //! node founds or joins a cluster. The address is that of the last start.
 //!
 //! The last line is a checksum, because a damaged id would let the node vote in another node's
-//! name. It is a comment, so that earlier builds can read the file. The first line says that there
-//! is a checksum. A file of an earlier build has none.
+//! name. That line is a TOML comment, so that earlier builds can read the file. The first line says
+//! that there is a checksum. A file of an earlier build has none.
 //!
 //! *Invariant*: a data directory serves only one node of one cluster.
 
@@ -25,7 +25,7 @@ const FORMAT: u32 = 1;
 /// Format for a silent node or a recovered cluster. Builds that do not know these states refuse it.
 const FORMAT_MORE: u32 = 2;
 
-/// Value of `entries_needed` until a leader gives the number: the greatest one in TOML.
+/// Value of `entries_needed` until a leader gives the number. This is TOML's largest integer.
 pub const ENTRIES_NEEDED_UNKNOWN: u64 = i64::MAX as u64;
 
 /// First line of a file with a checksum.
@@ -59,7 +59,7 @@ pub struct StoredIdentity {
     /// True when the node is a founder of its cluster and has not heard from a leader yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub founding: bool,
-    /// Members of the cluster before its recovery that do not know of it yet ([`super::ended`]).
+    /// Members of the old cluster that do not know of the recovery yet ([`super::ended`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_members: Vec<String>,
     /// Address of the cluster that was recovered from this one. Set when this cluster has ended.
@@ -135,7 +135,7 @@ impl StoredIdentity {
         StoredIdentity { joined: true, founding: false, ..self }
     }
 
-    /// Notes that a leader has let the node in. The leader's log had this many entries.
+    /// Notes that a leader has let the node in. `entries`: length of the leader's log at that time.
     pub fn with_admission(self, entries: u64) -> StoredIdentity {
         StoredIdentity {
             entries_needed: self.entries_needed.map(|known| known.min(entries)),

@@ -29,7 +29,7 @@ pub struct InProcess {
 }
 
 impl InProcess {
-    /// Also returns the listener at which the connections arrive.
+    /// Creates the source, and the listener at which its connections arrive.
     pub fn new(config: &Config) -> (InProcess, Listener) {
         let (connections, arriving) = mpsc::channel(WAITING_MAX);
         let address = address::for_clients(&config.listed_address()).to_owned();

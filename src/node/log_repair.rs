@@ -2,11 +2,11 @@
 //! [`quire_store::log::repair`] decides what may be replaced.
 //!
 //! The node waits without a limit for peers that do not answer, because they may have the entries.
-//! If no peer can help, or if the log's end is lost, the node continues without them and is silent.
-//! While it waits, it lends its own readable entries to peers.
+//! If no peer can help, or if the log's end is lost, the node continues without the lost entries
+//! and is silent. While the node waits, it sends its readable entries to peers that ask.
 //!
 //! *Invariant*: this node gives no vote and no acknowledgement before [`open_log`] returns.
-//! Consensus does not exist yet, and connections get only entries.
+//! Consensus does not run yet, and peers can only ask for log entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -121,7 +121,7 @@ pub async fn open_log(
     Err(NodeError::Configuration(what))
 }
 
-/// Does `work`, and lends entries to peers meanwhile.
+/// Runs `work`. Meanwhile sends log entries to peers that ask.
 async fn lending<T>(
     listener: &mut Listener,
     disk: &Arc<dyn Disk>,

@@ -15,7 +15,7 @@ pub fn default_memory_limit() -> u64 {
     bytes.unwrap_or(limits::CLIENTS_MEMORY_BYTES_MAX).max(limits::CLIENTS_MEMORY_BYTES_MIN)
 }
 
-/// Memory that this process may use, if the machine says so. `read` returns a file's text.
+/// Memory that this process may use; `None` if unknown. `read` returns a file's text.
 fn memory_bytes(read: &dyn Fn(&str) -> Option<String>) -> Option<u64> {
     let machine = read("/proc/meminfo").and_then(|text| {
         let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
@@ -27,8 +27,8 @@ fn memory_bytes(read: &dyn Fn(&str) -> Option<String>) -> Option<u64> {
     machine.into_iter().chain(limits).min()
 }
 
-/// Reads the limits of a control group and all groups around it. `line` is `ID:CONTROLLERS:PATH`
-/// from `/proc/self/cgroup`. Version 2 names no controllers. A container may see its group as root.
+/// Reads the limits of a control group and all its parents. `line` is `ID:CONTROLLERS:PATH` from
+/// `/proc/self/cgroup`. Version 2 names no controllers. A container may see its group as root.
 fn group_limits(line: &str, read: &dyn Fn(&str) -> Option<String>) -> Vec<u64> {
     let mut parts = line.splitn(3, ':').skip(1);
     let (root, file) = match parts.next() {

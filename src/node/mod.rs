@@ -1,10 +1,10 @@
 //! Assembles a running node. Applications embed it with [`Node::start`]. It has its own threads
 //! ([`Threads`]), so that the node and the application do not wait for each other.
 //!
-//! A start binds the address first, because an address in use must leave no trace. It locks the
-//! directory, recovers the log, and opens the databases at their last checkpoint. Consensus applies
-//! the rest of the log. Then the node accepts connections, founds or joins a cluster
-//! ([`registration`]), and passes its schema gate ([`gate`]).
+//! A start binds the address first, so it writes nothing if the address is in use. Then the node
+//! locks the directory, recovers the log, and opens the databases at their last checkpoint.
+//! Consensus applies the rest of the log. Then the node accepts connections, founds or joins a
+//! cluster ([`registration`]), and passes its schema gate ([`gate`]).
 //!
 //! *Invariant*: nothing is written before the configuration is valid and the address is bound. No
 //! connection is accepted before the earlier state is applied. A dropped node or start releases
@@ -573,7 +573,7 @@ async fn identify(
             );
         }
         let listed = cluster.unwrap_or_else(|| founding::number_of(config));
-        // Random, so that it is new. Below 2^53, which every language reads as a number.
+        // The id is random, so that it is unused. It is below 2^53, so a double holds it exactly.
         let new = || (env.random.next_u64() >> 11).max(1 << 32);
         let id = match config.id.or(listed) {
             Some(id) => id,
@@ -665,7 +665,7 @@ async fn check_not_running(
     }
 }
 
-/// Checks that the log begins no later than the checkpoint record ends, and reaches that point.
+/// Checks that the log reaches the last entry of the checkpoint record, and has no gap after it.
 /// Otherwise part of the log was removed, or the record is too old.
 fn check_log_reaches(log: &Log, catalog: &Catalog) -> Result<(), NodeError> {
     let state = log.state();

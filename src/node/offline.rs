@@ -1,5 +1,5 @@
-//! Reads a data directory while its node does not run, and recovers a cluster when the quorum is
-//! lost for good. [`Offline::take_over`] makes the node the only member of a cluster with a new id,
+//! Reads a data directory while its node does not run, and recovers a cluster after a permanent
+//! quorum loss. [`Offline::take_over`] makes the node the only member of a cluster with a new id,
 //! so that old members are not admitted. The log keeps entries that may not be committed: some may
 //! be acknowledged writes.
 //!
@@ -24,7 +24,7 @@ use super::ended::old_member;
 use super::identity::StoredIdentity;
 use super::{NodeError, check_log_reaches, finish_install, silence};
 
-/// Beginning of the names of directories with copies from before a recovery.
+/// Name prefix of the directories that keep the files from before a recovery.
 const KEPT: &str = "before-recovery";
 
 pub struct Offline {
@@ -120,7 +120,7 @@ impl Offline {
         finish_install(&log, &catalog)?;
         check_log_reaches(&log, &catalog)?;
         let (id, cluster) = (stored.id, random.next_u64().max(1));
-        // The new id comes first: under it the old membership has no quorum.
+        // The new cluster id is stored first: under it the old membership has no quorum.
         let stored =
             StoredIdentity { silent: false, entries_needed: None, ..stored.in_cluster(cluster) };
         stored.store(&*disk).map_err(failed)?;
@@ -128,7 +128,7 @@ impl Offline {
         let term = vote.map_or(0, |vote| vote.term).max(last.map_or(0, |last| last.term)) + 1;
         let index = last.map_or(0, |last| last.index + 1);
         let entry = Entry { id: LogId { term, index }, kind: EntryKind::Membership, payload };
-        // Recorded as if this node had led in that term. No other node has.
+        // Recorded as if this node had led in `term`. The new cluster has no other leader.
         durable(|done| log.save_vote(Vote { term, node: id, committed: true }, done))?;
         durable(|done| log.append(vec![entry], done))?;
         log.stop();
@@ -182,7 +182,7 @@ pub fn open_at_rest(path: &Path) -> Result<Arc<dyn Disk>, NodeError> {
 #[derive(Default)]
 struct Versions {
     known: BTreeMap<DatabaseId, (String, u64)>,
-    /// Versions that deltas in parts make with their last part.
+    /// Version that each unfinished delta will make when its last part is applied.
     staged: BTreeMap<DatabaseId, u64>,
 }
 
@@ -241,7 +241,7 @@ mod tests {
     use quire_base::{DatabaseName, SplitMix};
     use quire_fake_disk::FakeDisk;
 
-    /// Node 2 of a cluster of three. Its log has a vote, a database, and an end without a commit.
+    /// Node 2 of a cluster of three. Its log has a vote, a database, and an uncommitted end.
     fn survivor() -> FakeDisk {
         let disk = FakeDisk::new();
         let stored = StoredIdentity::new(2, "b:2").in_cluster(77);

@@ -195,7 +195,7 @@ impl Belonging {
         }
     }
 
-    /// Ends a silent leader if no other member votes: the members remember more than it has.
+    /// Ends this silent leader if it lists no other voter: its data is older than the cluster's.
     fn stop_leading(&self) -> Result<(), String> {
         let members = self.member.leadership().members;
         if members.iter().any(|member| member.votes() && member.id != self.id) {

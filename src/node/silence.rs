@@ -1,7 +1,7 @@
-//! Keeps a node silent that may have forgotten its promises ([`crate::raft::promises`]). Also keeps
-//! a file with the promises that this node remembers of other members.
+//! Keeps a node silent if it may have forgotten its promises ([`crate::raft::promises`]). Also
+//! keeps a file with the promises that this node remembers of other members.
 //!
-//! *Invariant*: `node.toml` calls a node silent before anything changes that requires silence.
+//! *Invariant*: `node.toml` marks the node as silent before any change that requires silence.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -145,8 +145,9 @@ mod tests {
     use quire_fake_disk::FakeDisk;
     use quire_store::log::{Entry, EntryKind, Log, LogId, LogOptions};
 
-    /// The log of a founder lost its end, which made other nodes voters. The founder knew of no
-    /// other voter then, and asked for `--accept-loss`. That would have led to two leaders.
+    /// A founder lost the last entries of its log. These entries had made other nodes voters. So
+    /// the founder knew no other voter, and asked for `--accept-loss`. That would have led to two
+    /// leaders.
     #[test]
     fn a_listed_member_may_be_a_voter() {
         let fall_silent = |others: &[u64], accept_loss| {
@@ -165,7 +166,7 @@ mod tests {
         assert!(fall_silent(&[2, 3], false).unwrap());
         assert!(fall_silent(&[], false).unwrap_err().is_configuration());
         assert!(fall_silent(&[2], true).unwrap_err().is_configuration(), "an operator has decided");
-        // The operator can also decide that later.
+        // The operator can also accept the loss at a later start.
         let disk = FakeDisk::new();
         let config = Config { accept_loss: true, ..Config::default() };
         let mut stored =

@@ -40,8 +40,8 @@ use quire_client::Dial;
 /// Unsent bytes that a dropped session may leave on an open connection.
 const LEFTOVER_BYTES_MAX: usize = 256 << 10;
 
-/// A longer queue that shrinks shows that the peer reads. A shorter one may only move into the
-/// system's buffer.
+/// Size above which a shrinking write queue shows that the peer reads. A smaller queue may only
+/// move into the system's buffer.
 const PROGRESS_BYTES_MIN: usize = 64 << 10;
 
 /// Time that a request without entries waits for a request with entries.
@@ -108,7 +108,7 @@ impl AppendLink {
         }
     }
 
-    /// Time at which a peer without a sign of life counts as lost.
+    /// Time at which the peer counts as lost, unless it answers or reads before.
     fn deadline(&self) -> Option<Instant> {
         let oldest = self.waiting.front()?;
         Some(oldest.sent.max(self.heard) + limits::PEER_SILENCE_MAX)
@@ -131,13 +131,13 @@ impl AppendLink {
             && self.deadline().is_none_or(|deadline| Instant::now() < deadline)
     }
 
-    /// Sends `request`, or lets it linger. It replaces a lingering request, and its answer counts
-    /// for both.
+    /// Sends `request`, or lets it linger. The new request replaces a lingering one, and its answer
+    /// counts for both.
     fn take(&mut self, mut request: AppendRequest) {
         self.lingering = None;
         if let Some(last) = request.entries.last() {
-            // A follower wakes its apply thread for each new commit, so it hears of several at once. The
-            // last one reaches it in a request without entries.
+            // Each new commit wakes the follower's apply thread, so commits are reported in groups.
+            // A request without entries reports the last commit.
             let now = Instant::now();
             if now < self.next_commit_at && request.leader_commit < Some(last.log_id) {
                 request.leader_commit = None;

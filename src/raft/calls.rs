@@ -70,8 +70,8 @@ pub struct CallClient {
 }
 
 impl CallClient {
-    /// Creates a client of node `target` at `address`. With 0 any node may answer. Must be called
-    /// on the asynchronous runtime.
+    /// Creates a client of node `target` at `address`. If `target` is 0, any node may answer. Must
+    /// be called on the asynchronous runtime.
     pub fn new(
         dialer: Arc<dyn Dial>,
         identity: Arc<Identity>,
@@ -107,8 +107,8 @@ impl CallClient {
         tokio::time::timeout_at(deadline, answer).await.unwrap_or(Err(CallError::Late))
     }
 
-    /// Sends a request that may take long. It also fails when the peer stops answering other
-    /// requests, like a machine that was switched off.
+    /// Sends a request that may take long. Also fails when the peer stops answering pings, for
+    /// example because its machine was switched off.
     pub async fn ask_patiently(
         &self,
         request: Request,

@@ -35,13 +35,13 @@ const TURN_MAX: Duration = Duration::from_secs(30);
 /// The leader stops catching up a member that does not answer for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
-/// A shorter round of catching up is the last one, because the next would be short too.
+/// A member has caught up when one round of catching up takes less than this time.
 const ROUND_MAX: Duration = Duration::from_millis(200);
 
 /// After this many rounds the member is too slow to vote.
 const ROUNDS_MAX: usize = 100;
 
-/// Interval between two looks at a member's progress.
+/// Interval between two checks of a member's progress.
 const LOOK: Duration = Duration::from_millis(10);
 
 /// A running voter answers within this time.
@@ -162,8 +162,8 @@ impl Core {
         .await
     }
 
-    /// Gives `new` a vote and makes the voter `old` a spare. Both happen in one change of the
-    /// voters. So no write is on fewer disks, or needs more members, meanwhile.
+    /// Gives `new` a vote and makes the voter `old` a spare, in one change of the voters. Two
+    /// changes would leave one voter too few or too many in between.
     pub async fn swap(&self, old: NodeId, new: NodeId, turn: Turn) -> Changed {
         self.leading()?;
         self.member_without(Role::Voter, new)?;
@@ -217,8 +217,8 @@ impl Core {
         .await
     }
 
-    /// Stores the current address of a member. The caller knows that the member is there. The
-    /// address may still belong to another member, because members may have swapped addresses.
+    /// Stores the current address of a member. The caller knows that the member is at `address`.
+    /// Another member may still be listed there, because members may have swapped addresses.
     pub async fn set_address(&self, id: NodeId, address: &str) -> Changed {
         let address = address.to_owned();
         self.in_turn(Turn::Wait, move |core| async move {
@@ -330,8 +330,8 @@ impl Core {
         }
     }
 
-    /// Checks that a majority of the voters answers without `id`. Otherwise the change could never
-    /// be committed or undone.
+    /// Checks that a majority of the voters other than `id` answers. Otherwise the change could
+    /// never be committed or undone.
     async fn check_rest_answers(&self, id: NodeId) -> Changed {
         if planted(Bug::MajorityUnchecked) {
             return Ok(());
@@ -340,7 +340,7 @@ impl Core {
         loop {
             self.leading()?;
             let silences = self.silences();
-            // Counts only answers to newer messages, because a voter may have stopped a moment ago.
+            // Counts only answers to messages sent after `began`: a voter may just have stopped.
             let answers = |member: &MemberInfo| {
                 let silence = silences.get(&member.id).copied().flatten();
                 let heard = silence.is_some_and(|silence| silence < began.elapsed());

@@ -29,7 +29,7 @@ pub enum Decoded<'a> {
     },
     /// A part of a delta that is too large for one entry.
     Part(Part<'a>),
-    /// Discards the parts of this delta, because the others will not come.
+    /// Discards the stored parts of this delta, because the remaining parts will not come.
     Discard {
         database: DatabaseId,
         id: DeltaId,
@@ -40,7 +40,7 @@ pub fn deltas(deltas: &[Bytes]) -> Command {
     let bytes: usize = deltas.iter().map(|delta| delta.len() + DELTA_OVERHEAD_BYTES).sum();
     let mut out = Vec::with_capacity(bytes + 5);
     out.push(DELTAS);
-    // The run-ahead window bounds their number, and the limit of an entry bounds their bytes.
+    // The run-ahead window bounds the number of deltas. The limit of an entry bounds their bytes.
     out.extend_from_slice(&u32::try_from(deltas.len()).unwrap_or(u32::MAX).to_le_bytes());
     for delta in deltas {
         let fits = put_bytes_u32(&mut out, delta);

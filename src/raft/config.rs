@@ -149,8 +149,9 @@ mod tests {
         assert!(left >= Duration::from_millis(500), "{left:?} left for votes and the first entry");
     }
 
-    /// A typical failover takes the lease and the shorter timeout of two followers. The rest must
-    /// suffice for a tick, votes, the first entry and the client's search for the leader.
+    /// A typical failover takes the lease and the shorter timeout of two followers. The rest of the
+    /// second must suffice for a tick, votes, the first entry and the client's search for the
+    /// leader.
     #[test]
     fn in_the_middle_they_come_back_within_a_second() {
         let timeouts = Timeouts::default();

@@ -148,7 +148,7 @@ impl Identity {
         joined.is_ok() || joined == Err(cluster)
     }
 
-    /// Takes over the members and their roles from the membership.
+    /// Copies the members and their roles from the membership.
     pub fn learn(&self, members: &[MemberInfo]) {
         let standing = |member: &MemberInfo| match member.votes() {
             true => Standing::Votes,
@@ -357,8 +357,8 @@ pub enum ConnectError {
     Refused { address: String, reason: String },
 }
 
-/// Connects to node `to` at `address`, within [`limits::PEER_CONNECT_TIMEOUT`]. With 0 any node may
-/// answer. Makes one attempt: the caller decides about retries.
+/// Connects to node `to` at `address`, within [`limits::PEER_CONNECT_TIMEOUT`]. If `to` is 0, any
+/// node may answer. Makes one attempt: the caller decides about retries.
 pub fn connect(
     dialer: &Arc<dyn Dial>,
     identity: &Arc<Identity>,
@@ -414,13 +414,13 @@ pub fn connect(
 
 const WRONG_CLUSTER: &str = "wrong cluster: this node belongs to another one";
 
-/// Temporary refusal, until the membership is known. A node without a cluster sends it to a member
-/// that does not know its role. A founder sends it before it has begun its log.
+/// Temporary refusal, until the membership is known. A node without a cluster sends it when the
+/// connecting member does not list that node. A founder sends it before it has begun its log.
 pub const NOT_LISTED: &str =
     "this node belongs to no cluster yet, or is not listed as a member yet";
 
-/// Refusal by a voter that returns without its data. It had caught up before it got its vote. So it
-/// has lost acknowledgements and votes.
+/// Refusal by a voter that returns without its data. Every voter once had a log, so this node has
+/// lost acknowledgements and votes.
 pub fn lost_its_data(node: NodeId) -> String {
     format!(
         "node {node} has voted in this cluster, but its data directory is empty: it can join again \

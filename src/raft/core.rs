@@ -114,7 +114,7 @@ pub struct Core {
 struct CampaignBlocks {
     /// Set while another node should lead.
     steps_back: bool,
-    /// Entries that the cluster had when it let this node in. Set until this node has them.
+    /// Length of the cluster's log when this node joined. Set until this node has caught up.
     lacks: Option<u64>,
 }
 
@@ -327,9 +327,9 @@ impl Core {
         self.weigh(|against| against.steps_back = !candidate);
     }
 
-    /// Forbids campaigns until the log of this node has this many `entries`. The cluster had them
-    /// when it let this node in. Until then the newest known membership may be an old one. This
-    /// node may be the only voter in it.
+    /// Forbids campaigns until this node has applied this many `entries`. The cluster had them when
+    /// it let this node in. Until then this node may know only an old membership, in which it is
+    /// the only voter.
     pub fn set_entries_needed(&self, entries: Option<u64>) {
         self.weigh(|against| against.lacks = entries);
         let Some(entries) = entries else { return };
@@ -357,7 +357,8 @@ impl Core {
             let machine = machine.clone();
             Box::pin(async move { machine })
         });
-        // Most entries are caught up while other entries are applied, the rest while none is.
+        // The copy gets most entries while the state machine runs. The last step pauses the
+        // machine.
         machine.await.map_err(stopped)?.catch_up_blocking(store.clone(), false).await?;
         let last_step = self.raft.with_state_machine(move |machine| {
             let machine = machine.clone();

@@ -11,7 +11,7 @@ pub trait ReadFields {
     /// Reads a u16 length and that many bytes of UTF-8.
     fn text(&mut self) -> Result<String, Malformed>;
     fn log_id(&mut self) -> Result<LogId, Malformed>;
-    /// Reads a flag and a log id. The log id has bytes even if the flag is 0.
+    /// Reads a flag and a log id. The log id is encoded even if the flag is 0.
     fn log_id_option(&mut self) -> Result<Option<LogId>, Malformed>;
     fn vote(&mut self) -> Result<Vote, Malformed>;
 }
@@ -36,7 +36,7 @@ impl ReadFields for Reader<Bytes> {
     }
 }
 
-/// Writes a u16 length and the text. Cuts a text that is too long between two characters.
+/// Writes a u16 length and the text. A text that is too long is cut at a character boundary.
 pub fn put_text(out: &mut impl BufMut, text: &str) {
     let mut len = text.len().min(usize::from(u16::MAX));
     while !text.is_char_boundary(len) {

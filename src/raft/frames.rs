@@ -19,7 +19,7 @@ use super::promises::Promise;
 use quire_base::codec::{Malformed, Reader};
 use quire_base::limits;
 
-/// First bytes of a connection between nodes. The listener distinguishes it from clients by them.
+/// First bytes of a connection between nodes. The listener uses them to tell peers from clients.
 pub const PREAMBLE: [u8; 8] = *b"QUIREPR1";
 
 /// Version of the protocol after the preamble.

@@ -3,7 +3,7 @@
 //!
 //! The code that purges the log limits the bytes that holds can keep.
 //!
-//! *Invariant*: a dropped hold ends by itself.
+//! *Invariant*: a dropped hold expires after a fixed time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub struct PurgeHolds {
 #[derive(Default)]
 struct Held {
     count: u64,
-    /// Holds by number: the held index, and the end of a dropped hold.
+    /// Holds by number: the held index, and the expiry time if the hold was dropped.
     holds: BTreeMap<u64, (u64, Option<Duration>)>,
 }
 

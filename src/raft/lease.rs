@@ -32,7 +32,6 @@ pub struct LeaseGuard {
     left.as_millis()
 )]
 pub struct LeaseOutstanding {
-    /// Remaining time.
     pub left: Duration,
 }
 

@@ -1,5 +1,6 @@
-//! openraft's log storage over [`quire_store::log::Log`]. The log keeps every promise that openraft
-//! asks for. This module only converts types, reads in pages and waits.
+//! openraft's log storage over [`quire_store::log::Log`]. The log gives every guarantee that
+//! openraft asks for. This module only converts types, reads entries in batches (*pages*) and
+//! waits.
 //!
 //! An append returns at once, and its entries are readable. openraft is notified when they are
 //! durable. A vote and a truncation return when they are durable, because openraft relies on that.
@@ -43,7 +44,7 @@ impl LogStore {
         LogStore { log, executor }
     }
 
-    /// Reads some of the entries from `from` on, before `to`. Returns at least one if there is one.
+    /// Reads the first entries of `from..to`. Returns at least one entry if the range has any.
     async fn page(&self, from: u64, to: u64) -> io::Result<Vec<RaftEntry>> {
         let bytes_max = limits::LOG_READ_BYTES_MAX;
         let entries = match self.log.read_cached(from, to, bytes_max) {
@@ -209,7 +210,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 }
 
-/// Reports the result of an append to openraft. Reports an error if the log dropped it in a panic.
+/// Reports the result of an append to openraft, or an error if a panic drops the append.
 struct Flushed(Option<IOFlushed<TypeConfig>>);
 
 impl Flushed {

@@ -79,14 +79,14 @@ impl Machine {
         &self.worker
     }
 
-    /// Makes snapshots views of the applied state, once consensus is built. Before that, openraft
-    /// asks for the state that would survive a restart.
+    /// From now on a snapshot is a view of the applied state. Called once consensus is built.
+    /// Before that, openraft asks for the state that would survive a restart.
     pub fn open_views(&self) {
         self.views.store(true, Ordering::Release);
     }
 
-    /// Returns a pinned view of all databases, or only the record if a database is damaged here. A
-    /// damaged replica sends nothing. openraft gets an error from the network and asks again.
+    /// Returns a pinned view of all databases. If a database is damaged here, returns only the
+    /// checkpoint record, and nothing is sent. openraft then gets a network error and asks again.
     fn current_snapshot(&self) -> io::Result<Option<Snapshot>> {
         let recorded = self.catalog.recorded();
         let record = |state: &AppliedState| {
@@ -138,8 +138,8 @@ impl Machine {
                 next = entry.id.index + 1;
                 store.discard_stage_before(entry.id.term);
                 if entry.kind == log::EntryKind::Command {
-                    // The checkpoint record does not move while a database is behind. So it is
-                    // before any part that is still to be gathered.
+                    // The checkpoint record does not move while a database is behind. So the record
+                    // is older than the first part of any unfinished delta.
                     let before = self.catalog.recorded();
                     catch_up_command(store, &entry.payload, entry.id.index, &before)?;
                 }

@@ -196,7 +196,7 @@ mod tests {
         assert_eq!(decode_membership(expected.into()).unwrap(), sample());
     }
 
-    /// Data directories of builds before roles can still be opened.
+    /// Data directories of older builds, which had no roles, can still be opened.
     #[test]
     fn the_layout_without_roles_is_read() {
         let mut bytes = vec![1];

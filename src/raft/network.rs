@@ -100,8 +100,8 @@ impl Network {
         known.calls.ask(Request::of(question, body), limit).await
     }
 
-    /// Sends a request to node `target` at exactly this address. With 0 any node may answer: a
-    /// joining node knows no ids yet.
+    /// Sends a request to node `target` at exactly this address. If `target` is 0, any node may
+    /// answer: a joining node knows no ids yet.
     pub async fn call_address(
         &self,
         target: NodeId,
@@ -114,7 +114,7 @@ impl Network {
         calls.ask(Request::of(question, body), limit).await
     }
 
-    /// Sends a request that may take long to any node at `address`; see
+    /// Sends a request to any node at `address`. The answer may take long: see
     /// [`CallClient::ask_patiently`].
     pub async fn call_patiently(
         &self,
@@ -127,7 +127,7 @@ impl Network {
         calls.ask_patiently(Request::of(question, body), limit).await
     }
 
-    /// Takes over the addresses from the membership, and forgets removed members.
+    /// Copies the addresses from the membership, and forgets removed members.
     pub fn learn(&self, members: &[MemberInfo]) {
         self.shared.identity.learn(members);
         self.shared.peers.lock().retain(|id, _| members.iter().any(|member| member.id == *id));
@@ -207,11 +207,11 @@ pub struct PeerClient {
     target: NodeId,
     known: Known,
     append: AppendClient,
-    /// Replication streams that failed to begin since the last one that began.
+    /// Number of consecutive failures to begin a replication stream.
     failures: usize,
 }
 
-/// Pause after a replication stream failed to begin, with this many failures before it.
+/// Pause after a replication stream failed to begin. `failures`: number of earlier failures.
 fn pause_after(failures: usize) -> Duration {
     let last = PAUSES_MS[PAUSES_MS.len() - 1];
     Duration::from_millis(PAUSES_MS.get(failures).copied().unwrap_or(last))
@@ -290,7 +290,8 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                     Ok(answers.map(|answer| answer.map_err(append_error)).boxed())
                 }
                 Err(error) => {
-                    // openraft's own pause is in the stream of requests, which has not been read.
+                    // openraft pauses only when `input` is read. That did not happen, so this code
+                    // pauses.
                     self.failures = failures.saturating_add(1);
                     tokio::time::sleep(pause_after(failures)).await;
                     Err(append_error(error))

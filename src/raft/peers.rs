@@ -113,7 +113,7 @@ where
     }
 }
 
-/// Functions of higher layers for the answering side.
+/// Functions of higher layers that this node needs to answer its peers.
 pub trait PeerHooks: Send + Sync + 'static {
     /// Answers a call of node `from`; see [`super::network::Network::call`].
     fn call(
@@ -242,8 +242,9 @@ impl PeerHandler {
         })
     }
 
-    /// Checks that this node can take the entries of `request`. A full disk takes the small first
-    /// entries of a new leader too. Otherwise no node could lead while most disks are full.
+    /// Checks that this node can take the entries of `request`. A node with a full disk still takes
+    /// entries without a command, such as a new leader's first entry. Otherwise no node could lead
+    /// while most disks are full.
     fn check_entries(&self, from: NodeId, request: &AppendRequest) -> io::Result<()> {
         let commands = || {
             request.entries.iter().filter_map(|entry| match &entry.payload {

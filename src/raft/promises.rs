@@ -6,12 +6,13 @@
 //! acknowledgements, and the others learn it from the leader. When two nodes connect, each sends
 //! what it remembers of the other.
 //!
-//! A member that hears of more than it has becomes *silent*. It gives no vote, asks for none and
-//! acknowledges nothing until the others have removed its vote. Every majority that could elect a
-//! later leader knows that this vote is gone. So the forgotten promises do not matter.
+//! A member becomes *silent* when a peer remembers a later promise than the member's log holds. A
+//! silent member gives no vote, asks for none and acknowledges nothing until its vote is removed.
+//! Every majority that could elect a later leader knows that this vote is gone. So the forgotten
+//! promises do not matter.
 //!
-//! *Invariant*: a remembered promise was durable on its member when it was noted. So a member that
-//! only restarted never hears of more than it has.
+//! *Invariant*: a remembered promise was durable on its member when it was noted. So a restart
+//! alone never makes a member silent.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -138,8 +139,8 @@ impl Promises {
         out.freeze()
     }
 
-    /// Reads the output of [`Promises::encode`], except the promise of this node. This node gets it
-    /// from its log, or from a node that connects.
+    /// Reads the output of [`Promises::encode`], and skips this node's own promise. That promise
+    /// comes from the log, or from a node that connects.
     pub fn take_in(&self, own: NodeId, mut bytes: &[u8]) {
         while bytes.remaining() >= 8 + Promise::BYTES {
             let member = bytes.get_u64_le();
@@ -158,8 +159,8 @@ impl Promises {
         last.map_or(Promise::default(), |last| Promise { term: last.term, entries: last.index + 1 })
     }
 
-    /// Fails for a term that no election of this cluster can have reached. Accepting it would leave
-    /// the cluster few terms or none.
+    /// Fails for a term that no election of this cluster can have reached. After such a term, the
+    /// cluster could run out of term numbers.
     pub fn check_term(&self, term: u64) -> Result<(), TermTooHigh> {
         let own = self.log.get().map_or(0, |log| Promise::of(&log.state()).term);
         // A new node knows no term yet.

@@ -1,7 +1,7 @@
 //! Runtime of openraft: tokio's, with random numbers that can be seeded.
 //!
 //! openraft draws its election timeouts from the runtime type. So a simulation seeds the thread
-//! that runs all its nodes ([`seed_thread`]). No other code calls it.
+//! that runs all its nodes. Only simulations call [`seed_thread`].
 //!
 //! *Invariant*: everything but the random numbers is tokio's, unchanged.
 

@@ -103,7 +103,7 @@ pub struct ReadySnapshot(pub Box<dyn Any + Send>);
 
 /// Snapshot data that openraft passes on.
 pub enum SnapshotHandle {
-    /// No data: a build only names the durable checkpoint.
+    /// No data: the snapshot only refers to the durable checkpoint record.
     Record,
     Source(Arc<dyn SnapshotSource>),
     Ready(ReadySnapshot),

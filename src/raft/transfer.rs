@@ -168,7 +168,7 @@ impl Sender<'_> {
         self.put(frame.finish()).await
     }
 
-    /// Waits for the list of pages that the receiver lacks of a block, and sends them.
+    /// Waits until the receiver lists its missing pages of `block`, and sends these pages.
     async fn send_missing(&mut self, block: Block) -> Result<(), TransferError> {
         let missing = loop {
             match self.answers.pop_front() {
@@ -475,7 +475,7 @@ impl Receiver<'_> {
     }
 }
 
-/// Waits for `work`, and sends the sender regular signs of life.
+/// Waits for `work`, and sends `ALIVE` frames to the sender meanwhile.
 async fn alive<T>(
     connection: &mut Connection,
     work: impl Future<Output = Result<T, TransferError>>,

@@ -75,7 +75,6 @@ impl Peer {
 }
 
 openraft::declare_raft_types!(
-    /// openraft's type configuration.
     pub TypeConfig:
         D = Command,
         R = Applied,

@@ -23,7 +23,7 @@ pub struct ViewSource {
 }
 
 impl ViewSource {
-    /// Sends `view`. `log_behind` keeps the entries after it.
+    /// Creates a source that sends `view`. `log_behind` keeps the log entries after the view.
     pub fn new(view: View, log_behind: PurgeHold) -> ViewSource {
         ViewSource { view, _log_behind: log_behind }
     }

@@ -49,7 +49,7 @@ pub(super) async fn tell_schema(
     }
 }
 
-/// Ends the session `number`, as the session `by` asks.
+/// Ends the session `number`. `by` is the operator's own session.
 pub(super) async fn end_session(
     sessions: Arc<SessionRecords>,
     by: u64,

@@ -24,9 +24,9 @@ use super::refusal::Refusal;
 
 /// Reason why a dump failed.
 pub(super) enum Ended {
-    /// It failed before the answer began.
+    /// The dump failed before the answer began.
     Refused(Refusal),
-    /// It failed in the middle of the answer.
+    /// The dump failed in the middle of the answer.
     BrokenOff(String),
 }
 

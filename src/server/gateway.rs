@@ -6,7 +6,7 @@
 //! threads with its first request that may need SQL or a file.
 //!
 //! *Invariant*: each request gets its documented answer, in the order of the requests. Exactly one
-//! Empty answers an Interrupt. It is also the end of an interrupted query.
+//! Empty answers an Interrupt. That Empty also ends the answer to an interrupted query.
 
 use std::collections::VecDeque;
 use std::io;
@@ -81,11 +81,11 @@ fn is_light(frame: &Frame) -> bool {
 }
 
 enum Ended {
-    /// It continues on the clients' threads.
+    /// The connection continues on the clients' threads.
     Moves,
     ByClient,
     Stopping,
-    /// Another connection needs the place.
+    /// The node closes this connection to make room for another one.
     ClosedForAnother,
     /// The client was refused and has been given the reason.
     Refused,
@@ -324,8 +324,8 @@ async fn answer_ahead(socket: &mut Socket) {
     }
 }
 
-/// Answers requests until the conversation ends. With `light_max`, answers at most so many, and
-/// only light ones. The clients' threads answer the others.
+/// Answers requests until the connection ends or moves. With `light_max`, answers at most that
+/// many, and only light ones ([`is_light`]). The clients' threads answer the others.
 async fn answer_requests(
     socket: &mut Socket,
     client: &mut Client,
@@ -380,7 +380,7 @@ async fn answer_requests(
     }
 }
 
-/// Waits until the node stops and the client has been silent for a moment.
+/// Waits until the node stops and the client has been idle for a moment.
 async fn stopped_and_quiet(stopping: &mut watch::Receiver<bool>) {
     // An error means that the node is gone.
     let _ = stopping.wait_for(|stop| *stop).await;
@@ -417,7 +417,7 @@ async fn answer(
     }
 }
 
-/// Sends a part of an answer. Gives up if the client takes nothing while others wait for its
+/// Sends a part of an answer. Fails if the client reads nothing while other sessions wait for its
 /// transaction, or while an operator ends the session.
 async fn send_part(
     socket: &mut Socket,

@@ -42,13 +42,13 @@ use quire_client::Stream;
 /// Pause after a failed accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Pause if another connection was closed after the failure. Closing takes a moment.
+/// Pause after a failed accept, if an idle connection is being closed to make room.
 const CLOSE_PAUSE: Duration = Duration::from_millis(1);
 
 /// Limit of the connections that are served at a time while the log is repaired.
 const BORROWERS_MAX: usize = 32;
 
-/// Reason for closing the connection without a database that was silent for longest.
+/// Reason in the log when an idle connection is closed to make room for another one.
 pub(super) const CLOSED_FOR_ANOTHER: &str =
     "the node needed room for another connection, and this one was silent and had no database open";
 
@@ -120,7 +120,7 @@ impl Listener {
             let read_word =
                 tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, stream.read_exact(&mut word));
             if matches!(read_word.await, Ok(Ok(_))) && word == PREAMBLE {
-                // A silent node must not keep its place. A node that is cut off connects again.
+                // The timeout ends idle connections. A peer that needs more entries connects again.
                 let lending = peers::lend_entries(stream, identity, &read);
                 let _ = tokio::time::timeout(limits::FRAME_TIMEOUT, lending).await;
             }
@@ -255,8 +255,8 @@ async fn welcome(
     gateway::serve(stream, place, handshake, origin, context, stopping, serving).await;
 }
 
-/// Reads the first eight bytes of a connection. Also serves a member until its connection ends or
-/// continues as a client's.
+/// Reads the first eight bytes of a connection. Also serves a peer until its connection ends or
+/// switches to the client protocol.
 async fn identify(
     mut stream: WatchedStream,
     place: &SocketPlace,

@@ -18,8 +18,8 @@
 //! | `sessions` | the list of sessions, and how an operator ends one |
 //!
 //! *Invariant*: `member` makes all decisions, and this module only asks. A connection's memory is
-//! bounded by its requests and prepared texts, one batch of rows, and some dump pieces. The account
-//! pays for a request before it is read.
+//! bounded by its requests and prepared texts, one batch of rows, and some dump pieces. A request
+//! is charged to the client's memory account before it is read.
 
 mod admin;
 mod change;

@@ -33,7 +33,7 @@ use super::sink::RowsSink;
 use super::sockets::SocketPlace;
 use super::statements::Statements;
 
-/// Heartbeat timeout that dqlite answers to Client. The node does not enforce it.
+/// Heartbeat timeout in the answer to the Client request, as in dqlite. It is not enforced.
 const HEARTBEAT_TIMEOUT_MS: u64 = 15_000;
 
 /// Id of a connection's open database. There is at most one.
@@ -692,7 +692,7 @@ impl Client {
         }))
     }
 
-    /// Folds all databases together. Fails if the named one does not exist or could not be folded.
+    /// Makes a checkpoint of all databases. Fails if `database` does not exist or was left out.
     async fn checkpoint(&mut self, database: &Text) -> Result<Response, Refusal> {
         let store = self.known_store(database)?;
         match self.member.checkpoint().await {

@@ -25,7 +25,7 @@ pub struct SchemaReporter {
     pub database: String,
     /// Clock that measures the time since the last heartbeats.
     pub clock: Arc<dyn Clock>,
-    /// Shortest silence after which a node counts as offline.
+    /// Shortest time without a heartbeat after which a node counts as offline.
     pub offline_min: Duration,
 }
 

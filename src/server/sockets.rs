@@ -1,9 +1,9 @@
-//! Places of connections. Each socket has one from accept to close. Only a client with an open
-//! database counts for `limits.connections`. So health checks, administration and members can still
-//! connect when clients have taken all those places.
+//! Limits of connections. Each socket takes one *place* from accept to close. Only a client with an
+//! open database counts for `limits.connections`. So health checks, administration and members can
+//! still connect when clients have reached that limit.
 //!
-//! *Invariant*: the number of sockets is bounded, and a silent socket never blocks a new one. If
-//! there are too many, the socket without a database that was silent for longest is closed.
+//! *Invariant*: the number of sockets is bounded, and an idle socket never blocks a new one. If
+//! there are too many, the node closes the longest idle socket that has no open database.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -89,7 +89,7 @@ pub enum NoPlace {
 
 impl Sockets {
     /// Creates places for `clients_max` clients. Each address gets at most `per_address_max` of
-    /// them, or three quarters if that is 0.
+    /// them. A `per_address_max` of 0 means three quarters of the places.
     pub fn new(clients_max: usize, per_address_max: usize) -> Arc<Sockets> {
         let clients_per_address_max = match per_address_max {
             0 => (clients_max - clients_max / 4).max(1),
@@ -100,7 +100,7 @@ impl Sockets {
     }
 
     /// Gives a new socket its place. If too many are open, or file descriptors are `scarce`, closes
-    /// a silent one first. `None`: the caller has to close the new socket.
+    /// an idle socket first. `None`: the caller has to close the new socket.
     pub fn admit(self: &Arc<Self>, from: Option<IpAddr>, scarce: bool) -> Option<SocketPlace> {
         let mut taken = self.taken.lock();
         let now_ms = millis(self.began.elapsed());
@@ -125,7 +125,7 @@ impl Sockets {
         Some(SocketPlace { sockets, id, state, from, scarce, is_client: false })
     }
 
-    /// Closes the longest silent socket without a database. Returns false if there is none.
+    /// Closes the longest idle socket that has no open database. Returns false if there is none.
     pub fn close_silent(&self) -> bool {
         self.taken.lock().close_silent(u64::MAX)
     }
@@ -238,8 +238,8 @@ impl WatchedStream {
         &*self.stream
     }
 
-    /// Moves the socket to the current runtime. Otherwise it would still depend on the runtime that
-    /// accepted it, and wait for both.
+    /// Moves the socket to the current runtime. Otherwise its I/O would also wait for the runtime
+    /// that accepted it.
     pub fn move_here(self) -> io::Result<WatchedStream> {
         let WatchedStream { stream, state } = self;
         let stream: Box<dyn Stream> = match unbox::<TcpStream>(stream) {
@@ -348,7 +348,7 @@ mod tests {
         assert!(taken.clients == 0 && taken.by_address.is_empty() && taken.sockets.is_empty());
     }
 
-    /// Silent connections used to stay open until no file descriptor was left.
+    /// Idle connections used to stay open until no file descriptor was left.
     #[tokio::test(start_paused = true)]
     async fn the_longest_silent_socket_makes_room() {
         let sockets = Sockets::new(1, 0);

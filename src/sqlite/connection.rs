@@ -39,7 +39,7 @@ use super::{functions, pragma, vfs};
 pub use batch::BatchStatement;
 pub use once::{Request, RequestClock, Retention};
 
-/// Prepared statements of the node itself that a connection keeps for reuse.
+/// Limit of the node's own prepared statements that a connection keeps for reuse.
 const OWN_STATEMENTS_MAX: usize = 16;
 
 /// Bytes of the longest statement that is accepted.
@@ -150,7 +150,7 @@ pub trait RowSink {
     fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError>;
 
     /// Begins a statement, or begins it again, with this delivery. Returns false when that is
-    /// impossible because rows have already left.
+    /// impossible because rows were already sent.
     fn begin(&mut self, delivery: Delivery) -> bool {
         let _ = delivery;
         true
@@ -166,7 +166,7 @@ pub trait RowSink {
 pub enum Delivery {
     /// One batch. If the rows exceed it, the statement runs again as `Stream`.
     Quick,
-    /// Slices. Each slice leaves before the next one is read.
+    /// Slices. Each slice is sent before the next one is read.
     Stream,
     /// All rows together, after the statement has ended.
     Hold,
@@ -203,8 +203,8 @@ pub struct Described {
     /// Highest parameter number.
     pub parameters: usize,
     pub columns: usize,
-    /// True when the statement needs a connection of the session's own. On a shared one, all other
-    /// fields are then empty.
+    /// True when the statement needs a connection that only this session uses. On a shared
+    /// connection, all other fields are then empty.
     pub needs_own_connection: bool,
 }
 
@@ -267,7 +267,7 @@ pub struct Connection {
     counters: Arc<SeededCounters>,
     /// Counters after the last statement that could write.
     ran: Cell<Option<Ran>>,
-    /// Set while a statement ends that must not commit.
+    /// Set while a failed statement is reset, so that the reset does not commit.
     refuses_commit: Arc<AtomicBool>,
     /// Schema version that the cached statements were prepared on.
     schema_version: AtomicI64,
@@ -345,8 +345,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Makes `last_insert_rowid()`, `changes()` and `total_changes()` answer for the session. Its
-    /// old values count until this connection makes a change.
+    /// Makes `last_insert_rowid()`, `changes()` and `total_changes()` answer for the session. They
+    /// return the session's earlier values until this connection makes a change.
     fn override_counters(&mut self) -> Result<(), SqlError> {
         type Answer = fn(&SeededCounters, &vfs::Counts) -> i64;
         let functions: [(&str, Answer); 3] = [
@@ -513,7 +513,7 @@ impl Connection {
         if self.link.knows_schema() || sql::control(sql).is_some() {
             return Ok(());
         }
-        // The first read of a transaction fixes its version. That read belongs to the client.
+        // The first read of a transaction selects its version. The client must make that read.
         let reads_nothing = !self.is_autocommit() && !self.link.holds_version();
         let version = match reads_nothing.then(|| self.link.newest_schema()) {
             Some(Ok(version)) => version,
@@ -535,7 +535,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Refuses a statement that its text alone forbids. Returns the text to prepare.
+    /// Refuses a statement if its text alone breaks a rule. Returns the text to prepare.
     fn judge_text<'a>(&self, sql: &'a str) -> Result<Cow<'a, str>, SqlError> {
         if defines_reserved(sql) {
             self.guard.note_denied("a definition with a reserved name (_quire_...)");
@@ -606,8 +606,8 @@ impl Connection {
         }
     }
 
-    /// Runs a short statement outside of a transaction that wrote. Returns `None` when it takes too
-    /// many steps or its rows exceed one batch. Then nothing has changed.
+    /// Runs a short statement. No open transaction may have written. Returns `None` when the
+    /// statement takes too many steps or its rows exceed one batch. Then nothing has changed.
     pub fn try_short(
         &self,
         sql: &str,
@@ -772,7 +772,7 @@ impl Connection {
         let read = self.within_time(read.map_err(|error| self.explain(error)))?;
         if read.is_none() {
             *self.query.borrow_mut() = Some(reading);
-            // Many clients may take their rows slowly, each with a cache.
+            // Many clients may read their rows slowly, and each connection has a page cache.
             if self.heap.is_scarce() {
                 self.release_cache();
             }
@@ -812,8 +812,8 @@ impl Connection {
     }
 
     /// Steps a statement that writes and returns rows. An error of the sink, or a lack of memory
-    /// for a row, undoes the statement. SQLite would keep its changes when it is reset after the
-    /// first row. SQLite's own errors have already undone theirs (`OR FAIL` keeps its rows).
+    /// for a row, undoes the statement. A reset after the first row would keep the changes. After
+    /// its own errors SQLite has already undone the statement (`OR FAIL` keeps its rows).
     fn step_returning(
         &self,
         statement: &mut Statement,
@@ -821,7 +821,7 @@ impl Connection {
     ) -> Result<(usize, u64), SqlError> {
         if self.is_autocommit() {
             let stepped = step_rows(statement, sink);
-            // Before the last row, the reset commits. So the commit hook refuses it after an error.
+            // A reset before the last row commits. So after an error the hook refuses the commit.
             self.refuses_commit.store(stepped.is_err(), Ordering::Relaxed);
             statement.reset();
             self.refuses_commit.store(false, Ordering::Relaxed);

@@ -142,7 +142,7 @@ fn compile(pattern: &[u8]) -> std::result::Result<Regex, String> {
     let mut builder = RegexBuilder::new(pattern);
     builder.size_limit(PATTERN_BYTES_MAX).dfa_size_limit(PATTERN_BYTES_MAX);
     builder.build().map_err(|error| {
-        // The lines before the last one only show the place of the error.
+        // The lines before the last one only show the location of the error.
         let error = error.to_string();
         let what = error.lines().last().unwrap_or_default();
         format!("regexp: {}", what.trim_start_matches("error: "))

@@ -1,8 +1,8 @@
 //! Rules for a client's SQL: the verdicts of SQLite's authorizer, and notes about where a statement
 //! has to run. [`pragma`] has the verdicts on PRAGMAs.
 //!
-//! A connection that sessions share must keep its state. So a statement that touches this state is
-//! refused there. The session then prepares it on a connection of its own.
+//! The state of a shared connection must not change. So a statement that touches this state is
+//! refused there. The session then prepares the statement on a connection of its own.
 //!
 //! *Invariant*: unknown actions are denied. No statement names a file. No statement of a client
 //! writes to a table of the node itself.
@@ -35,7 +35,7 @@ pub(super) enum Verdict {
     Allow,
     /// The statement runs without effect.
     Ignore,
-    /// Only a connection of the session's own may run it. `keeps`: the session then keeps it.
+    /// The statement needs an unshared connection. `keeps`: the session then keeps that connection.
     Own {
         keeps: bool,
     },

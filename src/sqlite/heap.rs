@@ -58,7 +58,7 @@ struct Current {
     usage: Cell<*const Usage>,
     /// Set while the account's limit does not apply.
     unlimited: Cell<bool>,
-    /// Number of the next allocation that fails, for tests. 0: none.
+    /// Countdown to the allocation that fails, for tests. 0: none fails.
     failing: Cell<u32>,
 }
 

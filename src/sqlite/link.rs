@@ -159,9 +159,9 @@ impl Link {
         self.holds_version() && self.held() != Some(self.newest())
     }
 
-    /// True unless a rewind dropped a version that the connection has held. After that the
-    /// connection is useless for good. SQLite checks its schema, statements and virtual tables only
-    /// by the schema cookie. The history of another leader can reach the same cookie.
+    /// False if a rewind dropped a version that the connection has held. The connection must then
+    /// never be used again. SQLite checks its schema, statements and virtual tables only by the
+    /// schema cookie. Under another leader, a different schema can have the same cookie.
     #[inline]
     pub fn stands(&self) -> bool {
         // Applied versions are never dropped. Neither are versions of the current epoch.

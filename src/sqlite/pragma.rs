@@ -43,7 +43,8 @@ const READ_ONLY: &[&str] =
 
 const WRITING: &[&str] = &["user_version", "application_id", "incremental_vacuum", "optimize"];
 
-/// Settings that the node decides, with the query for the value in force, if SQLite answers one.
+/// Settings that the node decides, each with the query for its current value. The query is empty if
+/// SQLite returns no row when that PRAGMA is set.
 const DECIDED: &[(&str, &str)] = &[
     ("analysis_limit", "PRAGMA analysis_limit"),
     ("automatic_index", ""),
@@ -68,7 +69,7 @@ const DECIDED: &[(&str, &str)] = &[
     ("wal_checkpoint", "SELECT 0 AS busy, -1 AS log, -1 AS checkpointed"),
 ];
 
-/// Fixed switches. The other position would change answers or weaken checks.
+/// Switches with a fixed value. The other value would change answers or weaken checks.
 const FIXED: &[(&str, bool)] = &[
     ("cell_size_check", true),
     ("count_changes", false),
@@ -79,7 +80,7 @@ const FIXED: &[(&str, bool)] = &[
     ("writable_schema", false),
 ];
 
-/// Switches of the session, with their position on a new connection.
+/// Switches of the session, with their value on a new connection.
 const SESSION: &[(&str, bool)] = &[
     ("case_sensitive_like", false),
     ("defer_foreign_keys", false),

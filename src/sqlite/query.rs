@@ -1,5 +1,5 @@
-//! Prepared statements of clients. Those of rusqlite borrow their connection and copy each
-//! parameter. They also panic when SQLite has no memory for a value.
+//! Prepared statements of clients. rusqlite's statements are not used: they borrow their connection
+//! and copy each parameter. They also panic when SQLite has no memory for a value.
 //!
 //! *Invariant*: a statement is used only with the connection that prepared it, and ends before it.
 #![allow(unsafe_code)]
@@ -64,17 +64,17 @@ impl Statement {
     }
 
     pub fn parameters(&self) -> usize {
-        // SAFETY: the statement is open, or null, which has none.
+        // SAFETY: the statement is open or null. SQLite returns 0 for null.
         usize::try_from(unsafe { ffi::sqlite3_bind_parameter_count(self.0) }).unwrap_or(0)
     }
 
     pub fn is_readonly(&self) -> bool {
-        // SAFETY: the statement is open, or null, which changes nothing.
+        // SAFETY: the statement is open or null. SQLite treats null as read-only.
         unsafe { ffi::sqlite3_stmt_readonly(self.0) != 0 }
     }
 
     pub fn is_explain(&self) -> bool {
-        // SAFETY: the statement is open, or null, which is none.
+        // SAFETY: the statement is open or null. SQLite returns 0 for null.
         unsafe { ffi::sqlite3_stmt_isexplain(self.0) != 0 }
     }
 
@@ -234,7 +234,7 @@ impl Drop for Statement {
     }
 }
 
-/// A statement with its parameters, which is read slice by slice.
+/// A statement that is read slice by slice, and its parameters.
 pub struct OpenQuery {
     /// Declared before its parameters, so that it is dropped first.
     statement: Statement,

@@ -29,7 +29,7 @@ pub struct Cancel(Arc<Cancelled>);
 #[derive(Debug, Default)]
 struct Cancelled {
     asked: AtomicBool,
-    /// Waker of the place where the statement waits. It waits in one place at a time.
+    /// Waker of the waiting statement. A statement waits for only one thing at a time.
     waiting: AtomicWaker,
 }
 
@@ -71,7 +71,7 @@ struct Watched {
 /// State that a connection and its progress handler share. One thread at a time uses both.
 pub struct Stop {
     limit: Option<TimeLimit>,
-    /// Checks that a quick statement has left.
+    /// Remaining budget of a quick statement, in checks.
     checks_left: AtomicI64,
     watched: Mutex<Option<Watched>>,
     timed_out: AtomicBool,

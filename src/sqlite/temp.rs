@@ -92,7 +92,7 @@ impl TempFile {
         i64::try_from(self.size).unwrap_or(i64::MAX)
     }
 
-    /// Reads into `out` and fills the rest with zeros. Returns false when the file ends before.
+    /// Reads into `out`. If the file is too short, fills the rest with zeros and returns false.
     pub fn read(&self, offset: i64, out: &mut [u8]) -> Result<bool, c_int> {
         let offset = u64::try_from(offset).map_err(|_| ffi::SQLITE_IOERR_READ)?;
         let got = match &self.content {

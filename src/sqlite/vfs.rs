@@ -7,11 +7,11 @@
 //! delta and takes the publish permit. `FCNTL_COMMIT_PHASETWO` publishes, which cannot fail. An
 //! unlock without it drops the frozen delta: a rollback.
 //!
-//! Each [`Link`] is registered under a number, and SQLite gets this number as the file name. So a
-//! client's text never reaches `xOpen`. The VFS offers no shared memory, so SQLite refuses WAL.
+//! [`with_link`] passes a [`Link`] to `xOpen` through the current thread. File names are ignored,
+//! so a client's text cannot select a file. The VFS offers no shared memory, so SQLite refuses WAL.
 //!
 //! *Invariant*: nothing waits while the publish permit is held, and `xLock` never waits. A panic
-//! never crosses into C. A database opens once, under the number of its own link.
+//! never crosses into C. Each link opens its database once.
 #![allow(unsafe_code)]
 
 use std::cell::RefCell;
@@ -55,7 +55,7 @@ thread_local! {
 
 static REGISTERED: LazyLock<bool> = LazyLock::new(register);
 
-/// Runs `open`, in which SQLite can open the file of `link`, once. File names do not count.
+/// Runs `open`, in which SQLite can open the file of `link`, once. File names are ignored.
 pub fn with_link<T>(link: Arc<Link>, open: impl FnOnce() -> T) -> T {
     OPENING.set(Some(link));
     let opened = open();
@@ -203,7 +203,7 @@ impl MainFile {
         Ok((page, within))
     }
 
-    /// Reads into `out`. If the file ends before, fills the rest with zeros and returns false.
+    /// Reads into `out`. If the file is too short, fills the rest with zeros and returns false.
     fn read(&mut self, offset: i64, out: &mut [u8]) -> Result<bool, c_int> {
         let (page, within) = self.page_of(offset)?;
         let end = within + out.len();
@@ -382,8 +382,8 @@ impl MainFile {
         Ok(())
     }
 
-    /// Handles FCNTL_COMMIT_PHASETWO. Only a bug can make it fail, and the node then ends. Without
-    /// FCNTL_SYNC before it, there is nothing to publish.
+    /// Handles FCNTL_COMMIT_PHASETWO: publishes the frozen delta, if there is one. Only a bug can
+    /// make this fail, such as written pages without FCNTL_SYNC. The node then ends.
     fn publish(&mut self) -> Code {
         if self.written.is_some() && !self.synced {
             self.link.stop_node("SQLite committed a transaction without FCNTL_SYNC");

@@ -1,6 +1,7 @@
 //! Address of a node for members and clients: `host:port`, the path of a Unix socket, or `@name`.
 //!
-//! A member may be listed with two, separated by a space: one for members, then one for clients.
+//! A member may be listed with two addresses, separated by a space: one for members, then one for
+//! clients.
 //!
 //! *Invariant*: does not resolve host names and does not rewrite addresses.
 
@@ -36,12 +37,12 @@ impl Kind<'_> {
     }
 }
 
-/// Address for members, from the listed text.
+/// Returns the address for members. `listed` holds a member's one or two addresses.
 pub fn for_members(listed: &str) -> &str {
     listed.split_once(' ').map_or(listed, |(members, _)| members)
 }
 
-/// Address for clients, from the listed text.
+/// Returns the address for clients. `listed` holds a member's one or two addresses.
 pub fn for_clients(listed: &str) -> &str {
     listed.split_once(' ').map_or(listed, |(_, clients)| clients)
 }

@@ -9,7 +9,7 @@ use bytes::{Buf, Bytes};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct Malformed {
-    /// Place of the value, or 0 if it is not known.
+    /// Offset of the value in bytes, or 0 if it is not known.
     pub offset: usize,
     /// Description of the value that was expected there.
     pub what: &'static str,

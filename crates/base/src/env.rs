@@ -8,7 +8,7 @@ use rustix::time::{ClockId, clock_gettime};
 use super::{Executor, Randomness, SplitMix};
 
 pub trait Clock: Send + Sync + 'static {
-    /// Time since an arbitrary start that never goes back.
+    /// Time since an arbitrary start. This time never decreases.
     fn monotonic(&self) -> Duration;
     /// Time since the Unix epoch; may jump.
     fn unix(&self) -> Duration;

@@ -29,7 +29,7 @@ impl Executor {
     /// Starts a lane, which calls `handler` after each poke, one call at a time. The handler must
     /// empty the queue that it shares with its callers. `name` shows in thread listings.
     ///
-    /// A handler that panics is never called again. Its owner has to notice.
+    /// A handler that panics is never called again. [`Lane::poke`] then returns `false`.
     ///
     /// # Errors
     ///
@@ -124,8 +124,8 @@ impl Shared {
     }
 }
 
-/// Thread that runs one handler, one call at a time. Clones share it. It stops with the last clone
-/// or by [`Lane::stop`].
+/// Thread that runs one handler, one call at a time. Clones share the thread. The thread ends when
+/// the last clone is dropped, or at [`Lane::stop`].
 #[derive(Clone)]
 pub struct Lane {
     inner: Arc<LaneInner>,
@@ -258,7 +258,7 @@ mod tests {
         }
     }
 
-    /// Earlier, a panic in a lane ended the process, even of an application that embeds a node.
+    /// Past bug: a panic in a lane ended the process, even when an application embedded the node.
     #[test]
     fn a_panic_ends_one_job_only() {
         for executor in [Executor::Threads, Executor::Inline] {

@@ -3,8 +3,8 @@
 //!
 //! Does no I/O and knows neither SQLite nor Raft.
 //!
-//! *Invariant*: only this crate reads the machine's clock, draws randomness or starts a thread.
-//! Tests and simulations pass in their own `Env`.
+//! *Invariant*: a node gets its clock, randomness and threads from this crate. Tests and
+//! simulations pass in their own `Env`.
 //!
 //! The feature `node` adds what only a node needs: `Env`, threads, memory of clients.
 

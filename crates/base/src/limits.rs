@@ -28,7 +28,7 @@ pub const DUMP_PIECE_BYTES: usize = 256 << 10;
 /// Largest frame before the client has asked to open a database.
 pub const FRAME_BYTES_BEFORE_OPEN_MAX: usize = 64 << 10;
 
-/// Bytes that an unfinished frame must bring within each `timeouts.frame`.
+/// Bytes of an unfinished frame that must arrive within each `timeouts.frame`.
 pub const FRAME_PROGRESS_BYTES: usize = 256 << 10;
 
 /// Default of `timeouts.frame`.
@@ -40,17 +40,17 @@ pub const CONNECTING_MAX: i32 = 4096;
 /// Interval at which a node saves what it remembers of the voters' promises.
 pub const PROMISES_EVERY: Duration = Duration::from_secs(10);
 
-/// Bytes of a connection's requests that are free of charge. So small requests get through when the
-/// clients' memory is used up.
+/// Bytes of a connection's requests that do not count against `limits.memory`. So small requests
+/// get through when the clients' memory is used up.
 pub const REQUEST_BYTES_FREE: usize = 64 << 10;
 
-/// Longest time that a request waits for the memory to receive it.
+/// Longest time that an arriving request waits for free memory.
 pub const REQUEST_MEMORY_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Pause between two checks whether there is memory for a waiting request.
 pub const REQUEST_MEMORY_PAUSE: Duration = Duration::from_millis(20);
 
-/// Time that a refused client has to read the reason, before its connection is closed.
+/// A refused client gets this time to read the reason. Then its connection is closed.
 pub const REFUSAL_READ_MAX: Duration = Duration::from_secs(5);
 
 /// Sockets allowed in addition to `limits.connections`: for members, health checks, administration,
@@ -72,7 +72,8 @@ pub const CLOSING_REASONS_MAX: usize = 32;
 /// A connection is closed when the other machine acknowledges nothing for this long.
 pub const TCP_SILENCE_MAX: Duration = Duration::from_secs(60);
 
-/// Idle time before the first probe of a connection. Further probes follow after each third of it.
+/// Idle time before the first probe of a connection. The interval of further probes is a third of
+/// this time.
 pub const TCP_PROBE_AFTER: Duration = Duration::from_secs(30);
 
 /// Time within which a new connection must name its protocol.
@@ -94,8 +95,8 @@ pub const LOG_SEGMENT_BYTES: u64 = 16 << 20;
 pub const LOG_CACHE_BYTES_MAX: usize = 16 << 20;
 
 /// Approximate limit of one read of log entries, which returns at least one entry. The leader sends
-/// them to a follower in one request. The lease is renewed only when the whole request has arrived.
-/// On a slow link, a larger request would look like a lost leader.
+/// these entries to a follower in one request. The lease is renewed only when the whole request has
+/// arrived. On a slow link, a larger request would look like a lost leader.
 pub const LOG_READ_BYTES_MAX: usize = 1 << 20;
 
 /// Run-ahead window of a database: transactions that a quorum has not acknowledged yet.
@@ -141,7 +142,7 @@ pub const IDLE_WRITER_MAX: Duration = Duration::from_secs(3);
 /// A transaction with the write slot is rolled back after writers have waited this long in all.
 pub const TRANSACTION_MAX: Duration = Duration::from_secs(30);
 
-/// Longest time that a leader waits for a silent quorum before an append or a read fails. The
+/// Longest time that a leader waits for a quorum's answer before an append or a read fails. The
 /// followers may only have slow disks. After a partition, they have elected another leader by then,
 /// and clients must go there.
 pub const QUORUM_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -161,7 +162,8 @@ pub const REQUEST_RESULT_BYTES_MAX: usize = 64 << 10;
 /// Bytes that a remembered request counts in addition to its result.
 pub const REQUEST_OVERHEAD_BYTES: u64 = 128;
 
-/// Size of a database's remembered requests, some 200,000 without rows. The oldest go first.
+/// Total size of a database's remembered requests: about 200,000 requests without rows. The oldest
+/// requests are forgotten first.
 pub const REQUESTS_BYTES_MAX: u64 = 32 << 20;
 
 /// Age at which remembered requests are forgotten.
@@ -184,9 +186,9 @@ pub const PAGES_HEAP_BYTES_MAX: usize = 128 << 20;
 /// Pages and deltas of large transactions in files, over all databases.
 pub const SPILL_BYTES_MAX: u64 = 16 << 30;
 
-/// Old page images of a database, kept in files for readers below the base. Such readers are dumps,
-/// reports and transfers to members. Beyond this limit, or when the disk is nearly full, their
-/// snapshot is too old and they fail.
+/// Old page images of a database, kept in files for readers of versions older than the base. Such
+/// readers are dumps, reports and transfers to members. Beyond this limit, or when the disk is
+/// nearly full, their snapshot is too old and they fail.
 pub const PRESERVED_BYTES_MAX: u64 = 4 << 30;
 
 /// Memory for each page of a transaction until the next checkpoint: position, hash and maps.
@@ -213,7 +215,7 @@ const _: () = assert!(ENTRY_BYTES_MAX < LOG_SEGMENT_BYTES as usize / 2);
 /// Largest body of a frame between nodes: one read of the log and its envelope.
 pub const PEER_FRAME_BYTES_MAX: usize = 16 << 20;
 
-/// Largest request on the request channel. Nodes outside of the cluster may send some.
+/// Largest request on the request channel. Nodes outside of the cluster may use this channel, too.
 pub const PEER_REQUEST_BYTES_MAX: usize = 64 << 10;
 
 /// Append requests that a replication stream sends ahead of their answers.
@@ -232,7 +234,7 @@ pub const PEER_REQUESTS_IN_FLIGHT_MAX: usize = 1024;
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A connection is closed when the peer leaves an append unanswered for this long. Longer than an
-/// acceptable fsync, shorter than a person's patience.
+/// acceptable fsync, but short enough for a waiting user.
 pub const PEER_SILENCE_MAX: Duration = Duration::from_secs(3);
 
 /// A snapshot transfer fails when one side sends nothing for this long. At the end, the receiver
@@ -268,8 +270,8 @@ pub const OPEN_WAIT_MAX: Duration = Duration::from_secs(3);
 /// Longest time that a stopping node spends on handing over the leadership.
 pub const HANDOVER_AT_STOP_MAX: Duration = Duration::from_secs(4);
 
-/// Quiet time after which a stopping node closes a client's connection. Until then it answers that
-/// another node leads. An immediate close could lose a request that has just arrived, and its
+/// Quiet time after which a stopping node closes a client's connection. Until then the node answers
+/// that another node leads. An immediate close could lose a request that has just arrived, and its
 /// client would not know.
 pub const SHUTDOWN_QUIET: Duration = Duration::from_millis(50);
 
@@ -279,7 +281,7 @@ pub const SHUTDOWN_CLOSE_MAX: Duration = Duration::from_millis(500);
 /// Pause between two attempts to join a cluster.
 pub const JOIN_PAUSE: Duration = Duration::from_millis(200);
 
-/// Timeout of a member's check that the addresses to join belong to its cluster.
+/// Timeout of a starting node's checks of other nodes, such as the check of their cluster id.
 pub const JOIN_CHECK_MAX: Duration = Duration::from_millis(200);
 
 /// Timeout of one attempt to join. Meanwhile the leader sends the missing data.
@@ -294,16 +296,17 @@ pub const PROPOSALS_OPEN_MAX: usize = 4096;
 /// Size up to which small deltas are collected in one log entry.
 pub const ENTRY_GATHERED_BYTES: usize = ENTRY_BYTES_MAX / 16;
 
-/// Timeout of a member that is asked for part of a copy. Then another member is asked.
+/// Timeout of a request for part of a copy, during a repair. Then another member is asked.
 pub const REPAIR_ANSWER_MAX: Duration = Duration::from_secs(10);
 
-/// Longest time that a leader with a damaged copy waits for a successor before it leads on.
+/// Longest time that a leader with a damaged copy waits for a successor. Without a successor the
+/// node stays the leader.
 pub const HANDOVER_OF_DAMAGED_MAX: Duration = Duration::from_secs(3);
 
-/// A view that was lent for a repair is dropped when it is not used for this long.
+/// A database view that another member reads for its repair is dropped after this idle time.
 pub const REPAIR_VIEW_IDLE_MAX: Duration = Duration::from_secs(30);
 
-/// Views that are lent for repairs at a time.
+/// Database views that are open at a time for the repairs of other members.
 pub const REPAIR_VIEWS_MAX: usize = 8;
 
 /// Prepared statements that a SQLite connection keeps for reuse.
@@ -335,13 +338,13 @@ pub const WRITER_CACHE_KIB: u32 = 16 << 10;
 /// and files of an earlier peak.
 pub const CHECKPOINT_EVERY: Duration = Duration::from_secs(60);
 
-/// Page images in files, over all databases, that cause a checkpoint.
+/// A checkpoint starts when the page images in files reach this size, over all databases.
 pub const SPILLED_BEFORE_CHECKPOINT_BYTES_MAX: u64 = 256 << 20;
 
 /// Prepared statements of a client's connection.
 pub const PREPARED_STATEMENTS_MAX: usize = 4096;
 
-/// Text of all prepared statements of a client's connection: two of SQLite's longest texts.
+/// Size of the SQL of all prepared statements of a client's connection: twice the longest SQL text.
 pub const PREPARED_BYTES_MAX: usize = 32 << 20;
 
 /// Sessions that are listed for an operator. Those that block other sessions most come first.
@@ -350,7 +353,7 @@ pub const SESSIONS_LISTED_MAX: usize = 1000;
 /// Bytes of a session's statement that an operator sees.
 pub const STATEMENT_SHOWN_BYTES_MAX: usize = 200;
 
-/// Longest time that an operator who ends a session waits for its statement to stop.
+/// Longest wait for a session's statement to stop, after an operator has ended the session.
 pub const SESSION_END_MAX: Duration = Duration::from_secs(5);
 
 /// Requests that a client may send ahead of their answers.
@@ -360,10 +363,10 @@ pub const REQUESTS_AHEAD_MAX: usize = 64;
 pub const TEMP_HEAP_BYTES_MAX: usize = 256 << 10;
 
 /// Size up to which a rollback journal stays in memory: old images of some 500 pages. A database
-/// has one at a time.
+/// has one journal at a time.
 pub const JOURNAL_HEAP_BYTES_MAX: usize = 2 << 20;
 
-/// Time that the sender of a snapshot has to read why the receiver failed.
+/// After a failed snapshot transfer, the sender gets this time to read the receiver's error.
 pub const SNAPSHOT_FAILURE_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// After a snapshot, the log is kept this long for the follower to continue with it.

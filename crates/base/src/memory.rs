@@ -21,7 +21,7 @@ const LARGE_SHARE: u64 = 16;
 /// Part of the budget that large accounts leave for the small ones (1/8).
 const OTHERS_SHARE: u64 = 8;
 
-/// Part of the budget that connections without a client may keep (1/4).
+/// Part of the budget that SQLite connections without a client may keep (1/4).
 const IDLE_SHARE: u64 = 4;
 
 #[derive(Debug)]

@@ -2,8 +2,8 @@
 //!
 //! Each [`Bug`] breaks one rule of the engine. The code asks [`planted`], which is constant `false`
 //! without the feature `planted`. So no released program contains these bugs. A process has at most
-//! one bug, from its start to its end. [`plant`] chooses it, or the variable `QUIRE_PLANTED_BUG`
-//! when the code asks before [`plant`] is called.
+//! one bug, from its start to its end. [`plant`] chooses the bug. If [`planted`] is called first,
+//! the variable `QUIRE_PLANTED_BUG` chooses.
 //!
 //! *Invariant*: without the feature nothing here is reachable. The node's configuration never
 //! plants a bug.
@@ -85,13 +85,13 @@ bugs! {
     AnswerBeforeDebt = "answer-before-debt",
     /// A reader begins on the applied version, never on the head.
     HeadServed = "head-served",
-    /// A request with an id is executed once. The same transaction writes the row that records it.
+    /// A request with an id is executed once. The same transaction writes the row with the id.
     RequestForgotten = "request-forgotten",
     /// A voter is removed or demoted only while a majority of the remaining voters answers.
     MajorityUnchecked = "majority-unchecked",
 
     // The schema gate.
-    /// A node's gate opens only when every node's row has its level.
+    /// A node's gate opens only when every node's row has the same level as this node.
     GateAlone = "gate-alone",
 }
 
@@ -159,7 +159,7 @@ mod tests {
         }
     }
 
-    /// Without a place in the code, a bug would never be found.
+    /// The code must call `planted` for each bug. Otherwise no test can find that bug.
     #[test]
     fn each_has_a_place_in_the_code() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");

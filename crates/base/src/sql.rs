@@ -4,7 +4,7 @@
 //!
 //! The rules are those of SQLite's `sqlite3_complete`. SQLite itself reports syntax errors.
 //!
-//! *Invariant*: the pieces, with the comments and blanks between them, are the whole text.
+//! *Invariant*: only comments, blanks and extra semicolons are outside of the pieces.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Piece<'a> {
@@ -40,7 +40,7 @@ fn token(text: &str) -> Option<(Token<'_>, usize)> {
     Some(match first {
         ';' => (Token::Semicolon, 1),
         ' ' | '\t' | '\n' | '\r' | '\x0C' => (Token::Blank { ended: true }, 1),
-        // SQLite takes a byte order mark for a blank wherever a word could begin.
+        // SQLite treats a byte order mark as a blank wherever a word could begin.
         '\u{feff}' => (Token::Blank { ended: true }, first.len_utf8()),
         '-' if rest.starts_with('-') => {
             (Token::Blank { ended: true }, text.find('\n').map_or(text.len(), |at| at + 1))
@@ -294,7 +294,7 @@ pub enum Control {
     Begin,
     /// SAVEPOINT: begins a transaction when none is open.
     Savepoint,
-    /// RELEASE of a savepoint or ROLLBACK TO one. May end the transaction that the savepoint began.
+    /// RELEASE or ROLLBACK TO. Only RELEASE may end the transaction that a savepoint began.
     Release,
     /// COMMIT or END.
     Commit,
@@ -302,7 +302,7 @@ pub enum Control {
     Rollback,
 }
 
-/// Effect of a statement on the transaction; `None` for all other statements.
+/// Effect of a statement on the transaction; `None` if the statement does not control it.
 pub fn control(statement: &str) -> Option<Control> {
     Some(match Verb::of(statement) {
         Verb::Begin => Control::Begin,
@@ -337,8 +337,8 @@ pub fn parameters(statement: &str) -> usize {
     parameter_list(statement).iter().map(|(_, number)| *number).max().unwrap_or_default()
 }
 
-/// Parameters of a statement as they are written (`?`, `?2`, `:a`, `@a`, `$a`), with the numbers that
-/// SQLite gives them. An equal name has one number and occurs once.
+/// Parameters of a statement as they are written (`?`, `?2`, `:a`, `@a`, `$a`), with the numbers
+/// that SQLite gives them. A repeated name has one number and is listed once.
 pub fn parameter_list(statement: &str) -> Vec<(&str, usize)> {
     let (mut at, mut highest, mut found) = (0, 0_usize, Vec::<(&str, usize)>::new());
     while let Some((kind, len)) = token(statement.get(at..).unwrap_or_default()) {

@@ -12,7 +12,8 @@
 //! threads of both pools have a [lower priority](lower_priority).
 //!
 //! Consensus must never wait for SQLite or a file, because the node would lose its leadership.
-//! SQLite and the real disk call [`note_blocking`], and [`consensus_blocked`] returns the count.
+//! SQLite and the real disk call [`note_blocking`], and [`consensus_blocked`] counts such calls on
+//! a consensus thread.
 //!
 //! *Invariant*: when [`Threads::end`] returns, no task of the node is left.
 
@@ -83,7 +84,7 @@ pub fn enter_consensus() {
     IS_CONSENSUS.set(true);
 }
 
-/// Time of the last end of a node in this process.
+/// Time at which a node of this process last ended.
 static LAST_END: Mutex<Option<Instant>> = Mutex::new(None);
 
 /// Longest time that the log and apply threads of a node run after the node's end.
@@ -95,7 +96,7 @@ pub fn is_any_ending() -> bool {
     ENDING.load(Ordering::Acquire) > 0 || LAST_END.lock().is_some_and(lately)
 }
 
-/// Counts one ending node until it is dropped.
+/// Guard that counts one node in `ENDING`.
 struct Ending;
 
 impl Ending {
@@ -240,9 +241,10 @@ const RELIEF: Duration = Duration::from_millis(20);
 /// Time after which the reserve thread rests again.
 const REST_AFTER: Duration = Duration::from_secs(10);
 
-/// Wakes another clients' thread when one is busy for long. One thread waits for all sockets and
-/// also runs the work that arrives. During a long step of SQLite, another thread must wait for the
-/// sockets. When only one thread is free, the [reserve](rest) is woken too.
+/// Wakes another thread of the clients' runtime when a thread is busy for long. One thread waits
+/// for all sockets and also runs the work that arrives. During a long step of SQLite, another
+/// thread must wait for the sockets. When only one thread is free, the [reserve](rest) is woken
+/// too.
 async fn relieve(clients: Handle, resting: SyncSender<()>) -> Infallible {
     let threads = clients.metrics();
     let mut seen = vec![0; threads.num_workers()];
@@ -268,8 +270,8 @@ async fn relieve(clients: Handle, resting: SyncSender<()>) -> Infallible {
     }
 }
 
-/// Blocks one of the clients' threads until it is needed. With more active threads than cores,
-/// short reads lose a tenth of their speed.
+/// Blocks the reserve, one thread of the clients' runtime, until it is needed. With more active
+/// threads than cores, short reads lose a tenth of their speed.
 async fn rest(woken: Receiver<()>) {
     // An error means that the node ends.
     while woken.recv().is_ok() {

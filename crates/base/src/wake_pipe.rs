@@ -59,7 +59,7 @@ impl WakePipe {
         Ok((Arc::new(pipe), reader))
     }
 
-    /// Assigns this thread to the runtime that serves the pipe.
+    /// Makes [`woken_by_pipe`] use this pipe on the current thread.
     pub fn assign_thread(self: &Arc<WakePipe>) {
         PIPE.set(Some(self.clone()));
     }

@@ -5,11 +5,11 @@
 use super::error::{DriverError, Outcome};
 use crate::wire::{Text, code};
 
-/// Effect of a text, which decides if it can be repeated.
+/// Effect of an SQL text. The effect decides if the client may send the text again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
     Read,
-    /// One statement, which is executed or not.
+    /// One statement that may write.
     Write,
     /// Several statements. Even "not leader" may come after some of them were executed.
     Script,
@@ -41,7 +41,7 @@ pub(super) enum AttemptError {
     Fail(DriverError),
 }
 
-/// Decides the consequence of a failure answer for a call.
+/// Decides if a call is retried or fails after a Failure answer.
 pub(super) fn classify_failure(effect: Effect, code: u64, message: &Text) -> AttemptError {
     let text = message.to_string();
     let lost = |cause: String| AttemptError::Fail(DriverError::OutcomeUnknown { cause });
@@ -65,7 +65,7 @@ pub(super) fn classify_failure(effect: Effect, code: u64, message: &Text) -> Att
     }
 }
 
-/// Decides the consequence of a broken connection for a call.
+/// Decides if a call is retried or fails after its connection broke.
 pub(super) fn classify_fault(effect: Effect, fault: &Fault) -> AttemptError {
     let cause = fault.cause().to_owned();
     match fault {

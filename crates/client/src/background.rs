@@ -4,7 +4,7 @@
 //! test has its own runtime. So shared tasks must not depend on a caller's runtime.
 //!
 //! Calls stay on their caller's runtime. Through this thread each answer would cost another context
-//! switch, which is 10 to 20 us of a small read.
+//! switch, which adds 10 to 20 us to a small read.
 //!
 //! *Invariant*: the thread starts with its first task, and ends after the client and its tasks.
 
@@ -53,7 +53,7 @@ impl Background {
         Some(runtime.spawn(task.with_current_subscriber()))
     }
 
-    /// Returns the runtime of the client's thread, which starts now if it does not run.
+    /// Returns the runtime of the client's thread. Starts the thread if necessary.
     pub(super) fn own_runtime(&self) -> Option<Handle> {
         let mut thread = self.thread.lock();
         if thread.is_none() {

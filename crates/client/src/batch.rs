@@ -26,8 +26,8 @@ impl<S: AsRef<str>, P: IntoParams> From<(S, P)> for BatchStatement {
 }
 
 impl BatchStatement {
-    /// Sets the number of rows that the statement must change. Else the whole batch
-    /// fails with code 1102 and is rolled back. Old servers refuse it.
+    /// Sets the number of rows that the statement must change. Else the whole batch fails with code
+    /// 1102 and is rolled back. Old servers do not support this check.
     pub fn must_change(mut self, rows: u64) -> BatchStatement {
         if let Ok(statement) = &mut self.0 {
             statement.changes = Some(rows);
@@ -49,7 +49,7 @@ fn check(number: usize, statement: &str, given: usize) -> Result<(), DriverError
     } else if wanted != given {
         format!("has {wanted} parameters, not {given}")
     } else if !sql::is_complete(&format!("{}\n;", piece.text)) {
-        // It would swallow the next statements.
+        // The next statements would become part of the open quote or comment.
         "has a quote or comment that has no end".to_owned()
     } else {
         return Ok(());
@@ -75,7 +75,7 @@ pub(super) fn check_all(
     Ok(statements)
 }
 
-/// Makes the request of a batch. The database of a connection is always 0.
+/// Makes the request of a batch. The database id of a connection is always 0.
 pub(super) fn op(statements: Vec<wire::BatchStatement>) -> Op {
     Op::Batch(Request::Batch { database: 0, statements })
 }

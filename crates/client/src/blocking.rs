@@ -75,7 +75,7 @@ pub struct Database {
 }
 
 impl Database {
-    /// Makes a handle from one text; see [`Database::connect`](super::Database::connect).
+    /// Makes a handle from a connection string; see [`super::Database::connect`].
     pub fn connect(text: &str) -> Result<Database, DriverError> {
         Database::new(super::Database::connect(text)?)
     }

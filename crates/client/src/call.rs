@@ -36,9 +36,9 @@ pub(super) struct Call<'a> {
     pub(super) database: Option<&'a str>,
     pub(super) level: Freshness,
     pub(super) effect: Effect,
-    /// Members that may serve it, if it reads.
+    /// Members that may serve the call, if it is a read.
     pub(super) from: ReadFrom,
-    /// True when it may leave a transaction open. Then its connection is not used again.
+    /// True when the call may leave a transaction open. Then its connection is not used again.
     pub(super) opens_transaction: bool,
     /// Id of a call that must be executed only once.
     pub(super) once: Option<&'a RequestId>,
@@ -53,7 +53,7 @@ impl<'a> Call<'a> {
         Call { once, version_min: version_min.max(self.version_min), ..self }
     }
 
-    /// Judges an attempt that sent nothing. An earlier attempt may have been executed all the same.
+    /// Classifies an attempt that sent nothing. An earlier attempt may still have been executed.
     fn classify_unsent(&self, failure: AttemptError) -> AttemptError {
         match failure {
             AttemptError::Fail(error) if self.once.is_some_and(RequestId::may_be_executed) => {
@@ -154,7 +154,7 @@ impl Inner {
         }
         let mut backoff = Backoff::new(&self.options);
         let mut broken = false;
-        // Reason of a leader that lets no clients in.
+        // The leader's message, if the leader refuses all clients.
         let mut shut = None;
         loop {
             let (address, follower) = match &self.target {

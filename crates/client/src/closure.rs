@@ -20,7 +20,7 @@ use super::transaction::{Begin, ClosureTransaction, Transaction};
 pub struct TransactionOptions {
     /// Time at which the transaction takes its locks.
     pub begin: Begin,
-    /// Maximum number of further runs of the closure. It runs again after SQLITE_BUSY and
+    /// Maximum number of further runs of the closure. The closure runs again after SQLITE_BUSY and
     /// SQLITE_BUSY_SNAPSHOT, and when the leader is lost before the commit. Its effects outside of
     /// the database are then repeated, too. The default is 0.
     pub retries_max: u32,

@@ -1,6 +1,6 @@
-//! A database from one text: `quire://a:9001,b:9001,c:9001/shop?read=lease&timeout=5s`.
+//! Makes a database handle from a URL: `quire://a:9001,b:9001,c:9001/shop?read=lease&timeout=5s`.
 //!
-//! *Invariant*: an unknown key is an error, so that a typing error never changes a setting silently.
+//! *Invariant*: an unknown key is an error, so that a typo never changes a setting silently.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ const KEYS: &str = "read (linearizable, lease, local), from (leader, any), timeo
                     connections (a number), request_ids (true, false)";
 
 impl Database {
-    /// Makes a client and a handle on one of its databases. It connects at its first call.
+    /// Makes a client and a handle on one of its databases. The client connects at its first call.
     ///
     /// ```
     /// # fn main() -> Result<(), quire_client::DriverError> {

@@ -1,11 +1,11 @@
 //! One connection to one server. It sends a request and reads its answer. After a failure it knows
 //! if the request may have been executed ([`Fault`]).
 //!
-//! It remembers its state on the server: the open database, the read level, the prepared
+//! A connection remembers its state on the server: the open database, the read level, the prepared
 //! statements. So the pool can lend a connection that already fits a call.
 //!
 //! *Invariant*: each request adds a pending answer, and the last message of an answer removes it.
-//! While one is pending, only an Interrupt is sent, and no other caller gets the connection.
+//! While an answer is pending, only an Interrupt is sent, and no other caller gets the connection.
 
 use std::collections::VecDeque;
 use std::pin::{Pin, pin};
@@ -63,14 +63,13 @@ pub(super) struct Connection {
     /// True when an answer missed its deadline. It may still come.
     answer_overdue: bool,
     in_transaction: bool,
-    /// True when the member may serve reads without being the leader. Hello says so, once.
+    /// True when the member may serve reads without being the leader. Sent as a flag of Hello.
     follower: bool,
     database: Option<(String, u32)>,
     extension: Extension,
     level: Freshness,
     /// Prepared statements, least recently used first.
     statements: VecDeque<Prepared>,
-    /// Time of the last answer.
     last_answer_at: Instant,
     /// Deadline of the next answer. Moving one timer is cheap; a new one wakes the runtime.
     timer: Pin<Box<Sleep>>,
@@ -81,8 +80,8 @@ pub(super) struct Connection {
 
 const STATEMENTS_MAX: usize = 64;
 
-/// Maximum age of the server's last answer when an id is sent. The server takes an id to be as old
-/// as that answer. If the answer is older, the client sends a small request first.
+/// Maximum age of the server's last answer when a request id is sent. The server assumes that the
+/// id is as old as that answer. If the answer is older, the client sends a small request first.
 const ID_AFTER_ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// Decodes a message. The second value says if more messages of the same answer follow.
@@ -185,7 +184,8 @@ impl Connection {
         self.answer_overdue
     }
 
-    /// Returns true when another caller can use it: no answer is pending and no bytes are left.
+    /// Returns true when another caller can use the connection: no transaction is open, no answer
+    /// is pending and no bytes are left.
     pub(super) fn is_reusable(&self) -> bool {
         !self.is_busy() && !self.in_transaction && self.decoder.buffered_bytes() == 0
     }
@@ -251,8 +251,9 @@ impl Connection {
             Ok(Err(error)) => return Err(Fault::Lost(error.to_string())),
             Err(_) => return Err(Fault::Lost("the server takes no bytes".to_owned())),
         }
-        // Other requests may have an Empty as answer, like an Interrupt. The answer to Prepare must
-        // be read, because it names a statement that the server keeps.
+        // Only statements can be interrupted. The answer to another request may be Empty, which
+        // looks like the answer to Interrupt. The answer to Prepare must be read, because it names
+        // a statement that the server keeps.
         self.interruptible = matches!(
             requests.last(),
             Some(
@@ -297,7 +298,7 @@ impl Connection {
             Err(fault) => Err(fault),
         };
         self.last_answer_at = Instant::now();
-        // After a malformed answer no more can be read. After a late one the answer may still come.
+        // After a malformed answer nothing can be read. After a timeout the answer may still come.
         self.interruptible &= decoded.is_ok() || self.answer_overdue;
         let (response, end) = decoded?;
         if end == End::Done {
@@ -350,22 +351,22 @@ impl Connection {
         for _ in 0..before_statement {
             self.response(deadline).await?;
         }
-        // Only the Interrupt has an Empty as answer. Nothing more follows of the interrupted query.
+        // Only the Interrupt has an Empty as answer. No rows of the query follow that answer.
         while self.response(deadline).await? != Response::Empty {}
         self.pending_answers = 0;
         self.answer_overdue = false;
         Ok(())
     }
 
-    /// Says Hello, sets the read level and opens the database, as far as they are missing. Returns
-    /// the server's answer if it refuses one of these.
+    /// Sends Hello, sets the read level and opens the database. Skips steps that are already done.
+    /// Returns the server's answer if the server refuses a step.
     pub(super) async fn prepare_for(
         &mut self,
         database: Option<&str>,
         level: Freshness,
         deadline: Instant,
     ) -> Result<Option<Response>, Fault> {
-        // Only after Hello does a server send texts with a NUL whole.
+        // Hello is always needed: without it, a server cuts each text at its first NUL.
         if self.extension == Extension::NotAsked {
             self.extension = match self.request(&self.hello(), deadline).await? {
                 Response::HelloOk { version, .. } => Extension::Present(version),
@@ -374,7 +375,7 @@ impl Connection {
             };
         }
         if level != self.level && matches!(self.extension, Extension::Present(_)) {
-            // The server takes 0 as any age.
+            // For the server, 0 means no limit on the age.
             let millis = |max: Duration| u64::try_from(max.as_millis()).unwrap_or(u64::MAX).max(1);
             let max_staleness_ms = level.staleness_max.map_or(0, millis);
             let request = Request::ReadLevel { level: level.level.code(), max_staleness_ms };

@@ -7,8 +7,9 @@
 //! A handle holds settings: read level, members that serve reads, time limit. It is cheap to clone,
 //! so a clone can have settings for a single call.
 //!
-//! *Invariant*: a statement that begins or ends a transaction is refused here. Scripts may have
-//! them, because the connection of such a script is not used again.
+//! *Invariant*: a statement that begins or ends a transaction is refused here. A script (a text of
+//! several statements) may contain such statements, because the connection of such a script is not
+//! used again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,7 +54,7 @@ pub struct Database {
 
 debug_fields!(Database { name, level, from, timeout });
 
-/// Properties of a text, found without running it.
+/// Properties of an SQL text, found without running it.
 pub(super) struct Shape {
     pub(super) effect: Effect,
     /// True when one of its statements begins or ends a transaction.
@@ -208,12 +209,12 @@ pub struct Statement {
 }
 
 impl Statement {
-    /// Returns its text.
+    /// Returns the statement's SQL text.
     pub fn sql(&self) -> &str {
         &self.sql
     }
 
-    /// Returns the number of its parameters.
+    /// Returns the number of the statement's parameters.
     pub fn parameters(&self) -> u64 {
         self.params
     }

@@ -28,7 +28,7 @@ const READ_BYTES: usize = 64 << 10;
 /// Maximum size of an error answer.
 const FAILURE_BYTES_MAX: usize = 1 << 20;
 
-/// A running copy of one version of a database.
+/// Download of one version of a database.
 pub struct Dump {
     stream: Box<dyn Stream>,
     decoder: FilesDecoder,
@@ -40,7 +40,8 @@ pub struct Dump {
 debug_fields!(Dump { bytes });
 
 impl Client {
-    /// Copies a database out as it is at one moment. A single member's copy may be older.
+    /// Copies a database out as it is at one moment. A client of one member ([`Client::at`]) may
+    /// get older data than the leader has.
     pub async fn dump(&self, database: &str) -> Result<Dump, DriverError> {
         callers_runtime()?;
         let options = &self.inner.options;
@@ -118,8 +119,8 @@ impl Dump {
         self.bytes
     }
 
-    /// Returns the next bytes of the database, or `None` at its end. After an error the bytes
-    /// before it are useless: the copy is incomplete.
+    /// Returns the next bytes of the database, or `None` at its end. After an error the copy is
+    /// incomplete, and the caller must discard it.
     pub async fn piece(&mut self) -> Result<Option<Bytes>, DriverError> {
         match self.next().await? {
             FilesPiece::Content(bytes) => Ok(Some(bytes)),
@@ -134,7 +135,7 @@ impl Dump {
         }
     }
 
-    /// Checks that nothing follows the empty log.
+    /// Checks that nothing follows the empty WAL file.
     async fn end(&mut self) -> Result<Option<Bytes>, DriverError> {
         match self.next().await? {
             FilesPiece::End => Ok(None),

@@ -3,6 +3,7 @@
 //! *Invariant*: every error except [`DriverError::OutcomeUnknown`] means that nothing of the
 //! statement was kept. [`DriverError::Row`], [`DriverError::NotOneRow`] and
 //! [`DriverError::ResultTooLarge`] are exceptions: they concern the rows of a statement that ran.
+//! In a text of several statements, the statements before the failed one may be kept.
 
 use std::fmt;
 use std::time::Duration;
@@ -66,7 +67,8 @@ impl fmt::Display for Outcome {
 }
 
 impl Outcome {
-    /// Returns its meaning for the count of votes: any answer counts.
+    /// Returns the server's reachability, for counting votes. A refused request counts as an
+    /// answer, a refused connection does not.
     pub(super) fn voice(&self) -> Reachability {
         match self {
             Outcome::NamedLeader(_)
@@ -115,7 +117,7 @@ pub enum DriverError {
         /// The reason.
         cause: String,
     },
-    /// The client's one member cannot serve the call. Nothing was executed.
+    /// The member chosen with [`super::Client::at`] cannot serve the call. Nothing was executed.
     #[error("{attempt}")]
     Member {
         /// The member and its result.
@@ -141,18 +143,18 @@ pub enum DriverError {
     /// The client was closed by [`super::Client::close`]. Nothing was executed.
     #[error("the client is closed")]
     Closed,
-    /// A row does not fit the requested type. The statement ran all the same.
+    /// A row does not fit the requested type. The statement was executed.
     #[error("row {row}: {problem}")]
     Row {
         /// Number of the row, from 1.
         row: usize,
-        /// The column, the expected type, and the type that it holds.
+        /// The column, the expected type, and the actual type.
         problem: String,
     },
     /// The statement has no row or several rows, and the caller asked for one.
     #[error("expected one row, not {rows}")]
     NotOneRow {
-        /// Number of its rows.
+        /// Number of rows that the statement returned.
         rows: usize,
     },
     /// The result is larger than a collected result may be.

@@ -1,13 +1,13 @@
 //! Finds the leader. A search asks all members: voters first, then stand-bys, then spares. If a
-//! node names a leader, the search asks that address, too. It repeats with growing pauses until a
-//! node says that it leads.
+//! node names a leader, the search asks that address, too. The search repeats with growing pauses
+//! until a node says that it leads.
 //!
 //! All callers share one search, and each waits until its own deadline. The search ends when it
 //! finds a leader, or after [`Options::call_timeout`](super::Options).
 //!
 //! The leader is then asked for the members, and again after each
-//! [`Options::refresh_every`](super::Options). The client writes the list to the store. So it
-//! follows a cluster even when all members are replaced, one by one.
+//! [`Options::refresh_every`](super::Options). The client writes the list to the store. So the
+//! client finds the cluster even when all members are replaced, one by one.
 //!
 //! *Invariant*: at most one search and one refresh run per client. A search asks at most
 //! [`PROBES_MAX`] addresses at a time, each at most once a round.
@@ -71,7 +71,7 @@ impl Backoff {
     const LONGEST: Duration = Duration::from_secs(1);
 
     /// Maximum pause between two rounds of a search. An election takes about a second, and a longer
-    /// pause after it is time without writes. All callers of a client share one search.
+    /// pause would delay the first writes after it. All callers of a client share one search.
     const LONGEST_IN_SEARCH: Duration = Duration::from_millis(150);
 
     pub(super) fn new(options: &Options) -> Backoff {
@@ -83,7 +83,7 @@ impl Backoff {
         Backoff { longest: Backoff::LONGEST_IN_SEARCH, ..Backoff::new(options) }
     }
 
-    /// Waits for half of the pause to all of it. Returns false if the deadline comes first.
+    /// Waits for a random 50 to 100% of the pause. Returns false if the deadline comes first.
     pub(super) async fn wait(&mut self, deadline: Instant) -> bool {
         let half = self.pause / 2;
         let half_us = u64::try_from(half.as_micros()).unwrap_or(u64::MAX);
@@ -104,7 +104,7 @@ impl Drop for Refreshing {
     }
 }
 
-/// Answer of an address to the question who leads.
+/// Result of a Leader request to one address.
 enum Probe {
     Leads(Box<Connection>),
     Names(String, Box<Connection>),
@@ -115,7 +115,7 @@ enum Probe {
 /// Servers that answered and do not lead. They may know why there is no leader.
 type NonLeaders = Vec<(Arc<str>, Box<Connection>)>;
 
-/// An address to ask, and true when the leader that it names is asked in the same round.
+/// An address to ask, and a flag: true to follow its redirect in the same round.
 type Question = (String, bool);
 
 impl Leaders {
@@ -207,7 +207,7 @@ impl Leaders {
         (current.as_deref() != Some(&*picked)).then(|| picked.into())
     }
 
-    /// Pauses reads on a member that failed one.
+    /// Sends no reads to a member for a while, after a read failed there.
     pub(super) fn avoid(&self, address: &str) {
         self.state.lock().members.avoid(address, Instant::now());
     }
@@ -327,7 +327,7 @@ impl Leaders {
         }
     }
 
-    /// Asks servers that do not lead for the reason. Old servers refuse this request.
+    /// Asks the servers that answered why there is no leader. Old servers refuse this request.
     async fn ask_why(&self, bystanders: NonLeaders, deadline: Instant) {
         let answered = deadline.min(Instant::now() + self.options.probe_timeout);
         let ask = |(address, mut connection): (Arc<str>, Box<Connection>)| async move {
@@ -370,8 +370,9 @@ impl Leaders {
         }
     }
 
-    /// Checks a node that says it leads but refused a call before. It may have lost its quorum
-    /// without notice. An old server does not know this request, and counts as the leader.
+    /// Checks a node that says it leads but refused a call before. The node may have lost its
+    /// quorum without noticing. An old server does not know the Status request, and counts as the
+    /// leader.
     async fn verify(
         &self,
         address: &Arc<str>,

@@ -18,7 +18,7 @@
 //! |---|---|
 //! | `address` | addresses, and the trait for the network ([`Dial`]) |
 //! | `background` | the client's own thread, for tasks that outlast their caller |
-//! | `connect` | a database from one text |
+//! | `connect` | a database handle from a URL |
 //! | `connection` | one connection: a request and its answer |
 //! | [`store`] | the saved list of servers: memory, a YAML file, an SQLite table |
 //! | `members` | the known servers, and the reason why none of them leads |
@@ -38,14 +38,15 @@
 //! | `metrics` | counters of a client; also for the crate `metrics` (feature `metrics`) |
 //! | [`sql`] | splits a text into statements; knows which ones only read; fingerprints |
 //!
-//! The client speaks the dqlite protocol and works with a dqlite server, too. Hello asks for more:
-//! read levels, reads on a follower, digests. An old server refuses Hello and works without them.
+//! The client speaks the dqlite protocol and works with a dqlite server, too. The Hello request
+//! asks for extensions: read levels, reads on a follower, digests. An old server refuses Hello and
+//! works without the extensions.
 //!
 //! *Invariant*: every wait has a deadline, and every queue has a limit.
 
 #![warn(missing_docs, missing_debug_implementations, unreachable_pub)]
 
-/// Implements `Debug` with some fields of a type, never with parameters.
+/// Implements `Debug` with some fields of a type, never with the values of SQL parameters.
 macro_rules! debug_fields {
     ($type:ident $(<$life:lifetime>)? { $($field:ident),* }) => {
         impl std::fmt::Debug for $type $(<$life>)? {
@@ -160,8 +161,9 @@ pub struct Options {
     pub result_bytes_max: usize,
     /// The connector to servers: plain sockets, or for example TLS.
     pub dial: Arc<dyn Dial>,
-    /// Gives each single-statement write of a [`Database`] a [`RequestId`]. Then it is retried
-    /// after any failure. Off by default: an id costs a row in a table, and old servers refuse it.
+    /// Gives each single-statement write of a [`Database`] a [`RequestId`]. Then the write is
+    /// retried after any failure. Off by default: an id costs a row in a table, and old servers do
+    /// not support ids.
     pub request_ids: bool,
     /// Source of jitter and ids.
     pub random: Arc<dyn Randomness>,
@@ -224,7 +226,7 @@ pub struct Leader {
     pub address: String,
 }
 
-/// Description of a member: its part in the choice of voters.
+/// Properties of a member that the leader uses to choose voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Description {
     /// Number of the failure domain. Members with the same number may fail together.
@@ -342,7 +344,8 @@ impl Client {
     }
 
     /// Removes the member `old` and makes `new` a voter in its place. `None` takes the best member
-    /// that does not vote yet. The new voter catches up first, so no write is on fewer disks.
+    /// that does not vote yet. The new voter catches up first, so the number of copies of a write
+    /// never drops.
     pub async fn replace(&self, old: u64, new: Option<u64>) -> Result<(), DriverError> {
         self.request(Request::Replace { old, new: new.unwrap_or(0) }).await.map(drop)
     }
@@ -390,7 +393,7 @@ impl Client {
     }
 
     /// Returns the answering node's view of the cluster: its term, its last contact with a leader,
-    /// and the reachable members. It says why there is no leader.
+    /// and the reachable members. If there is no leader, the status says why.
     pub async fn status(&self) -> Result<Status, DriverError> {
         match self.request(Request::Status).await? {
             Response::StatusOk(status) => Ok(status),
@@ -470,7 +473,7 @@ impl Client {
     }
 }
 
-/// Compiles the program in the document.
+/// Compiles the Rust code of docs/clients.md as a doctest.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/clients.md")]
 struct ClientsDocument;

@@ -1,10 +1,12 @@
 //! The servers that a client knows, in the order of asking, and the last result of each.
 //!
 //! They come from the store, from the leader's list of members, and from nodes that name a leader.
-//! The leader's list replaces the store's. The first list is kept and asked when no known member
-//! leads. It may hold a DNS name that always leads to current members.
+//! The leader's list replaces the store's. The client keeps its initial list, and asks these
+//! addresses when no known member leads. That list may hold a DNS name that always resolves to
+//! current members.
 //!
-//! *Invariant*: at most [`SERVERS_MAX`] servers, as many first ones, and [`HINTS_MAX`] named ones.
+//! *Invariant*: at most [`SERVERS_MAX`] known servers, as many initial addresses, and [`HINTS_MAX`]
+//! addresses that nodes named.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -21,7 +23,7 @@ use quire_base::quorum::{self, Reachability};
 /// Maximum number of addresses that a node named and no leader confirmed.
 const HINTS_MAX: usize = 16;
 
-/// Time for which a member gets no reads after it failed one.
+/// Time for which a member gets no reads after a read failed there.
 const AVOIDED_FOR: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
@@ -126,7 +128,8 @@ impl Members {
         self.hints.push(address.to_owned());
     }
 
-    /// Notes the report of a node that knows no leader. The next round asks the members in it, too.
+    /// Notes the report of a node that knows no leader. The next round also asks the members that
+    /// the report lists.
     pub(super) fn note_status(&mut self, address: &str, status: Status) {
         for member in &status.members {
             let of = member.address.to_string();
@@ -146,7 +149,7 @@ impl Members {
         self.attempts.retain(|attempt| attempt.address != address);
     }
 
-    /// Returns true when the last result of this address was a refusal because it does not lead.
+    /// Returns true when the last result of this address was `NotLeader` or `KnowsNoLeader`.
     pub(super) fn has_refused(&self, address: &str) -> bool {
         let refused = |attempt: &Attempt| {
             attempt.address == address
@@ -218,7 +221,7 @@ impl Members {
         None
     }
 
-    /// Pauses reads on a member that failed one.
+    /// Sends no reads to a member for a while, after a read failed there.
     pub(super) fn avoid(&mut self, address: &str, now: Instant) {
         if self.known.iter().any(|server| server.address == address) {
             self.avoided.insert(address.to_owned(), now + AVOIDED_FOR);

@@ -1,7 +1,7 @@
 //! Counters of a client: searches, retries, redirects, waits, connections, unknown outcomes.
 //!
-//! With the feature `metrics` they also go to the recorder of the crate `metrics`, over all clients of
-//! the process, as `quire_client_calls` and so on.
+//! With the feature `metrics` the counters also go to the recorder of the crate `metrics`. There
+//! they are summed over all clients of the process, as `quire_client_calls` and so on.
 //!
 //! *Invariant*: counting never waits and never fails. A counter never decreases.
 
@@ -72,7 +72,7 @@ counters! {
     cancels,
     /// Reads that went to a member picked by [`ReadFrom::Any`](super::ReadFrom).
     spread_reads,
-    /// Those of `spread_reads` that failed there and were asked elsewhere.
+    /// Reads of `spread_reads` that failed on the picked member and were retried.
     spread_fallbacks,
     /// Calls that ended with [`OutcomeUnknown`](super::DriverError::OutcomeUnknown).
     outcomes_unknown,
@@ -103,7 +103,7 @@ impl Count {
 #[cfg(feature = "metrics")]
 const CONNECTIONS_OPEN: &str = "quire_client_connections_open";
 
-/// Counts a connection as open until it is dropped.
+/// Guard that counts one connection as open.
 #[derive(Debug)]
 pub(super) struct OpenMark(Arc<AtomicU64>);
 

@@ -55,8 +55,9 @@ impl Database {
     ///
     /// # Errors
     ///
-    /// After an error of SQLite nothing was kept (except by `OR FAIL`). Another call runs it again.
-    /// [`DriverError::OutcomeUnknown`] at the deadline: call again with the same id.
+    /// After an error of SQLite nothing was kept (except by `OR FAIL`). Another call runs the
+    /// statement again. [`DriverError::OutcomeUnknown`] at the deadline: call again with the same
+    /// id.
     pub async fn execute_once(
         &self,
         id: &RequestId,
@@ -94,7 +95,8 @@ impl Database {
     /// Runs a closure in a transaction that is committed once per id. The server keeps the
     /// closure's result, and a repeat returns it without running the closure.
     ///
-    /// The transaction takes the write lock at once. If it is lost, the closure runs again.
+    /// The transaction takes the write lock at once. If the transaction is lost, the closure runs
+    /// again.
     ///
     /// # Errors
     ///
@@ -115,7 +117,7 @@ impl Database {
         loop {
             let transaction = match self.begin_once(id, Begin::Immediate).await {
                 Ok(BeginOnce::Begun(transaction)) => {
-                    // The server began it, so no earlier COMMIT was executed.
+                    // The server began the transaction, so no earlier COMMIT was executed.
                     doubt = None;
                     transaction
                 }

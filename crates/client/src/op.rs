@@ -1,4 +1,4 @@
-//! Requests of calls, independent of a connection, and how each is sent on one.
+//! Requests in a form that is independent of any connection, and the code that sends them.
 //!
 //! An old server does not know batches. It gets one text instead: BEGIN, the statements, COMMIT. If
 //! a statement fails there, the client closes the connection, and the server rolls back.
@@ -26,7 +26,7 @@ const COMMIT: &str = "COMMIT";
 /// A request before it gets the ids of its connection.
 #[derive(Clone, Debug)]
 pub(super) enum Op {
-    /// A request without a database and a statement.
+    /// A request that needs neither a database id nor a statement id.
     Plain(Request),
     Exec(Text, Params),
     Query(Text, Params),

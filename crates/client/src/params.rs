@@ -12,8 +12,8 @@
 //! | `uuid::Uuid` (feature `uuid`) | BLOB of 16 bytes |
 //! | `serde_json::Value` (feature `serde_json`) | TEXT with its JSON |
 //!
-//! Rows give the types of `chrono` and `uuid` back as they are. A field of the type `OffsetDateTime`
-//! needs `#[serde(with = "time::serde::rfc3339")]`, and one with JSON needs
+//! The types of `chrono` and `uuid` can be read from rows without a serde attribute. A field of the
+//! type `OffsetDateTime` needs `#[serde(with = "time::serde::rfc3339")]`, and one with JSON needs
 //! `#[serde(deserialize_with = "quire_client::from_json")]`.
 //!
 //! *Invariant*: no conversion loses data.
@@ -59,7 +59,7 @@ macro_rules! params {
 }
 
 /// Builds parameters by name: `named_params! { ":id": 1, ":name": "tea" }`. Each name begins with
-/// the sign that it has in the statement.
+/// the prefix that it has in the statement.
 #[macro_export]
 macro_rules! named_params {
     ($($name:literal : $value:expr),* $(,)?) => {
@@ -193,7 +193,7 @@ from! {
 from! {
     chrono::NaiveDate: |value| Value::from(value.to_string());
     chrono::NaiveTime: |value| Value::from(value.to_string());
-    // `Debug` has the `T` between date and time, which its own reader needs.
+    // `Debug` writes a `T` between date and time. The parser of chrono needs that `T`.
     chrono::NaiveDateTime: |value| Value::from(format!("{value:?}"));
 }
 
@@ -270,7 +270,7 @@ mod tests {
         assert_eq!([1, 2].into_params("").unwrap(), params![1, 2]);
     }
 
-    /// SQLite's integers are signed. Others wrap such a number, and it comes back negative.
+    /// SQLite's integers are signed. Other drivers store a number above `i64::MAX` as negative.
     #[test]
     fn a_number_that_is_too_large_is_an_error() {
         assert!(encode("", (i64::MAX as u64,)).is_ok());

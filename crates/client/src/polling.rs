@@ -25,7 +25,7 @@ static POLLER: LazyLock<Semaphore> = LazyLock::new(|| {
     Semaphore::new(usize::from(cores > 1))
 });
 
-/// Success of polling on one connection.
+/// Polling state of one connection: the waits to skip after a failed attempt.
 #[derive(Debug, Default)]
 pub struct Polling {
     /// Waits that are left until the next attempt.

@@ -1,10 +1,12 @@
 //! A bounded pool of connections. Each connection serves one database for its whole life. The pool
 //! lends the idle connection that fits best: first by database and read level, then by database.
-//! Next comes one without a database. If none fits, the oldest idle connection closes to make room.
+//! Next comes a connection without a database. If none fits, the oldest idle connection closes to
+//! make room.
 //!
 //! A connection belongs to the runtime that dialled it. Only callers of that runtime can borrow it.
 //!
-//! Callers wait in the order of arrival, at most [`Options::waiters_max`](super::Options).
+//! Callers wait in the order of arrival. [`Options::waiters_max`](super::Options) limits their
+//! number.
 //!
 //! If a caller abandons a statement, the pool interrupts it and reads its answer. The connection is
 //! closed if that takes longer than [`Options::cancel_timeout`](super::Options).
@@ -59,7 +61,7 @@ pub(super) struct Slot {
     idle: Option<Box<Connection>>,
 }
 
-/// Counts one waiting caller until it is dropped.
+/// Guard that counts one waiting caller.
 struct Waiter<'a>(&'a AtomicUsize);
 
 impl Drop for Waiter<'_> {
@@ -173,7 +175,7 @@ impl Pool {
             Ok(_) => {
                 matches!(timeout_at(deadline, self.permits.acquire_many(all)).await, Ok(Ok(_)))
             }
-            // Without a runtime there is no timer, so it cannot wait.
+            // Without a runtime there is no timer, so `close` cannot wait.
             Err(_) => self.permits.try_acquire_many(all).is_ok(),
         };
         // Waiting callers fail now.
@@ -224,7 +226,8 @@ impl Lent {
         self.connection = None;
     }
 
-    /// Closes the connection, unless its late statement can be interrupted on drop.
+    /// Closes the connection, unless its statement timed out and `drop` can interrupt the
+    /// statement.
     pub(super) fn give_up(&mut self) {
         let late = |c: &mut Box<Connection>| c.is_late() && c.is_interruptible();
         self.connection = self.connection.take_if(late);

@@ -32,8 +32,9 @@ struct Sent {
 }
 
 impl RequestId {
-    /// Makes an id from elsewhere, such as a message or a form. `age` is the longest possible time
-    /// since its first use by any client. It is zero if the id is certainly new.
+    /// Makes an id from the caller's bytes, for example from a message or a web form. `age` is the
+    /// longest possible time since the id's first use by any client. `age` is zero if the id is
+    /// certainly new.
     pub fn given(bytes: [u8; 16], age: Duration) -> RequestId {
         RequestId { bytes, age, sent: Arc::default() }
     }
@@ -94,12 +95,13 @@ impl<'a> Sending<'a> {
         }
     }
 
-    /// Decides the consequence of a failure answer for this attempt.
+    /// Decides if the call is retried or fails after a Failure answer to this attempt.
     pub(super) fn judge(&self, number: u64, message: &Text) -> AttemptError {
         if number == code::REQUEST_FORGOTTEN {
             return AttemptError::Fail(DriverError::OutcomeUnknown { cause: message.to_string() });
         }
-        // These errors can precede the search for the id. An earlier attempt may have run.
+        // The server can return these errors before it looks up the id. So an earlier attempt may
+        // have run.
         const FULL: u64 = 13;
         let early = [code::BUSY, FULL, code::INTERRUPT, code::CORRUPT, code::IOERR];
         if !code::is_outcome_unknown(number) {

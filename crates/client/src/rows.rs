@@ -93,7 +93,7 @@ impl Collector {
 pub(super) enum Source<'a> {
     Own(Lent),
     Pinned(&'a mut Lent),
-    /// None, because the result is complete.
+    /// No connection, because the result is complete.
     Nowhere,
 }
 

@@ -26,14 +26,15 @@ use super::sql::{self, Control};
 use super::statements::statement_methods;
 use crate::wire::{self, EXTENSION_VERSION_BATCH, Params, Request, Response, code};
 
-/// Transaction that the caller has begun and not ended, by the statement that began it.
+/// Transaction that the caller has begun and not ended. The variant says how it began.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 enum OpenTransaction {
     #[default]
     No,
     /// Begun by BEGIN. COMMIT or ROLLBACK ends it.
     ByBegin,
-    /// Begun by SAVEPOINT. Its RELEASE ends it, too. Holds the open savepoints, oldest first.
+    /// Begun by SAVEPOINT. RELEASE of that savepoint also ends the transaction. Holds the open
+    /// savepoints, oldest first.
     BySavepoint(Vec<String>),
 }
 
@@ -78,7 +79,7 @@ fn released(mut open: Vec<String>, sql: &str) -> OpenTransaction {
 pub struct Session {
     database: Database,
     begun: OpenTransaction,
-    /// Connection of the transaction. Without one, a begun transaction is lost.
+    /// Connection of the transaction. `None` during a transaction means that it is lost.
     open: Option<Lent>,
     /// True until a statement fails. After that SQLite may have ended the transaction.
     certain: bool,
@@ -195,7 +196,7 @@ impl Session {
         let call = self.database.call(effect, true);
         let result = self.database.client().inner.run(call, op).await;
         let (lent, response) = result.inspect_err(|error| {
-            // If a script failed after its BEGIN, SQLite would have kept the transaction.
+            // If a script failed after its BEGIN, the caller still has to end the transaction.
             self.begun = match error {
                 DriverError::Sqlite { .. } if effect == Effect::Script => OpenTransaction::ByBegin,
                 DriverError::OutcomeUnknown { .. } => OpenTransaction::No.after(sql),
@@ -292,7 +293,7 @@ impl Session {
         };
         let alone = Shape::of(sql).effect != Effect::Script;
         match classify_failure(Effect::Write, code, &message) {
-            // The server refused the text. If a COMMIT was alone, it was not executed either.
+            // The server refused the text. In a script, a COMMIT may have run before the refusal.
             AttemptError::Again(_) => {
                 Err(self.lose(self.certain && (alone || !commits()), message.to_string()))
             }

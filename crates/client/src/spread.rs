@@ -1,7 +1,7 @@
 //! Reads on members other than the leader.
 //!
-//! Members are asked in turn. One that fails gets no reads for a while. After [`TRIES`] failures
-//! the leader is asked, as for any other call.
+//! Members are asked in turn. A member that fails gets no reads for a while. After [`TRIES`]
+//! failures the leader is asked, as for any other call.
 //!
 //! *Invariant*: other members get only reads, and no lease reads: only the leader has a lease.
 

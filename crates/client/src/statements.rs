@@ -2,8 +2,8 @@
 //! `Statement`. Each type has `run_execute`, `run_query` and `run_stream`, which take encoded
 //! parameters.
 
-/// Writes the methods: `self` and its type, the parameter `sql` if there is one, the statement's
-/// text, and the lifetime of a stream.
+/// Defines the methods. The arguments are `self` and its type, the parameter `sql` if there is one,
+/// the statement's text, and the lifetime of a stream.
 macro_rules! statement_methods {
     ($self:ident: $receiver:ty, ($($sql:ident)?), $text:expr, $stream:lifetime) => {
         /// Runs the statement and returns what it changed. A text may hold several statements. They
@@ -31,7 +31,8 @@ macro_rules! statement_methods {
         ///
         /// # Errors
         ///
-        /// [`DriverError::NotOneRow`](crate::DriverError::NotOneRow): it has none, or several.
+        /// [`DriverError::NotOneRow`](crate::DriverError::NotOneRow): there is no row, or there are
+        /// several.
         pub async fn query_one(
             $self: $receiver,
             $($sql: &str,)?
@@ -54,7 +55,8 @@ macro_rules! statement_methods {
         }
 
         /// Runs one statement and converts each row to a `T`. A struct takes columns by name, a
-        /// tuple by position. A single value takes the only column. See [`Row::to`](crate::Row::to).
+        /// tuple by position. A single value takes the only column. See
+        /// [`Row::to`](crate::Row::to).
         ///
         /// # Errors
         ///
@@ -78,7 +80,7 @@ macro_rules! statement_methods {
         }
 
         /// Runs one statement and returns its rows as they arrive. Nothing is retried after the
-        /// first ones. If the stream is dropped early, the server stops the statement.
+        /// first rows. If the stream is dropped early, the server stops the statement.
         pub async fn query_stream(
             $self: $receiver,
             $($sql: &str,)?

@@ -1,4 +1,4 @@
-//! Transactions by hand. A [`Transaction`] ends with a commit, a rollback or a drop, which rolls
+//! Explicit transactions. A [`Transaction`] ends with a commit, a rollback or a drop, which rolls
 //! back. A [`Savepoint`] is a part of a transaction and ends in the same ways.
 //!
 //! Dropping a transaction closes its connection, and then the server rolls back. A dropped
@@ -49,7 +49,7 @@ impl Begin {
     }
 }
 
-/// Place of a closure's transaction.
+/// State of a transaction that was passed to a closure.
 pub(super) enum ClosureTransaction {
     /// The closure owns it.
     Out,
@@ -126,7 +126,7 @@ impl Transaction {
         Transaction { session, depth: 0, undo: None, worth_repeating: false, home: None }
     }
 
-    /// Gives the transaction a place where it is put when it is dropped.
+    /// Returns the transaction and a shared cell. Dropping the transaction moves it into the cell.
     pub(super) fn with_home(mut self) -> (Transaction, Arc<Mutex<ClosureTransaction>>) {
         let home = Arc::new(Mutex::new(ClosureTransaction::Out));
         self.home = Some(home.clone());
@@ -240,7 +240,7 @@ impl Transaction {
         Ok(())
     }
 
-    /// Refuses statements that end the transaction, and all statements after it is lost.
+    /// Refuses BEGIN, COMMIT and a full ROLLBACK. Refuses everything once the transaction is lost.
     async fn ready(&mut self, sql: &str) -> Result<(), DriverError> {
         let ends = |piece: sql::Piece<'_>| {
             matches!(
@@ -347,7 +347,7 @@ impl Drop for Savepoint<'_> {
         let transaction = &mut *self.transaction;
         transaction.depth = self.depth.saturating_sub(1);
         if !self.ended {
-            // Inner savepoints are dropped first, so the last write is the outermost one.
+            // Inner savepoints are dropped first, so `undo` ends with the outermost depth.
             transaction.undo = Some(self.depth);
         }
     }

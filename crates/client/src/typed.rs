@@ -11,7 +11,7 @@
 //! | BOOLEAN column | `bool`, integers |
 //! | date column | as dqlite sends it: text, or seconds since 1970 |
 //!
-//! *Invariant*: no conversion loses data, and no error text contains a value.
+//! *Invariant*: only a conversion to a float can lose precision. No error text contains a value.
 
 use std::fmt;
 use std::ops::Deref;
@@ -631,7 +631,7 @@ mod tests {
         );
     }
 
-    /// An application stores them as parameters and gets them back from the same columns.
+    /// An application passes these types as parameters and reads them back from the same columns.
     #[cfg(all(feature = "chrono", feature = "serde_json", feature = "time", feature = "uuid"))]
     #[test]
     fn types_of_other_crates_come_back_as_they_were() {

@@ -91,17 +91,17 @@ pub enum Value {
     /// Code 9: seconds since 1970, from an integer in a column declared DATETIME, DATE or
     /// TIMESTAMP. Occurs only in rows. A parameter is sent as [`Value::Integer`].
     UnixTime(i64),
-    /// Code 10: text from such a column.
+    /// Code 10: text from a column declared DATETIME, DATE or TIMESTAMP.
     Iso8601(Text),
     /// Code 11: value of a column declared BOOLEAN.
     Boolean(bool),
-    /// A parameter that SQLite cannot store, with the reason. The client refuses its statement. It
-    /// has no code and never occurs in rows.
+    /// A parameter that SQLite cannot store, with the reason. The client refuses the statement.
+    /// This variant has no code and never occurs in rows.
     Refused(&'static str),
 }
 
 impl Value {
-    /// Value without its own memory.
+    /// Borrows the value.
     pub fn as_ref(&self) -> ValueRef<'_> {
         match self {
             Value::Integer(value) => ValueRef::Integer(*value),
@@ -138,7 +138,7 @@ pub enum ValueRef<'a> {
 }
 
 impl<'a> ValueRef<'a> {
-    /// Value with its own memory.
+    /// Returns an owned copy of the value.
     pub fn to_value(self) -> Value {
         match self {
             ValueRef::Integer(value) => Value::Integer(value),
@@ -152,7 +152,7 @@ impl<'a> ValueRef<'a> {
         }
     }
 
-    /// Value as SQLite stores it: one of the first five kinds.
+    /// Value as SQLite stores it: integer, float, text, blob or NULL.
     pub fn stored(self) -> ValueRef<'a> {
         match self {
             ValueRef::UnixTime(seconds) => ValueRef::Integer(seconds),

@@ -1,5 +1,5 @@
 //! Access to a node's files. A [`Disk`] is rooted at the node's data directory. Tests can replace
-//! it, and so cause power cuts, damage and full disks at each call.
+//! the disk, and so cause power cuts, damage and full disks at each call.
 //!
 //! Paths are relative to the data directory and never come from a client's text. A power cut keeps
 //! the bytes that [`DiskFile::sync`] covered, and the names that [`Disk::sync_dir`] covered.
@@ -61,7 +61,8 @@ pub trait Disk: Send + Sync + 'static {
 
 /// Open file. Each call names its position, so that threads can share a file.
 pub trait DiskFile: Send + Sync + 'static {
-    /// Reads into `buf` from `offset`. Returns the number of bytes, smaller only at the end.
+    /// Reads into `buf` from `offset`. Returns the number of bytes read. Only the end of the file
+    /// causes a short read.
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize>;
 
     /// Writes all of `data` at `offset`. The file grows if necessary.

@@ -261,7 +261,7 @@ impl DiskFile for RealFile {
             }
             SqliteLock::Exclusive => {
                 // PENDING first: it keeps out new readers until the present ones have finished.
-                // When the last call fails, it stays held until a call for Reserved.
+                // If locking the SHARED bytes fails, PENDING stays held until the level is lowered.
                 self.lock_bytes(libc::F_WRLCK, RESERVED_BYTE, 1)?;
                 self.lock_bytes(libc::F_WRLCK, PENDING_BYTE, 1)?;
                 self.lock_bytes(libc::F_WRLCK, SHARED_FIRST, SHARED_BYTES)
@@ -284,7 +284,7 @@ impl RealFile {
             Err(nix::errno::Errno::EACCES | nix::errno::Errno::EAGAIN) => {
                 let mut holder = lock;
                 let asked = fcntl(&self.file, FcntlArg::F_OFD_GETLK(&mut holder));
-                // A process in another container is unknown here.
+                // The id of a process in another container is unknown here.
                 let who = match asked {
                     Ok(_) if holder.l_pid > 0 => format!("process {}", holder.l_pid),
                     _ => "another process".to_owned(),
@@ -304,7 +304,7 @@ fn allocate(file: &File, len: u64) -> io::Result<()> {
     match retry_on_intr(|| rustix::fs::fallocate(file, FallocateFlags::empty(), 0, len)) {
         Ok(()) => Ok(()),
         Err(rustix::io::Errno::OPNOTSUPP) => {
-            // This file system has no such call: write the zeros.
+            // This file system has no `fallocate`: write the zeros.
             let zeros = vec![0; 64 << 10];
             let mut at = file.metadata()?.len();
             while at < len {

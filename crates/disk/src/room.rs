@@ -1,4 +1,4 @@
-//! Free space of a disk beyond a reserve. One task measures it now and then; many tasks read it.
+//! Free space of a disk beyond a reserve. One task measures it periodically; many tasks read it.
 //!
 //! *Invariant*: reading the value costs no system call.
 
@@ -32,7 +32,7 @@ impl Room {
         self.beyond_bytes.load(Ordering::Relaxed)
     }
 
-    /// True when the reserve is nearly used up. The log then has only its present files.
+    /// True when the reserve is nearly used up. The log may then lack space for its next segment.
     pub fn is_reserve_low(&self) -> bool {
         self.spent.load(Ordering::Relaxed)
     }

@@ -36,7 +36,7 @@ const CALLS_BETWEEN_MARKS: usize = 64;
 pub enum Cut {
     Lose,
     Keep,
-    /// Each write is lost, kept or torn, and each directory keeps some changes, by this seed.
+    /// This seed decides which writes are lost, kept or torn, and which directory changes are kept.
     Random(u64),
 }
 
@@ -54,9 +54,10 @@ impl Cut {
 /// Error of a failing call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// EIO. Half of a write may be done. A sync gives up the writes that it should cover.
+    /// EIO. A failed write writes its first half. After a failed sync, no later sync covers the
+    /// writes that were unsynced.
     Io,
-    /// ENOSPC. Nothing is done. A failed sync gives up its writes, as with `Io`.
+    /// ENOSPC. Nothing is written. A failed sync has the same effect as with `Io`.
     Full,
 }
 
@@ -106,7 +107,8 @@ impl FakeDisk {
         FakeDisk::from_state(State::default(), true)
     }
 
-    /// Creates a disk without a record, for long runs. Only [`FakeDisk::cut`] can cut it.
+    /// Creates a disk that records no calls, for long runs. Its power can be cut only at its
+    /// present state ([`FakeDisk::cut`]).
     pub fn unrecorded() -> FakeDisk {
         FakeDisk::from_state(State::default(), false)
     }
@@ -163,8 +165,8 @@ impl FakeDisk {
         inner.history.iter().flatten().map(ToString::to_string).collect()
     }
 
-    /// Disk that a power cut after the first `n` mutating calls leaves, with a new record. For
-    /// `seed` see [`Cut::from_seed`]. A disk without a record is cut at its present state.
+    /// Returns the new disk that a power cut after the first `n` mutating calls leaves. For `seed`
+    /// see [`Cut::from_seed`]. A disk that records no calls is cut at its present state.
     pub fn after_cut(&self, n: u64, seed: u64) -> FakeDisk {
         let inner = self.shared.inner.lock();
         let Some(history) = &inner.history else {
@@ -230,7 +232,7 @@ impl FakeDisk {
         Ok(())
     }
 
-    /// Blocks `sync` until [`FakeDisk::release_syncs`]. `Executor::Inline` would wait without end.
+    /// Blocks `sync` until [`FakeDisk::release_syncs`]. Deadlocks with `Executor::Inline`.
     pub fn hold_syncs(&self) {
         self.shared.inner.lock().hold_syncs = true;
     }
@@ -271,7 +273,7 @@ impl FakeDisk {
     }
 
     /// Overwrites a part of a file with up to `len` bytes from position `start` of the file `from`
-    /// on `of`. Simulates a block from another place or an earlier time.
+    /// on the disk `of`. Simulates a block from another place or an earlier time.
     pub fn misdirect(
         &self,
         (path, offset): (&str, u64),
@@ -314,7 +316,7 @@ impl FakeDisk {
         self.shared.inner.lock().foreign_locks.insert(path.to_owned(), level);
     }
 
-    /// Counts a mutating call, then fails it if planned, else records and does it.
+    /// Counts a mutating call. Returns the planned fault, if any; else runs and records the call.
     fn call(&self, op: Op) -> io::Result<Option<InodeId>> {
         let mut inner = self.shared.inner.lock();
         if matches!(op, Op::Sync { .. }) {

@@ -1,5 +1,5 @@
-//! Content of a [`FakeDisk`](super::FakeDisk) as a value: its files and directories, as seen and as
-//! durable. Applies calls and power cuts to it.
+//! State of a [`FakeDisk`](super::FakeDisk): the visible and the durable content of its files and
+//! directories. Applies calls and power cuts to this state.
 //!
 //! *Invariant*: `apply` depends only on the state and the call, so a replay gives the same state.
 
@@ -48,9 +48,9 @@ impl fmt::Display for Op {
 #[derive(Clone)]
 struct Change {
     what: What,
-    /// A later sync covered this change. An earlier change that was given up keeps it in the list.
+    /// True when a sync covered this change. It stays listed because an earlier one is `given_up`.
     synced: bool,
-    /// A failed sync gave this change up. No later sync covers it.
+    /// True when the sync of this change failed. No later sync covers the change.
     given_up: bool,
 }
 
@@ -160,7 +160,7 @@ impl State {
         if self.is_dir(dir) { Ok(()) } else { Err(no_such_name()) }
     }
 
-    /// Applies a call that was checked. Returns the file that it created.
+    /// Applies a call that was checked. Returns the new file, if the call creates one.
     pub(super) fn apply(&mut self, op: &Op) -> Option<InodeId> {
         match op {
             Op::Create { path } => return Some(self.create(path)),
@@ -270,7 +270,7 @@ impl State {
         });
     }
 
-    /// Changes the seen and the durable bytes of a file.
+    /// Changes the visible and the durable bytes of a file.
     pub(super) fn damage(&mut self, inode: InodeId, change: &dyn Fn(&mut Vec<u8>)) {
         if let Some(inode) = self.inodes.get_mut(&inode) {
             for content in [&mut inode.content, &mut inode.durable] {
@@ -293,7 +293,7 @@ impl State {
         }
         left.keep_dir("", &dirs);
         for (id, inode) in &self.inodes {
-            // Random numbers are drawn for every file, so that kept names do not influence them.
+            // Lost files draw random numbers too, so that their loss does not affect other files.
             let content = inode.after_cut(&mut dice);
             if left.dirs.values().any(|dir| dir.names.values().any(|n| *n == Node::File(*id))) {
                 let inode = Inode { durable: content.clone(), content, changes: Vec::new() };

@@ -153,8 +153,8 @@ fn blocks_of_elsewhere_and_files_that_end_early() {
     assert_eq!(disk.cut(Cut::Keep).bytes("d/f").unwrap().len(), 5999);
 }
 
-/// The power of two disks fails at one moment. With a record of any length, a cut leaves the result
-/// of the calls before it.
+/// The power of two disks fails at one moment. Each disk keeps the result of its calls before that
+/// moment, for any number of recorded calls.
 #[test]
 fn disks_that_share_a_count_are_cut_at_one_moment() {
     let count = Arc::new(AtomicU64::new(0));

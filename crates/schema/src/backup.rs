@@ -1,4 +1,4 @@
-//! Copy of the whole database before its first change: `global.bak` in the database's directory.
+//! Copy of the whole database before a migration: `global.bak` in the database's directory.
 //!
 //! The copy is made while the migration holds the write lock and has committed nothing. So the copy
 //! has the state before the migration.

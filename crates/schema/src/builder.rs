@@ -41,7 +41,7 @@ impl FileSystem for LocalFileSystem {
     }
 }
 
-/// Uses the root of the one disk for every directory.
+/// Uses the root of this disk, and ignores the requested directory.
 impl<D: Disk + Clone> FileSystem for D {
     fn open(&self, _dir: &Path) -> io::Result<Arc<dyn Disk>> {
         Ok(Arc::new(self.clone()))
@@ -50,7 +50,7 @@ impl<D: Disk + Clone> FileSystem for D {
 
 /// Source of the schema. Each attempt reads the schema again.
 pub trait SchemaProvider: Send + Sync + 'static {
-    /// Returns the schema with its flattened text.
+    /// Returns the schema: its updates, and any SQL for an empty database ([`Schema::fresh`]).
     ///
     /// # Errors
     ///
@@ -194,7 +194,7 @@ impl Builder {
         self
     }
 
-    /// Sets the identity of this node, so that the gate keeps the node's row. Without it the caller
+    /// Sets this node's identity, so that the gate writes the node's row. By default the caller
     /// writes the nodes' rows, except for the row of an unclustered node.
     pub fn registration(mut self, registration: Registration) -> Builder {
         self.parts.registration = Some(registration);

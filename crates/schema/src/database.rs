@@ -1,6 +1,6 @@
-//! Database behind the schema gate: the traits [`Database`] and [`Tx`], its transaction.
-//! [`Replicated`] uses the driver, `Local` an SQLite file of this machine. Tests
-//! use a scripted database.
+//! Traits for the database behind the schema gate ([`Database`]) and for its transactions ([`Tx`]).
+//! [`Replicated`] uses the driver. `Local` uses an SQLite file of this machine. Tests use a
+//! scripted database.
 //!
 //! *Invariant*: a transaction holds the write lock from its beginning, so that its reads stay true
 //! until it commits. A dropped transaction is rolled back.
@@ -25,7 +25,7 @@ pub trait Database: Send + Sync + 'static {
     fn begin(&self) -> Answer<'_, Box<dyn Tx>>;
 
     /// Copies the committed state of the database, without the changes of an open transaction.
-    /// A database in memory has no pieces.
+    /// The copy of a database in memory is empty.
     fn copy(&self) -> Answer<'_, Box<dyn Pieces>>;
 }
 

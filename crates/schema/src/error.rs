@@ -10,7 +10,7 @@ use quire_client::wire::code;
 /// Kind of a database error, as far as the gate needs it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DatabaseErrorKind {
-    /// Another client was in the way: the database was busy, locked or too slow.
+    /// The database was busy, locked or too slow, or its disk was full.
     Busy,
     /// No leader was found. Nothing was executed.
     NoLeader,
@@ -75,7 +75,7 @@ impl From<rusqlite::Error> for DatabaseError {
         let busy = matches!(error.sqlite_error_code(), Some(DatabaseBusy | DatabaseLocked));
         let kind = if busy { DatabaseErrorKind::Busy } else { DatabaseErrorKind::Refused };
         let text = match error {
-            // The caller names the statement itself.
+            // Omits the SQL text, because the caller adds the statement to the error.
             rusqlite::Error::SqlInputError { msg, .. } => msg,
             error => error.to_string(),
         };
@@ -92,7 +92,7 @@ pub enum Error {
     /// Another node has a higher level.
     #[error("this node's version is behind, please upgrade")]
     NodeBehind,
-    /// The level of a node is neither lower nor higher nor equal.
+    /// The levels of two nodes are incomparable: neither lower nor higher nor equal.
     #[error("nodes have inconsistent versions")]
     Inconsistent,
     /// The check of a schema asks to wait. Everything done before the check is committed.
@@ -104,7 +104,7 @@ pub enum Error {
     /// The table `quire_nodes` has more than one row of an unclustered node.
     #[error("found more than one unclustered nodes")]
     Unclustered,
-    /// The level belongs to this many rows instead of one.
+    /// Publishing this node's level matched this many rows instead of one.
     #[error("updated {0} rows instead of 1")]
     LevelRows(u64),
     /// An operation on nodes changed this many rows instead of one.
@@ -144,7 +144,7 @@ pub enum Error {
         /// Version of this program.
         expected: u64,
     },
-    /// The database has newer updates of one module, although the totals may agree.
+    /// The database has more updates of one module than this program, even if the totals agree.
     #[error(
         "schema version '{current}' of module {module} is more recent than expected '{expected}'"
     )]
@@ -189,7 +189,7 @@ pub enum Error {
         /// Error of the database.
         cause: DatabaseError,
     },
-    /// The new node has other updates than the cluster.
+    /// The updates of the new node differ from the cluster's.
     #[error("schema version mismatch: cluster has {cluster}, expects {own}")]
     SchemaMismatch {
         /// Level of the cluster's nodes.
@@ -197,7 +197,7 @@ pub enum Error {
         /// Level of the new node.
         own: String,
     },
-    /// The new node has other API extensions than the cluster.
+    /// The API extensions of the new node differ from the cluster's.
     #[error("api version mismatch: cluster has {cluster}, expects {own}")]
     ApiMismatch {
         /// Number of extensions of the cluster's nodes.
@@ -223,7 +223,7 @@ pub enum Error {
     /// The caller cancelled the wait.
     #[error("the wait for other nodes was cancelled")]
     Cancelled,
-    /// Error with the operation that failed.
+    /// Error together with the name of the operation that failed.
     #[error("{what}: {cause}")]
     Context {
         /// Operation that failed.
@@ -259,7 +259,7 @@ impl Error {
         Error::Other(text.into())
     }
 
-    /// Adds the operation that failed to the error.
+    /// Wraps the error with the name of the failed operation.
     pub fn context(self, what: impl Into<String>) -> Error {
         Error::Context { what: what.into(), cause: Box::new(self) }
     }
@@ -287,7 +287,7 @@ impl Error {
         self.database().is_some_and(|error| matches!(error.kind, Busy | NoLeader | Lost))
     }
 
-    /// True when the transaction may have been committed or not.
+    /// True when it is unknown whether the transaction was committed.
     pub fn is_outcome_unknown(&self) -> bool {
         self.database().is_some_and(|error| error.kind == DatabaseErrorKind::OutcomeUnknown)
     }

@@ -1,7 +1,7 @@
 //! EnsureSchema: publishes this node's level, and migrates when all nodes have the same level.
 //!
-//! All rows are read before the decision, so that their order does not matter. Incomparable levels
-//! count first, then a node ahead of this one, then the nodes behind. Pending nodes do not count.
+//! The gate reads all rows first, and ignores pending nodes. An incomparable level is an error.
+//! Otherwise a node ahead of this node is an error. Otherwise this node waits for nodes behind it.
 //!
 //! *Invariant*: the level of this node and its decision to wait are committed together. A level is
 //! written only if it differs, so that repeated checks write nothing.
@@ -36,7 +36,7 @@ pub(super) struct Own {
     pub(super) level: Level,
     /// Address where the node listens; unused in an unclustered database.
     pub(super) address: String,
-    /// Directory of the patch file and the copy.
+    /// Directory of the patch file and the database's backup.
     pub(super) dir: PathBuf,
     pub(super) registration: Option<Registration>,
 }
@@ -101,7 +101,7 @@ pub(super) async fn attempt(
     Ok(Tried { initial, no_nodes: no_nodes.load(Atomic::Relaxed) })
 }
 
-/// Renames the tables of Quire 0.1, if this node is the last one to know the present names.
+/// Renames the tables of Quire 0.1 as soon as all nodes know the new names.
 async fn rename_old_tables(tx: &mut dyn Tx, schema: &Schema, own: &Own) -> Result<(), Error> {
     let id = own.registration.as_ref().map(|registration| registration.id);
     if !(old_names::are_used(tx).await? && old_names::note_node(tx, id, &own.address).await?) {
@@ -137,14 +137,14 @@ async fn check(own: &Own, current: u64, tx: &mut dyn Tx) -> Result<bool, Error> 
     }
     let mut levels = levels(tx).await.within("failed to fetch current nodes versions")?;
     if restarts {
-        // The nodes ahead wait for this node's row, so the schema stays as this node knows it.
+        // Ignores the nodes ahead: they cannot migrate until this node is upgraded.
         levels.retain(|level| own.level.compare(level) != Some(Ordering::Less));
     }
     decide(&own.level, &levels)?;
     Ok(false)
 }
 
-/// Returns true when the gate keeps this node's row, and the row already has this node's level.
+/// Returns true when this node has a [`Registration`], and its row already has its level.
 async fn has_published(tx: &mut dyn Tx, own: &Own) -> Result<bool, Error> {
     let Some(registration) = &own.registration else { return Ok(false) };
     let sql = format!("SELECT {LEVEL_COLUMNS} WHERE id = ? AND pending = 0");
@@ -200,7 +200,7 @@ pub(super) const LEVEL_COLUMNS: &str = "id, schema, api_extensions, modules, ext
 
 pub(super) fn level_of(row: LevelRow) -> Level {
     let (_, schema, api_extensions, modules, extensions) = row;
-    // Another program wrote a text of another form. Then only the two numbers count.
+    // Another program may have written invalid JSON. Then only the two numbers are used.
     let detail = modules.and_then(|text| {
         let modules: BTreeMap<String, u64> = serde_json::from_str(&text).ok()?;
         let extensions = match extensions {

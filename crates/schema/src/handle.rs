@@ -1,7 +1,7 @@
 //! [`Cluster`]: the handle that an application holds.
 //!
 //! *Invariant*: a failed `open` keeps the previous database. A transaction with an unknown outcome
-//! is never retried, except by EnsureSchema, which first reads the outcome.
+//! is never retried, except by [`Cluster::ensure_schema`], which first reads the outcome.
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -28,7 +28,7 @@ use quire_disk::Disk;
 
 const PING_PAUSE: Duration = Duration::from_secs(2);
 
-/// Time limit for notifying other nodes of a migration, which they also find out by themselves.
+/// Time limit for notifying other nodes of a migration. They also notice it by themselves.
 const NOTIFY_MAX: Duration = Duration::from_secs(5);
 
 const EXCLUSIVE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -67,7 +67,7 @@ struct Inner {
     /// Id of this node, once it is known.
     node: RwLock<Option<u64>>,
     gate: watch::Sender<Gate>,
-    /// Transactions hold this lock shared.
+    /// Each transaction holds this lock for reading; [`Exclusive`] holds it for writing.
     exclusive: Arc<tokio::sync::RwLock<()>>,
 }
 
@@ -160,7 +160,7 @@ impl Cluster {
         *self.inner.node.read()
     }
 
-    /// Returns the state of the gate, and its later changes.
+    /// Returns a receiver for the state of the gate and its later changes.
     pub fn gate(&self) -> watch::Receiver<Gate> {
         self.inner.gate.subscribe()
     }
@@ -249,7 +249,7 @@ impl Cluster {
         Ok((Status::Ready, None))
     }
 
-    /// Makes one attempt. The deadline ends it only before it changes the schema.
+    /// Makes one attempt. The deadline no longer applies once the attempt changes the schema.
     async fn attempt(
         &self,
         own: &Arc<Own>,
@@ -451,7 +451,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// [`Error::ExclusiveTimeout`]: they did not end within 20 s. The lock is not held then.
+    /// [`Error::ExclusiveTimeout`]: a transaction still runs after 20 s. The lock is not held then.
     pub async fn enter_exclusive(&self) -> Result<Exclusive, Error> {
         let lock = self.inner.exclusive.clone().write_owned();
         let guard = timeout(EXCLUSIVE_TIMEOUT, lock).await;
@@ -484,7 +484,7 @@ impl Exclusive {
     }
 }
 
-/// Returns the error as `Ok` if EnsureSchema may run again after it.
+/// Returns the error as `Ok` if [`Cluster::ensure_schema`] may retry after it.
 fn retriable(error: Error) -> Result<Error, Error> {
     if error.is_transient() || error.is_outcome_unknown() { Ok(error) } else { Err(error) }
 }

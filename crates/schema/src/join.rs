@@ -17,7 +17,7 @@ use super::query::{count, rows, update_one};
 use quire_client::Value;
 use quire_client::params;
 
-/// Identity of this node, with which the gate keeps the node's row.
+/// Identity of this node, with which the gate writes the node's row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Registration {
     /// Id of the node in the cluster.

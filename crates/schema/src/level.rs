@@ -5,7 +5,7 @@
 //! earlier are incomparable. The table `quire_nodes` has only a pair: the number of updates and of
 //! extensions. If one side has only a pair, the pairs are compared.
 //!
-//! *Invariant*: comparing is pure. No part contradicts the result.
+//! *Invariant*: comparing has no side effects. A higher level is higher or equal in every part.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashSet};
@@ -143,8 +143,8 @@ impl Level {
         }
     }
 
-    /// Adds the parts if they match the pair. Otherwise another program changed only the pair, and
-    /// the pair counts.
+    /// Adds `detail` if it matches `schema` and `api_extensions`. Otherwise another program changed
+    /// only these two numbers, and `detail` is ignored.
     pub(super) fn with_detail(mut self, detail: Option<Detail>) -> Level {
         self.detail = detail.filter(|detail| {
             let names = detail.extensions.as_ref();
@@ -175,7 +175,7 @@ impl Level {
         merge(schema, api)
     }
 
-    /// Returns the number of updates for messages, also for each module if there are several.
+    /// Formats the number of updates for a message. Lists each module if there are several.
     pub(super) fn schema_text(&self) -> String {
         match &self.detail {
             Some(Detail { modules, .. }) if modules.len() > 1 => {

@@ -31,14 +31,14 @@
 //! |---|---|
 //! | `builder` | the parts of a [`Cluster`] and their defaults |
 //! | `handle` | the handle of callers: open, ensure, transactions, the exclusive lock |
-//! | `gate` | EnsureSchema: publish, compare, decide, migrate |
+//! | `gate` | one attempt of `ensure_schema`: publish, compare, decide, migrate |
 //! | `join` | the row of a new node |
 //! | `wait` | waiting for other nodes, and waking them |
 //! | [`nodes`] | the table `quire_nodes` |
 //! | `status` | the state of the gate and of the nodes, for operators |
 //! | `level` | levels and their comparison |
 //! | `schema` | the engine of updates |
-//! | `database`, `local` | the database, through the driver or in an SQLite file (feature `local`) |
+//! | `database`, `local` | the database: replicated, or an SQLite file (feature `local`) |
 //! | `transaction` | closures in a transaction |
 //! | `tables`, `old_names` | the names of the gate's tables, now and in Quire 0.1 |
 //! | `backup` | the copy before the first change |

@@ -2,7 +2,7 @@
 //! [`exercise_update`](super::Schema::exercise_update) and for trying a schema out.
 //!
 //! A transaction begins as IMMEDIATE, not EXCLUSIVE. Both keep other writers out, but IMMEDIATE
-//! lets a copy read the database.
+//! lets another connection read the database for the backup.
 //!
 //! *Invariant*: there is one transaction at a time. SQLite runs only on threads that may block.
 
@@ -44,7 +44,7 @@ impl Local {
     ///
     /// # Errors
     ///
-    /// SQLite gets no memory.
+    /// SQLite cannot allocate memory.
     pub fn in_memory() -> Result<Local, DatabaseError> {
         Local::with(None, Connection::open_in_memory()?, Duration::ZERO)
     }
@@ -60,7 +60,7 @@ impl Local {
     }
 }
 
-/// Runs SQLite where blocking is allowed, to the end even if the caller drops the future.
+/// Runs `work` on a thread that may block. The work continues if the caller drops the future.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, DatabaseError> + Send + 'static,
 ) -> Result<T, DatabaseError> {
@@ -125,7 +125,7 @@ impl Pieces for Whole {
 }
 
 struct LocalTx {
-    /// `None` while a statement runs, and for good if the caller drops the statement's future.
+    /// `None` while a statement runs. Stays `None` if the caller drops the statement's future.
     connection: Option<OwnedMutexGuard<Connection>>,
 }
 

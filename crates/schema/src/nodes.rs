@@ -2,7 +2,7 @@
 //!
 //! Times are seconds since 1970, given by the caller.
 //!
-//! *Invariant*: a change of one row fails if it changes another number of rows.
+//! *Invariant*: a function that must change one row fails if it changes none or several.
 
 use std::cmp::Ordering;
 use std::time::Duration;
@@ -35,7 +35,7 @@ pub struct NodeRow {
     pub level: Level,
     /// Time of the last heartbeat, in seconds since 1970.
     pub heartbeat: i64,
-    /// True when the node does not count yet.
+    /// True while the node is joining. Other nodes ignore its level.
     pub pending: bool,
 }
 
@@ -94,7 +94,7 @@ fn single(mut found: Vec<NodeRow>) -> Result<NodeRow, Error> {
     }
 }
 
-/// Returns all nodes that are not pending, by id.
+/// Returns all nodes that are not pending, sorted by id.
 pub async fn all(tx: &mut dyn Tx) -> Result<Vec<NodeRow>, Error> {
     select(tx, "pending = 0", params![]).await
 }
@@ -121,7 +121,7 @@ pub async fn add(
     ids.first().map(|id| id.cast_unsigned()).ok_or(Error::UpdatedRows(0))
 }
 
-/// Sets whether a node is pending, so that it does not count yet.
+/// Sets whether a node is pending. Other nodes ignore the level of a pending node.
 pub async fn set_pending(tx: &mut dyn Tx, id: u64, pending: bool) -> Result<(), Error> {
     let sql = "UPDATE quire_nodes SET pending = ? WHERE id = ?";
     update_one(tx, sql, params![i64::from(pending), id.cast_signed()]).await

@@ -1,7 +1,7 @@
 //! Databases of Quire 0.1, in which the gate's tables have no prefix.
 //!
-//! Nodes of that version may still run on such a database. So this version translates the names in
-//! its statements, and notes its own node in `quire_renaming`. The last node renames the tables.
+//! Nodes of Quire 0.1 may still run on such a database. So a newer node translates the names in its
+//! statements, and adds its id to `quire_renaming`. The last upgraded node renames the tables.
 //!
 //! *Invariant*: the tables are renamed only when every node has started with this version.
 
@@ -48,8 +48,8 @@ pub(super) async fn note_node(
     Ok(count(tx, sql, params![]).await? == 0)
 }
 
-/// Renames the gate's tables, and drops those that the gate no longer has. An application may have
-/// used one as its own. So a table stays if it has rows, or if `is_named` by an applied update.
+/// Renames the gate's tables, and drops the tables that the gate no longer uses. An application may
+/// use such a table. So a table stays if it has rows, or an applied update names it (`is_named`).
 pub(super) async fn rename(tx: &mut dyn Tx, is_named: impl Fn(&str) -> bool) -> Result<(), Error> {
     tx.execute("DROP TABLE quire_renaming", params![]).await?;
     for name in RENAMED {

@@ -39,7 +39,7 @@ pub(super) async fn rows<T: DeserializeOwned>(
 }
 
 pub(super) async fn has_table(tx: &mut dyn Tx, name: &'static str) -> Result<bool, Error> {
-    // `old_names` translates only names in the text, so this one is no parameter.
+    // `old_names` translates only the SQL text, so the table's name cannot be a parameter.
     let sql =
         format!("SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = '{name}'");
     Ok(count(tx, &sql, params![]).await? > 0)

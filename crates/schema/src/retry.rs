@@ -34,7 +34,7 @@ impl Sleeper for RealSleeper {
 /// Time limit of a call, unless the builder sets another.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// End of one call with all its retries.
+/// Time limit of one call with all its retries.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Deadline {
     begun: Instant,
@@ -70,7 +70,7 @@ impl Deadline {
         DatabaseError::new(kind, text).into()
     }
 
-    /// Runs `work` until the deadline. Then it fails with an error of the kind `late`.
+    /// Runs `work`. At the deadline, cancels it and returns an error of the kind `late`.
     pub(super) async fn limit<T>(
         self,
         late: DatabaseErrorKind,

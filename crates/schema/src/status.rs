@@ -1,6 +1,6 @@
 //! States for operators: of this node's gate ([`Gate`]), and of every node ([`NodeStatus`]).
 //!
-//! *Invariant*: this module is pure. Documents and tests quote its texts.
+//! *Invariant*: this module does no I/O. Documents and tests quote its texts.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -16,7 +16,7 @@ use super::nodes::NodeRow;
 pub enum Gate {
     /// No check has ended yet.
     Starting,
-    /// This node has been changing the schema since then.
+    /// This node has been changing the schema since this instant.
     Migrating(Instant),
     /// The gate is open.
     Ready,
@@ -103,7 +103,7 @@ impl NodeStatus {
         }
     }
 
-    /// Returns the status of each node, in the order of `quire_nodes`. `now` is in seconds since 1970.
+    /// Returns the status of each node, in the order of `nodes`. `now` is in seconds since 1970.
     pub fn of(nodes: &[NodeRow], now: i64, offline_after: Duration) -> Vec<NodeStatus> {
         let status = |node: &NodeRow| {
             if node.is_offline(now, offline_after) {

@@ -12,11 +12,11 @@ use super::old_names::with_present_names;
 use super::retry::{Deadline, Retries, Sleeper};
 use quire_client::{Rows, Value};
 
-/// Place to which a closure's transaction returns.
+/// Receives the transaction when the closure drops its [`Work`].
 type Returned = Arc<Mutex<Option<Box<dyn Tx>>>>;
 
-/// Transaction that a closure of [`Cluster::transaction`](super::Cluster::transaction) owns. The
-/// caller commits it or rolls it back after the closure has dropped it.
+/// Transaction that a closure of [`Cluster::transaction`](super::Cluster::transaction) owns. That
+/// method commits or rolls back after the closure has dropped this value.
 pub struct Work {
     tx: Box<dyn Tx>,
     returned: Returned,

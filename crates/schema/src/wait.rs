@@ -38,7 +38,7 @@ pub trait Watch: Send + Sync {
     fn changed(&self, seen: u64) -> BoxFuture<'_, ()>;
 }
 
-/// Watch for notifications, such as from a node's apply path or a peer's message.
+/// Watch that counts notifications, such as of an applied transaction or a peer's message.
 #[derive(Debug)]
 pub struct Signal(watch::Sender<u64>);
 
@@ -74,7 +74,7 @@ pub struct Polling {
     database: Arc<dyn Database>,
     sleeper: Arc<dyn Sleeper>,
     every: Duration,
-    /// Count, and hash of the rows when they were last read.
+    /// Number of changes seen, and hash of the rows when they were last read.
     last: Mutex<(u64, Option<u64>)>,
 }
 

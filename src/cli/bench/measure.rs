@@ -48,7 +48,6 @@ impl Sample {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Figures {
     pub rate_per_s: f64,
-    /// Median latency in microseconds.
     pub p50_us: f64,
     /// Latency in microseconds that 99 % of the operations do not exceed.
     pub p99_us: f64,

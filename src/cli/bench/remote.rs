@@ -17,7 +17,7 @@ use super::workload::{
     Case, Data, INSERT, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
 };
 
-/// Database of the load. Only the benchmark uses it, because it drops the table.
+/// Database for the benchmark only: each run drops its table.
 const DATABASE: &str = "quire_bench";
 
 const FILL_ROWS: i64 = 500;

@@ -1,6 +1,6 @@
 //! Line editor of the shell: history, statements over several lines, completion of words.
 //!
-//! *Invariant*: the editor never talks to a server. The shell gives it the names.
+//! *Invariant*: the editor never talks to a server. The shell supplies table and column names.
 
 use std::borrow::Cow;
 use std::path::PathBuf;
@@ -112,7 +112,7 @@ fn history_path() -> Option<PathBuf> {
     Some(data.join("quire/history"))
 }
 
-/// Creates the editor. Without a path the history lasts until the end of the process.
+/// Creates the editor. Without a history file, the history lasts until the process ends.
 pub fn editor(names: Names) -> Reedline {
     const MENU: &str = "completions";
     let mut keys = default_emacs_keybindings();

@@ -28,8 +28,8 @@ impl ClientTransaction {
     }
 
     /// Returns true if the statement may run. After the node ended a transaction, the client must
-    /// end it, too. ROLLBACK succeeds without running, and COMMIT fails. So does RELEASE of the
-    /// savepoint that opened it.
+    /// end it, too. ROLLBACK succeeds without running. COMMIT fails, and so does RELEASE of the
+    /// savepoint that opened the transaction.
     pub fn admit(&mut self, statement: &str) -> Result<bool, Failure> {
         let ClientTransaction::Ended { savepoint, why } = self else { return Ok(true) };
         let message = ended_because(why);
@@ -94,8 +94,8 @@ fn ended_because(why: &str) -> String {
     format!("the transaction was rolled back because {why}")
 }
 
-/// Returns true if SQLite may have ended the transaction by this error. For these codes SQLite's
-/// documentation does not say. dqlite's Python client assumes that they end it.
+/// Returns true if this error may have ended the transaction. SQLite's documentation leaves that
+/// open for these codes. dqlite's Python client assumes that the transaction has ended.
 fn may_end_transaction(failure: &Failure) -> bool {
     const CODES: &[i32] = &[
         ffi::SQLITE_NOMEM,
@@ -113,8 +113,8 @@ fn may_end_transaction(failure: &Failure) -> bool {
 
 /// Returns true if the client has no transaction after `sql` failed. `outside`: it had none before.
 ///
-/// A failed BEGIN begins no transaction. A failed COMMIT ends it here, though SQLite may keep it
-/// open: Go's `database/sql` then continues without a transaction.
+/// A failed BEGIN begins no transaction. After a failed COMMIT the node ends the transaction, even
+/// if SQLite keeps it open. Go's `database/sql` assumes that the transaction has ended.
 pub fn leaves_none(sql: &str, outside: bool) -> bool {
     outside && only_statement(sql).is_ok() || ends_transaction(sql)
 }
@@ -181,7 +181,7 @@ mod tests {
         believed
     }
 
-    /// A program ignored the first error. Its later statements were committed one by one.
+    /// Past bug: a program ignored the first error, and its later statements committed one by one.
     #[test]
     fn an_ended_transaction_stays_ended_until_the_client_ends_it() {
         for (end, runs) in [("ROLLBACK", Some(false)), ("COMMIT", None), ("end;", None)] {
@@ -215,8 +215,8 @@ mod tests {
         assert!(matches!(believed, ClientTransaction::Ended { .. }));
     }
 
-    /// BEGIN failed with "not leader", and the node ran it again because it still led. The client
-    /// had no transaction, but got the error "send ROLLBACK first".
+    /// Past bug: BEGIN failed with "not leader". The node still led, so it ran BEGIN again. The
+    /// client had no transaction, but got the error "send ROLLBACK first".
     #[test]
     fn a_begin_that_failed_leaves_nothing_to_end() {
         assert!(leaves_none("BEGIN", true) && leaves_none("COMMIT", false));

@@ -177,9 +177,9 @@ mod tests {
         Debts { seen: vec![Seen { version, epoch }], ..Debts::default() }
     }
 
-    /// A script inserted a row. Its second statement, an UPDATE without a matching row, ran on top
-    /// of another session's insert. The answer "0 rows changed" left when the script's own row was
-    /// applied. The other session's row could still be dropped.
+    /// Past bug: a script inserted a row. Its second statement, an UPDATE without a matching row,
+    /// ran on top of another session's insert. The answer "0 rows changed" was sent when the
+    /// script's own row was applied. The other session's row could still be dropped.
     #[test]
     fn a_later_statement_that_changed_nothing_is_waited_for_too() {
         let mut debts = Debts { published: vec![published(5, 1)], ..seen(5, 1) };
@@ -188,7 +188,7 @@ mod tests {
         assert_eq!(debts.seen_beyond_published(), [Seen { version: 7, epoch: 1 }]);
     }
 
-    /// The same with a rewind between two statements: the second debt replaced the first one.
+    /// Past bug: after a rewind between two statements, the second debt replaced the first one.
     #[test]
     fn what_was_seen_before_a_rewind_is_not_forgotten() {
         let mut debts = seen(7, 1);

@@ -33,8 +33,8 @@ pub struct OnceTransaction {
 }
 
 impl Session {
-    /// Sets the id of the next statement, or of the transaction that it begins. It is executed
-    /// once, even if it is sent several times. `age` is the longest time since it was first sent.
+    /// Sets the request id of the next statement, or of the transaction that it begins. The request
+    /// runs once, even if sent several times. The client first sent the request at most `age` ago.
     pub fn set_request(&mut self, id: RequestId, age: Duration) {
         let clock = &self.member.env().clock;
         self.request = Some(Request {

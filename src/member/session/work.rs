@@ -13,7 +13,7 @@ use quire_base::sql::{self, Verb};
 use super::debts::Debts;
 use super::route::{Kind, kind_of};
 
-/// Largest size of a statement with its parameters that may run on a thread of the sockets.
+/// Size limit of a statement with its parameters for running on a thread that serves sockets.
 const SMALL_BYTES_MAX: usize = 64 << 10;
 
 /// Statement or batch that is ready to run.
@@ -88,7 +88,7 @@ impl<S: RowSink> Work<S> {
         sql::fingerprint(&self.sql).wrapping_add(self.batch.len() as u64)
     }
 
-    /// Returns true if only the number of SQLite's steps can make the statement slow.
+    /// Returns true if the text and the parameters together fit into [`SMALL_BYTES_MAX`].
     pub fn is_small(&self) -> bool {
         let bytes = |params: &[Value]| -> usize {
             let bytes = params.iter().map(|value| match value {
@@ -114,7 +114,7 @@ impl<S: RowSink> Work<S> {
         (Query { sql, params, surplus }, cancel, sink)
     }
 
-    /// Runs a writing statement without a transaction. Returns `None` without effect if it is slow.
+    /// Runs a writing statement in autocommit mode. Returns `None` without effect if it is slow.
     pub fn write_quickly(&mut self, connection: &Connection) -> Option<Done> {
         let Work { sql, params, surplus, batch, request, cancel, sink, .. } = self;
         let result = match request {

@@ -14,7 +14,6 @@ use quire_base::{DatabaseName, address};
 /// Smallest `limits.frame_bytes`: the bytes that a client may send before it opens a database.
 const FRAME_BYTES_MIN: u64 = FRAME_BYTES_BEFORE_OPEN_MAX as u64;
 
-/// Smallest `limits.log_segment_bytes`.
 const SEGMENT_BYTES_MIN: u64 = 64 << 10;
 
 type Check = Result<(), ConfigError>;

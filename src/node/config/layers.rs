@@ -1,5 +1,6 @@
-//! Merges the configuration file, the environment and the flags. Each becomes a list of keys with
-//! values and places, which are applied in order. So each error can name the exact place.
+//! Merges the configuration file, the environment and the flags. Each source becomes a list of keys
+//! and values, and the lists are applied in order. Each value keeps its place (file, variable or
+//! flag), so an error can name that place.
 //!
 //! *Invariant*: a key that [`Config::default`] does not have is an error in every source.
 
@@ -13,7 +14,7 @@ use quire_base::planted;
 
 const PREFIX: &str = "QUIRE_";
 
-/// Variables with the prefix that only the client commands and the tests read.
+/// `QUIRE_` variables that are not keys. Only the command line and the tests read them.
 const RESERVED: [&str; 4] = ["QUIRE_CONFIG", "QUIRE_SERVER", "QUIRE_BIN", "QUIRE_HISTORY"];
 
 /// Prefixes of more such variables. Kubernetes sets the last two for a service named `quire`.

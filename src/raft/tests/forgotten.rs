@@ -230,7 +230,7 @@ impl World {
         true
     }
 
-    /// Lets the leader remove the vote of the silent copy, or return it after catching up.
+    /// Lets the leader remove the silent copy's vote, or give it back when the copy has caught up.
     fn change_voters(&mut self, i: usize) -> bool {
         let silent = self.nodes[COPIED].silent;
         let node = &mut self.nodes[i];

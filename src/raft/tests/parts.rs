@@ -247,7 +247,8 @@ proptest! {
     }
 }
 
-/// While parts are gathered, the record stays before the first part. The other database continues.
+/// While parts arrive, the checkpoint record stays before the first part. The other database
+/// continues.
 #[test]
 fn the_record_waits_for_the_last_part() {
     let mut history = History::new();
@@ -359,8 +360,8 @@ fn a_discarded_delta_holds_back_no_record() {
     }
 }
 
-/// Power cuts while parts are gathered, folded and replayed. Every replica opens and reaches the
-/// same state from its checkpoint record.
+/// Power is cut while parts are stored, checkpointed and replayed. Every replica opens and reaches
+/// the same state from its checkpoint record.
 #[test]
 fn power_cuts_over_staging_and_checkpoints() {
     let mut history = History::new();

@@ -243,8 +243,8 @@ async fn appends_flow_without_waiting_and_answers_come_in_order() {
     assert_eq!(room.load(Ordering::SeqCst), 4321);
 }
 
-/// A newer member sent such a command. It entered the log, could not be applied, and ended the node
-/// at each start.
+/// A newer member sent an unknown command. The command entered the log, could not be applied, and
+/// ended the node at each start.
 #[tokio::test]
 async fn an_unknown_command_does_not_come_into_the_log() {
     let (handler, door, _) = handler(2, CLUSTER, true);
@@ -361,8 +361,8 @@ fn member_knowing(id: u64, role: Role) -> Arc<Identity> {
 }
 
 /// A voter lost its data and returned with the same id. Any connection made it join the cluster,
-/// and it voted a second time. Now only appends and snapshots make a node join, and never a known
-/// voter.
+/// and it voted a second time. Now only appends and snapshots make a node join. A node that is
+/// listed as a voter never joins this way.
 #[tokio::test]
 async fn a_node_without_a_cluster_neither_votes_nor_joins_as_a_voter() {
     let (handler, door, _) = handler(2, 0, true);

@@ -1,4 +1,4 @@
-//! End of a transaction by the node, because other sessions wait for it or an operator ends it.
+//! Rollback of a client's transaction, because other sessions wait for it or an operator ends it.
 
 use bytes::BytesMut;
 
@@ -26,8 +26,8 @@ impl Client {
         }
     }
 
-    /// Ends the session for an operator, between two requests. `interrupted`: the last request was
-    /// stopped for this. After `Ended::Connection`, the caller must close the connection.
+    /// Ends the session for an operator, between two requests. `interrupted`: the operator stopped
+    /// the last request. After `Ended::Connection`, the caller must close the connection.
     pub fn end(&mut self, interrupted: bool) -> Ended {
         let session = self.open.as_mut().map(|open| &mut open.session);
         let has_rolled_back = session.is_some_and(|session| {
@@ -42,8 +42,8 @@ impl Client {
     }
 
     /// Writes why a request failed. After "not leader", the client opens its database on the
-    /// leader. So it is closed here. Requests that were sent ahead are refused: they may belong to
-    /// a transaction.
+    /// leader. So this node closes the database. Requests that were sent ahead are refused: they
+    /// may belong to a transaction.
     pub(super) fn refuse(&mut self, refusal: &Refusal, out: &mut BytesMut) -> Said {
         if refusal.code == code::NOT_LEADER {
             self.open = self.open.take().filter(|open| open.term.is_none());
@@ -56,7 +56,7 @@ impl Client {
         Said::All
     }
 
-    /// Tells the record for operators that a request has ended, unless more parts follow.
+    /// Notes in the session's record that the request has ended, unless more parts follow.
     pub(super) fn note_end(&self, said: Said) -> Said {
         if !matches!(said, Said::Part) {
             let open = self.open.as_ref();

@@ -82,7 +82,8 @@ impl Connection {
                 let all = batch.iter().map(|statement| (&*statement.sql, &*statement.params));
                 self.find_or_run(request, fingerprint(all), sink, |sink| {
                     let ran = self.run_each(batch, &mut running, sink);
-                    // The client has no open transaction here: an id cannot cover a part of one.
+                    // The client has no open transaction here: a request id covers a whole
+                    // transaction.
                     ran.inspect_err(|_| self.roll_back())
                 })
             }

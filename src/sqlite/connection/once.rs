@@ -111,7 +111,7 @@ impl RequestClock {
         let (epoch, mut watches) = (store.epoch(), self.0.lock());
         let watch = watches.entry(store.id()).or_default();
         if watch.epoch != Some(epoch) {
-            // Every row is older than this moment.
+            // Every existing row was written before `watch.since`.
             watch.since = request.leads_since.max(watch.seen);
             (watch.epoch, watch.at) = (Some(epoch), last);
         }
@@ -159,8 +159,8 @@ enum Done {
 
 impl Connection {
     /// Runs `sql`, one statement outside of any transaction, unless the request was executed
-    /// before. Then `sink` and the caller get the stored answer. An error that kept rows (`INSERT
-    /// OR FAIL`) counts as executed. Any other error kept nothing.
+    /// before. For a repeat, `sink` and the caller get the stored answer. An error that leaves
+    /// changes (`INSERT OR FAIL`) is stored as the answer. Any other error changes nothing.
     ///
     /// The connection's counters then include the node's own statements: see [`Connection::seed`].
     pub fn run_once(
@@ -236,7 +236,7 @@ impl Connection {
         }
     }
 
-    /// Runs `work` and stores its result. After an outer error nothing is kept.
+    /// Runs `work` and stores its result. The caller commits on `Ok`, even on `Ok(Err(_))`.
     fn once_within(
         &self,
         request: &Request,
@@ -396,7 +396,7 @@ impl Connection {
         with: impl FnOnce(&mut Statement<'_>) -> rusqlite::Result<T>,
     ) -> Result<T, SqlError> {
         debug_assert!(sql.starts_with(MARK));
-        // This includes the execution: SQLite prepares the statement again if the schema changed.
+        // The flag stays set while the statement runs: a schema change makes SQLite prepare again.
         self.guard.set_internal(true);
         let done = self.raw.prepare_cached(sql).and_then(|mut statement| with(&mut statement));
         self.guard.set_internal(false);

@@ -1,7 +1,7 @@
 //! `median(Y)`, `percentile(Y, P)`, `percentile_cont(Y, P)` and `percentile_disc(Y, P)`, as
 //! aggregates and as window functions.
 //!
-//! The numbers of a group are in SQLite's memory, so the statement pays for them.
+//! The numbers of a group are in SQLite's memory, so they count against the client's memory limit.
 #![allow(unsafe_code)]
 
 use std::ops::{Deref, DerefMut};
@@ -13,7 +13,7 @@ use rusqlite::{Connection, Error, Result, ffi};
 
 use super::{FLAGS, number};
 
-/// Fractions that differ by less count as equal.
+/// Two fractions count as equal if they differ by less than this.
 const SAME: f64 = 0.001;
 
 pub(super) fn register(connection: &Connection) -> Result<()> {
@@ -126,7 +126,7 @@ struct Numbers {
     start: Option<NonNull<f64>>,
     len: usize,
     room: usize,
-    /// Count of the numbers at the start that are sorted.
+    /// Length of the sorted part at the start of the list.
     sorted: usize,
 }
 

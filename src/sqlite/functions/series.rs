@@ -52,7 +52,7 @@ unsafe impl<'vtab> VTab<'vtab> for Series {
         Ok((Cow::Borrowed(DECLARATION), Series { base: sqlite3_vtab::default() }))
     }
 
-    /// Takes the arguments that this query plan knows. The cursor gets a bit for each.
+    /// Selects the arguments that this query plan can supply. The cursor gets a bit for each.
     fn best_index(&self, info: &mut IndexInfo) -> Result<bool> {
         let (mut given, mut count) = (0, 0);
         for (bit, column) in ARGUMENTS.into_iter().enumerate() {
@@ -75,7 +75,7 @@ unsafe impl<'vtab> VTab<'vtab> for Series {
                 return Err(Error::ModuleError(missing.to_owned()));
             }
             if wanted && given & 1 << bit == 0 {
-                // A plan with another order of the tables knows this argument.
+                // Only a plan with another order of the tables can supply this argument.
                 return Ok(false);
             }
         }
@@ -159,7 +159,7 @@ unsafe impl VTabCursor for Cursor<'_> {
     }
 }
 
-/// Converts an argument to an integer as SQLite does.
+/// Converts an argument to an integer. A value that is not a number becomes 0.
 fn integer(value: ValueRef<'_>) -> i64 {
     match number(value) {
         Some(Number::Integer(integer)) => integer,

@@ -215,7 +215,8 @@ async fn a_caller_can_tell_a_taken_name_from_other_errors() {
     }
 }
 
-/// The pool and the search for the leader need a runtime. A program without one has the client's.
+/// The pool and the search for the leader need a runtime. A program without one uses the client's
+/// own runtime.
 #[cfg(feature = "blocking")]
 #[test]
 fn a_program_without_a_runtime_has_its_answers() {

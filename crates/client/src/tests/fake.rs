@@ -24,7 +24,7 @@ pub(crate) enum Reply {
     /// The first half of the answer's bytes. Then the connection closes.
     Half(Response),
     Close,
-    /// No answer, also to all later requests.
+    /// No answer to this request or to later requests on the connection.
     Hang,
     /// No answer before an Interrupt. Then this response, if any, and Empty.
     Stall(Option<Response>),
@@ -112,7 +112,7 @@ impl Fake {
         self.extend_to(1);
     }
 
-    /// Lets the server know this version of Quire's own requests.
+    /// Makes the server support this version of Quire's own requests.
     pub(crate) fn extend_to(&self, version: u64) {
         *self.shared.extension.lock() = Some(version);
     }

@@ -158,7 +158,7 @@ async fn a_script_that_met_a_change_of_leader_has_an_unknown_outcome() {
     let error = db.execute_batch(script).await.unwrap_err();
     assert_eq!(error.fate(), Fate::OutcomeUnknown);
     assert_eq!(fake.sql(), [script]);
-    // A script with a transaction in it always costs its connection.
+    // After a script that contains a transaction, the client always closes the connection.
     let before = fake.accepted();
     db.execute_batch("BEGIN; INSERT INTO t VALUES(1); COMMIT").await.unwrap();
     db.execute("INSERT INTO t VALUES(1)", vec![]).await.unwrap();
@@ -284,8 +284,8 @@ async fn a_stream_can_be_ended_early() {
     assert_eq!(fake.accepted(), 2, "dropped: the connection is used again");
 }
 
-/// A caller stopped waiting for the next rows and asked again. The stream said that there were no
-/// more rows, so the result was cut short without an error.
+/// Past bug: a caller stopped waiting for the next rows and asked again. The stream said that there
+/// were no more rows, so the result was cut short without an error.
 #[tokio::test]
 async fn a_stream_goes_on_after_a_caller_stopped_waiting_for_it() {
     let fake = Fake::tcp().await;

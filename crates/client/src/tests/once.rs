@@ -105,8 +105,8 @@ async fn a_closure_with_an_executed_commit_is_not_run_again() {
     assert_eq!(fake.sql(), ["BEGIN IMMEDIATE", INSERT, "COMMIT", "BEGIN IMMEDIATE"]);
 }
 
-/// The first attempt lost its answer, and the second failed before it sent anything. The client
-/// then forgot the first one, and reported that nothing had been executed.
+/// Past bug: the first attempt lost its answer, and the second failed before it sent anything. The
+/// client then forgot the first one, and reported that nothing had been executed.
 #[tokio::test]
 async fn an_attempt_that_sends_nothing_tells_nothing_of_those_before_it() {
     let id = RequestId::given([1; 16], Duration::ZERO);
@@ -132,8 +132,9 @@ async fn an_attempt_that_sends_nothing_tells_nothing_of_those_before_it() {
     assert_eq!(fake.sql(), [INSERT]);
 }
 
-/// A prepared DROP TABLE with an id lost its answer. The client prepared it again, and got "no such
-/// table". Now it sends a repeat as text, which the server reads only if it does not know the id.
+/// Past bug: a prepared DROP TABLE with an id lost its answer. The client prepared it again, and
+/// got "no such table". Now the client sends a repeat as text, which the server reads only if it
+/// does not know the id.
 #[tokio::test]
 async fn a_repeat_of_a_prepared_statement_is_not_prepared_again() {
     let fake = knowing().await;
@@ -154,8 +155,8 @@ async fn a_repeat_of_a_prepared_statement_is_not_prepared_again() {
     assert_eq!(fake.sql(), [sql]);
 }
 
-/// A server takes an id to be as old as its last answer on the connection. On an idle connection a
-/// new id looked old enough to be forgotten.
+/// A server assumes that an id is as old as the last answer on the connection. Past bug: on an idle
+/// connection a new id looked old enough to be forgotten.
 #[tokio::test]
 async fn an_id_on_an_idle_connection_goes_behind_a_fresh_answer() {
     let fake = knowing().await;
@@ -175,8 +176,9 @@ async fn an_id_on_an_idle_connection_goes_behind_a_fresh_answer() {
     assert_eq!(ids(&fake).len(), 3);
 }
 
-/// Alice dropped her INSERT .. RETURNING, and Bob read her rows. A request id has its own answer.
-/// The pool took it for the end of Alice's answer, and lent the connection to Bob too early.
+/// Past bug: Alice dropped her INSERT .. RETURNING, and Bob read her rows. The server answers
+/// RequestId separately. The pool treated that answer as the end of Alice's answer, and lent the
+/// connection to Bob too early.
 #[tokio::test]
 async fn no_caller_gets_the_answer_to_a_request_that_was_given_up() {
     let fake = knowing().await;

@@ -19,8 +19,9 @@ fn caller() -> Runtime {
     Builder::new_current_thread().enable_all().build().unwrap()
 }
 
-/// Two tests shared a `static` client. The second test borrowed the first one's connection after
-/// the first runtime had stopped. Its write waited until the deadline and had an unknown outcome.
+/// Past bug: two tests shared a `static` client. The second test borrowed the first one's
+/// connection after the first runtime had stopped. Its write waited until the deadline and had an
+/// unknown outcome.
 #[test]
 fn a_client_outlives_the_runtimes_of_its_callers() {
     let (_server, fake) = server();
@@ -41,8 +42,8 @@ fn a_client_outlives_the_runtimes_of_its_callers() {
     assert!(fake.open() <= options().connections_max, "{}", fake.open());
 }
 
-/// The search for the leader ran in the first caller's runtime. When this runtime stopped, all
-/// callers waited for a search that never continued.
+/// Past bug: the search for the leader ran in the first caller's runtime. When this runtime
+/// stopped, all callers waited for a search that never continued.
 #[test]
 fn a_search_goes_on_when_its_first_caller_has_stopped() {
     let (_server, fake) = server();
@@ -53,8 +54,8 @@ fn a_search_goes_on_when_its_first_caller_has_stopped() {
     assert!(told.is_ok(), "{told:?}");
 }
 
-/// A caller abandoned a statement, and its runtime stopped. The interrupt did not continue and kept
-/// its place in the pool.
+/// Past bug: a caller abandoned a statement, and its runtime stopped. The interrupt did not
+/// continue and kept its place in the pool.
 #[test]
 fn a_place_in_the_pool_does_not_depend_on_the_runtime_that_had_it() {
     let (_server, fake) = server();

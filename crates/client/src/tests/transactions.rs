@@ -276,8 +276,8 @@ async fn batches_that_cannot_be_right_are_refused_here() {
     assert_eq!(fake.log(), []);
 }
 
-/// A session lost its transaction, and only the first statement failed. Later statements were
-/// committed one by one, and the ROLLBACK undid nothing.
+/// Past bug: a session lost its transaction, and only the first statement failed. Later statements
+/// were committed one by one, and the ROLLBACK undid nothing.
 #[tokio::test]
 async fn nothing_runs_outside_a_transaction_that_was_lost() {
     let not_leader = Response::failure(code::NOT_LEADER, code::NOT_LEADER_TEXT);
@@ -311,7 +311,8 @@ async fn nothing_runs_outside_a_transaction_that_was_lost() {
     }
 }
 
-/// A SAVEPOINT can begin a transaction, too. After the loss its RELEASE fails and ends it.
+/// A SAVEPOINT can begin a transaction, too. If that transaction is lost, RELEASE of the savepoint
+/// fails and ends the transaction.
 #[tokio::test]
 async fn a_savepoint_that_began_a_lost_transaction_ends_it() {
     let fake = Fake::tcp().await;
@@ -359,7 +360,8 @@ async fn a_transaction_that_the_server_ended_is_not_committed() {
     until("all connections are closed", || client.metrics().connections_open == 0).await;
 }
 
-/// BEGIN IMMEDIATE met another writer. The closure was never run again, despite `retries_max`.
+/// Past bug: BEGIN IMMEDIATE failed with SQLITE_BUSY. The closure was never run again, despite
+/// `retries_max`.
 #[tokio::test]
 async fn a_closure_that_cannot_begin_is_tried_again() {
     let fake = Fake::tcp().await;

@@ -1,7 +1,7 @@
 //! Codes and texts of Failure answers. The codes are SQLite's extended ones, except for a few of
 //! dqlite's and of Quire's own. Clients compare some of the texts, so the wording must not change.
 //!
-//! *Invariant*: a Failure with code 0 is sent for an empty statement only. Clients take code 0 for
+//! *Invariant*: a Failure with code 0 is sent for an empty statement only. Clients treat code 0 as
 //! a lost connection and repeat the request.
 
 /// Code of [`EMPTY_STATEMENT`] only.
@@ -18,7 +18,7 @@ pub const BUSY_SNAPSHOT: u64 = 517;
 pub const TRANSACTION_ENDED: u64 = 1 | 42 << 8;
 /// Code that earlier builds sent for [`TRANSACTION_ENDED`]; this build only reads it.
 pub const ABORT_ROLLBACK: u64 = 516;
-/// SQLITE_NOMEM: the node's memory for clients is in use.
+/// SQLITE_NOMEM: the node's memory for clients is used up.
 pub const NOMEM: u64 = 7;
 /// SQLITE_INTERRUPT: the statement was interrupted.
 pub const INTERRUPT: u64 = 9;
@@ -33,11 +33,11 @@ pub const NOTFOUND: u64 = 12;
 pub const CANTOPEN: u64 = 14;
 /// SQLITE_PROTOCOL, sent only with [`BAD_FORMAT`] in answers to Describe.
 pub const PROTOCOL: u64 = 15;
-/// SQLITE_TOOBIG: no message can carry the row.
+/// SQLITE_TOOBIG: a value, a row or a dump is too large for a message.
 pub const TOOBIG: u64 = 18;
 /// SQLITE_CONSTRAINT. The extended codes say which kind.
 pub const CONSTRAINT: u64 = 19;
-/// SQLITE_AUTH: the guard refuses the statement.
+/// SQLITE_AUTH: the server does not allow the statement.
 pub const AUTH: u64 = 23;
 /// dqlite's code for an unknown database in Dump.
 pub const DUMP_NOTFOUND: u64 = 1002;

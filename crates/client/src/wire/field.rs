@@ -87,7 +87,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Returns the number of bytes missing to a whole word.
+/// Returns the number of bytes that pad `len` to a multiple of [`WORD`].
 pub(super) fn padding(len: usize) -> usize {
     len.next_multiple_of(WORD).saturating_sub(len)
 }

@@ -76,7 +76,7 @@ pub struct FrameDecoder {
 }
 
 impl FrameDecoder {
-    /// Room in bytes that [`FrameDecoder::space`] makes for the next read.
+    /// Minimum free space in bytes after [`FrameDecoder::space`] has enlarged the buffer.
     pub const READ_BYTES: usize = 16 << 10;
 
     /// Creates a decoder that refuses frames of more than `frame_bytes_max` bytes, header included.

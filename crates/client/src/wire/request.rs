@@ -137,7 +137,8 @@ pub enum Request {
         database: u64,
         /// SQL text.
         sql: Text,
-        /// True when more statements may follow the first; the answer then says where (schema 1).
+        /// True when more statements may follow the first; the answer then has the offset of the
+        /// next statement (schema 1).
         tail: bool,
     },
     /// Runs a prepared statement for its effect. Answered by Result.
@@ -262,7 +263,7 @@ pub enum Request {
     },
     /// Lists the databases. Answered by DatabasesOk.
     Databases,
-    /// Folds a database's overlay into its base file now. Answered by Empty.
+    /// Copies a database's applied pages into its base file now. Answered by Empty.
     Checkpoint {
         /// Name of the database.
         database: Text,
@@ -273,7 +274,8 @@ pub enum Request {
     Schema,
     /// Lists the sessions of this node's clients. Answered by SessionsOk.
     Sessions,
-    /// Ends a session's statement and transaction, else its connection. Answered by SessionEnded.
+    /// Ends a session's statement and transaction. If the session has neither, closes its
+    /// connection. Answered by SessionEnded.
     EndSession {
         /// Session id from SessionsOk.
         id: u64,

@@ -116,10 +116,10 @@ pub struct Digest {
     pub state: u64,
 }
 
-/// Time since an event that never happened, in StatusOk.
+/// Value of a time field when its event never happened, in StatusOk and SessionsOk.
 pub const NEVER_MS: u64 = u64::MAX;
 
-/// Number that the answering node does not know, in StatusOk.
+/// Value of a field that the answering node does not know, in StatusOk.
 pub const UNKNOWN: u64 = u64::MAX;
 
 /// State of one member, in StatusOk.
@@ -138,7 +138,7 @@ pub struct StatusMember {
     pub last_error: Text,
     /// Log entries that the member lacks; [`UNKNOWN`] unless the leader answers.
     pub missing_entries: u64,
-    /// Bytes that the member's disk can still take; [`UNKNOWN`] unless the leader answers.
+    /// Free space on the member's disk in bytes; [`UNKNOWN`] unless the leader answers.
     pub room_bytes: u64,
 }
 
@@ -261,7 +261,7 @@ pub enum Response {
     AlreadyExecuted {
         /// Last insert row id after the earlier commit.
         last_insert_id: i64,
-        /// Rows changed by the last statement of the transaction that changed rows.
+        /// Rows changed by the transaction's last INSERT, UPDATE or DELETE.
         rows_affected: u64,
         /// Bytes that the client set with Outcome.
         outcome: Bytes,
@@ -521,7 +521,7 @@ fn put_files(out: &mut BytesMut, files: &[File]) {
     for file in files {
         put_file_head(out, file.name.as_bytes(), len_u64(file.content.len()));
         out.put_slice(&file.content);
-        // Padding keeps the frame valid if the content breaks the rule of whole words.
+        // Padding keeps the frame valid if the content is not a multiple of 8 bytes.
         out.put_bytes(0, padding(file.content.len()));
     }
 }

@@ -21,7 +21,7 @@ use crate::value::ValueRef;
 
 /// Marker of the last message.
 const DONE: u64 = u64::MAX;
-/// Marker of a message that another one follows.
+/// Marker of every message except the last.
 const PART: u64 = 0xEEEE_EEEE_EEEE_EEEE;
 
 /// End of a Rows message.

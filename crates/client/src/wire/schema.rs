@@ -17,7 +17,7 @@ pub struct SchemaNode {
     pub name: Text,
     /// Address of the node.
     pub address: Text,
-    /// Number of updates in the node's program.
+    /// Number of schema updates in the node's program.
     pub schema: u64,
     /// Number of API extensions in the node's program.
     pub api_extensions: u64,
@@ -34,7 +34,7 @@ pub struct SchemaStatus {
     pub node: u64,
     /// Name of the shared database.
     pub database: Text,
-    /// Number of updates in the answering node's program.
+    /// Number of schema updates in the answering node's program.
     pub schema: u64,
     /// Number of API extensions in the answering node's program.
     pub api_extensions: u64,

@@ -1,6 +1,6 @@
 //! Sessions of a node's clients, in SessionsOk.
 //!
-//! *Invariant*: this module does no I/O; `read` returns what `put` wrote.
+//! *Invariant*: this module does no I/O; `read` returns what `encode_sessions` wrote.
 
 use std::cmp::Reverse;
 
@@ -20,7 +20,7 @@ pub const SESSION_NO_TIME_LIMIT: u64 = 2;
 /// Session flag: the client is a member of the cluster.
 pub const SESSION_MEMBER: u64 = 4;
 
-/// Result of EndSession: the connection was closed, because nothing else was there to end.
+/// Result of EndSession: the connection was closed, because it had no statement or transaction.
 pub const ENDED_CONNECTION: u64 = 1;
 
 /// Result of EndSession: the running statement was interrupted.
@@ -51,7 +51,7 @@ pub struct SessionInfo {
     pub transaction_ms: u64,
     /// Time since the session got the write slot.
     pub holds_slot_ms: u64,
-    /// Time that others have waited for this session's write slot; 0 if it has none.
+    /// Time that other sessions have waited for the write slot; 0 unless this session holds it.
     pub others_waited_ms: u64,
     /// Time since the session began to wait for the write slot.
     pub waits_for_slot_ms: u64,

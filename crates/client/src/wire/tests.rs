@@ -28,7 +28,7 @@ fn frame(bytes: &[u8]) -> Frame {
     frame
 }
 
-/// Names, rows and end of a message.
+/// Column names, rows and end marker of a message.
 type Table = (Vec<Vec<u8>>, Vec<Vec<Value>>, End);
 
 fn rows(body: &[u8]) -> Result<Table, WireError> {
@@ -176,7 +176,7 @@ fn memory_grows_with_what_arrives_not_with_what_is_announced() {
     }
 }
 
-/// Once a connection kept the memory of a large request until it was closed.
+/// Earlier, a connection kept the memory of a large request until the connection was closed.
 #[test]
 fn a_large_frame_leaves_no_memory_behind() {
     let mut decoder = FrameDecoder::new(64 << 20);

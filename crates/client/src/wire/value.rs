@@ -1,8 +1,8 @@
 //! Encoding of values: their type codes, and the parameters of a request ([`Params`]).
 //!
 //! A parameter is decoded when a statement asks for it. So a bad value is an error of that
-//! statement ([`BadParameter`]), not of the frame. The type codes belong to the frame, which is
-//! malformed if it cuts them short.
+//! statement ([`BadParameter`]), not of the frame. But a frame that ends within the type codes is
+//! malformed.
 //!
 //! *Invariant*: a text may be any bytes and need not be UTF-8, as in SQLite.
 
@@ -120,7 +120,7 @@ impl Declared {
         }
     }
 
-    /// Converts a value of the column. A value without a code for the declared type stays as it is.
+    /// Converts a value to the column's declared type. A value that does not fit stays unchanged.
     pub fn convert(self, value: ValueRef<'_>) -> ValueRef<'_> {
         match (self, value) {
             (Declared::Time, ValueRef::Integer(seconds)) => ValueRef::UnixTime(seconds),
@@ -300,7 +300,7 @@ pub struct ParamsIter<'a> {
 }
 
 impl ParamsIter<'_> {
-    /// Returns the number of unread parameters. After the last statement they are surplus.
+    /// Returns the number of unread parameters. The last statement should leave none.
     pub fn remaining(&self) -> usize {
         self.codes.len()
     }

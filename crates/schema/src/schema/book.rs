@@ -1,8 +1,8 @@
-//! Tables of the engine, described in docs/format.md: applied updates, their digests, the version of
-//! each module, and the patches that ran.
+//! Tables of the engine, described in docs/format.md: applied updates, their digests, the version
+//! of each module, and the patches that ran.
 //!
 //! *Invariant*: the versions in `quire_schema` have no gap. The modules' versions add up to the
-//! last one.
+//! last version in `quire_schema`.
 
 use std::collections::BTreeMap;
 
@@ -116,9 +116,9 @@ pub(super) struct Versions {
 impl Versions {
     /// Reads the modules' versions in a database with `current` updates in all.
     ///
-    /// Without rows the versions are derived from `current`. A `fresh` schema contains the first
-    /// updates of the modules, in their order. An older database has updates of the first module
-    /// only.
+    /// If `quire_schema_modules` is empty, the versions are derived from `current`. In a `fresh`
+    /// schema, the updates are assigned to the modules in their order. An older database has
+    /// updates of the first module only.
     pub(super) async fn read(
         tx: &mut dyn Tx,
         modules: &[Module],

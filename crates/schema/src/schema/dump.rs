@@ -100,7 +100,7 @@ fn format_table(sql: &str) -> String {
 mod tests {
     use super::format_table;
 
-    /// The original rule broke lines at every ", ", even in a default text.
+    /// Earlier, lines were broken at every ", ", even in a column's default text.
     #[test]
     fn lines_are_broken_where_it_changes_nothing() {
         for (sql, expected) in [

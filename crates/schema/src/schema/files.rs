@@ -1,6 +1,6 @@
 //! Updates as SQL files. An error names the file, the statement and the line.
 //!
-//! *Invariant*: no text of a file begins or ends a transaction.
+//! *Invariant*: no statement of a file begins or ends a transaction.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ use quire_client::sql;
 
 const FILES_MAX: usize = 9999;
 
-/// Number of characters that an error shows of a statement's first line.
+/// An error shows at most this many characters of a statement's first line.
 const SHOWN_MAX: usize = 80;
 
 /// Returns the number in `NNNN_WORDS.sql`.
@@ -64,7 +64,7 @@ impl Module {
 ///
 /// [`Error::Statement`]: a statement failed. The statements before it were executed.
 pub async fn script(tx: &mut dyn Tx, file: &str, text: &str) -> Result<(), Error> {
-    // SQLite takes a byte order mark for a blank.
+    // SQLite treats a byte order mark as white space.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     for (number, piece) in (1..).zip(sql::pieces(text)) {
         let done = match sql::control(piece.text) {

@@ -42,7 +42,7 @@ pub(super) const OWN_MODULE: &str = "quire";
 /// Timeout of a statement in or after an update. An update may build the index of a large table.
 const STATEMENT_MAX: Duration = Duration::from_secs(3600);
 
-/// Timeout of a statement before any update, which takes no time unless its answer is lost.
+/// Timeout of a statement before any update. Such a statement is fast unless its answer is lost.
 const BOOKKEEPING_MAX: Duration = Duration::from_secs(10);
 
 /// Check before the first change, called with the database's version. [`Error::GracefulAbort`] ends
@@ -54,7 +54,7 @@ pub type Check =
 pub type Hook =
     Arc<dyn for<'t> Fn(Change, &'t mut dyn Tx) -> BoxFuture<'t, Result<(), Error>> + Send + Sync>;
 
-/// Function that is called after the last change, with the version before the first one.
+/// Function that is called after the last change. Gets the database's version before all changes.
 pub type Finish = Check;
 
 /// Change for which a [`Hook`] is called.
@@ -78,7 +78,7 @@ impl std::fmt::Display for Change {
     }
 }
 
-/// Updates in their order, with the functions around them.
+/// Ordered updates, with their [`Check`], [`Hook`] and [`Finish`] callbacks.
 #[derive(Clone, Default)]
 pub struct Schema {
     modules: Vec<Module>,
@@ -183,9 +183,9 @@ impl Schema {
         cut
     }
 
-    /// Sets the flattened schema, which an empty database gets instead of the updates. The text may
-    /// insert the number of updates that it replaces into the table `quire_schema`. Otherwise it replaces
-    /// all.
+    /// Sets the flattened schema: SQL that an empty database runs instead of the updates. By
+    /// default the SQL replaces all updates. To replace only the first N, the SQL inserts N into
+    /// the table `quire_schema`.
     pub fn fresh(&mut self, text: impl Into<String>) {
         self.fresh = Some(text.into());
     }

@@ -1,7 +1,7 @@
 //! Patch file: SQL that an operator puts into a database's directory. The file runs once, before
 //! everything else at the next start.
 //!
-//! The transaction also stores the digest of the file, which is removed after the commit. So the
+//! The transaction also stores the file's digest. The file is removed after the commit. So the
 //! file runs once even after a crash, or when two nodes have it. To run the same text again, change
 //! a comment in it.
 //!
@@ -20,7 +20,7 @@ use crate::query::{count, has_table};
 use quire_client::params;
 use quire_disk::{self, Disk};
 
-/// Place of a patch file, which may be missing.
+/// Location of a patch file. The file may be missing.
 #[derive(Clone)]
 pub(super) struct PatchFile {
     pub(super) disk: Arc<dyn Disk>,

@@ -28,7 +28,7 @@ enum Work {
 }
 
 impl Update {
-    /// Creates an update in SQL. Errors show the name, which is mostly a file's.
+    /// Creates an update in SQL. Errors show `name`, which is usually a file name.
     pub fn sql(name: &str, text: &str) -> Update {
         Update { name: name.to_owned(), work: Work::Sql(text.into()) }
     }
@@ -72,7 +72,7 @@ impl Update {
         }
     }
 
-    /// Returns the digest of the SQL. Line ends do not count, because checkouts may change them.
+    /// Returns the digest of the SQL. Line ends are ignored, because checkouts may change them.
     pub(super) fn digest(&self) -> Option<String> {
         let text = self.text()?.trim_end().replace("\r\n", "\n");
         Some(format!("{:032x}", xxh3_128(text.as_bytes())))
@@ -151,7 +151,7 @@ impl Module {
         Ok(module)
     }
 
-    /// Sets the number of updates that a database from before the gate already contains.
+    /// Sets the number of updates that a database already contains before it first uses the gate.
     ///
     /// These updates are recorded and not run, if the database has tables but no update of this
     /// module. An empty database still gets all updates.

@@ -43,7 +43,7 @@ pub fn forget_end(disk: &dyn Disk) -> io::Result<()> {
     Ok(())
 }
 
-/// Reads the file. `None` when it is missing (earlier versions) or damaged.
+/// Reads the file. `None` when it is damaged or missing. Earlier Quire versions wrote no such file.
 fn read(disk: &dyn Disk) -> io::Result<Option<(u64, u64)>> {
     if !disk.exists(PATH)? {
         return Ok(None);

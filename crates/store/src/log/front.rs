@@ -260,7 +260,7 @@ impl Front {
 
     /// Bytes of the records from entry `index` on.
     pub(super) fn bytes_since(&self, index: u64) -> u64 {
-        // Few entries are still on their way to the disk.
+        // Adds the entries that are not written yet. They are few, so the scan is cheap.
         let on_their_way = self.cache.iter().rev();
         let on_their_way = on_their_way
             .take_while(|cached| cached.call > self.calls_written && cached.entry.id.index >= index)

@@ -1,4 +1,4 @@
-//! Reads a log without opening it. Shows the same content as an opening would.
+//! Read-only access to a log. Shows the same content as `Log::open` would.
 //!
 //! *Invariant*: changes nothing on the disk.
 
@@ -18,7 +18,7 @@ pub struct ReadOnlyLog {
     state: LogState,
     index: Index,
     segments: BTreeMap<u64, Arc<dyn DiskFile>>,
-    /// Records that an opening would copy into the new segment `fresh`.
+    /// Records that `Log::open` would copy into a new segment, with the number `fresh`.
     last_group: Vec<u8>,
     fresh: u64,
 }

@@ -25,7 +25,7 @@ pub(super) const ALIGN_BYTES: usize = 8;
 /// Largest payload of an entry.
 pub(super) const PAYLOAD_BYTES_MAX: usize = 1 << 30;
 
-/// Indices and groups stay below this, because they count by ones. So adding 1 never overflows.
+/// Limit of indices and group numbers. No real log reaches it. Below it, adding 1 never overflows.
 pub(super) const COUNT_END: u64 = 1 << 63;
 
 const FORMAT: u32 = 1;
@@ -109,7 +109,7 @@ pub(super) struct SegmentHeader {
     pub segment: u64,
     /// Number of the segment before this one; 0 for the first.
     pub previous: u64,
-    /// Number of valid bytes in that segment.
+    /// Number of valid bytes in the previous segment.
     pub previous_end: u64,
     /// Group with which this header was synced.
     pub group: u64,
@@ -164,7 +164,7 @@ fn optional(kind: u8, id: Option<LogId>) -> (u8, u8, u64, u64, &'static [u8]) {
     (kind, u8::from(id.is_some()), term, index, &[])
 }
 
-/// Completes the records of a whole group for `offset` of `segment`. Returns their number.
+/// Completes the records of a whole group for `offset` of `segment`. Returns their count.
 pub(super) fn seal(buf: &mut [u8], group: u64, segment: u64, offset: u64) -> u64 {
     let mut at = 0;
     let mut records = 0;
@@ -324,7 +324,7 @@ impl SegmentHeader {
             let id = LogId { term: get_u64(bytes, at), index: get_u64(bytes, at + 8) };
             (flags & flag != 0).then_some(id)
         };
-        // Positions of the groups and of the indices of the three ids.
+        // Offsets of `group`, `first_group`, and the indices of `committed`, `purged` and `last`.
         if [40, 48, 96, 112, 128].iter().any(|at| get_u64(bytes, *at) >= COUNT_END) {
             return Err(BadHeader::Invalid);
         }

@@ -1,17 +1,17 @@
 //! Reads the log at start: finds the valid segments, their content, and the torn tail.
 //!
-//! The *head* is the segment with the highest number and a valid header. Each header names the
-//! segment before it and the number of valid bytes there. All records before the head were
-//! acknowledged, so a bad one there is damage.
+//! In this file, the *head* is the segment with the highest number and a valid header. Each header
+//! names the segment before it and the number of valid bytes there. All records before the head
+//! were acknowledged, so a bad record there is damage.
 //!
 //! In the head, the first bad record is a torn tail, unless a later group exists. A later group can
 //! show itself in three places: further on in the head, in a later segment with a bad header, or in
 //! the head's own header.
 //!
-//! The last group may only be in the page cache, because the earlier process may have died before
-//! its sync. Earlier groups are durable: each was synced before the next was written. So the caller
-//! copies the last group into a new segment and syncs it. The header of the new segment says where
-//! the old one ends.
+//! The last group may exist only in the page cache, because the earlier process may have died
+//! before its sync. Earlier groups are durable: each was synced before the next was written. So the
+//! caller copies the last group into a new segment and syncs it. The header of the new segment says
+//! where the old one ends.
 //!
 //! *Invariant*: changes nothing on the disk. The same bytes give the same result.
 
@@ -34,11 +34,11 @@ pub(super) fn segment_path(number: u64) -> String {
 
 pub(super) fn segment_number(name: &str) -> Option<u64> {
     let digits = name.strip_suffix(".seg").filter(|digits| digits.len() == 16)?;
-    // Segments are counted by ones, so a file with a higher number is not part of the log.
+    // No real log reaches segment `u32::MAX`, so a file with such a number is not part of the log.
     u64::from_str_radix(digits, 16).ok().filter(|number| *number < u64::from(u32::MAX))
 }
 
-/// Result of the recovery. `state`, `index` and `chain` are those before the last group.
+/// Result of the recovery. `state`, `index` and `chain` do not yet include the last group.
 #[derive(Default)]
 pub(super) struct Recovered {
     pub state: LogState,
@@ -59,7 +59,7 @@ pub(super) struct Recovered {
     pub from_the_start: bool,
     /// Last entry that is not needed any more.
     covered: Option<LogId>,
-    /// Last missing entry that is not needed and was never purged. The caller purges up to it.
+    /// Entry up to which the caller must purge. Set when lost entries are covered by a checkpoint.
     pub purge_covered_to: Option<LogId>,
     /// Segments that were never valid. They can be removed at once.
     pub unused: Vec<u64>,
@@ -241,7 +241,7 @@ fn read_head(
     recovered.group = tail.group;
     recovered.filled = Some((file.clone(), tail.end as u64));
     if kept_end == SEGMENT_HEADER_BYTES {
-        // Nothing of the head is needed, and its header may only be in the page cache.
+        // Nothing of the head is needed, and its header may exist only in the page cache.
         recovered.previous = header.previous;
         recovered.previous_end = header.previous_end;
     } else {
@@ -421,7 +421,7 @@ impl Replay {
         }
     }
 
-    /// Reads a segment before the head. It must be valid up to `end`, which the header `next` says.
+    /// Reads a segment before the head. Its records must be valid up to `end`, as `next` states.
     fn whole_segment(
         &mut self,
         header: &SegmentHeader,

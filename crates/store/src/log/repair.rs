@@ -10,7 +10,7 @@
 //!
 //! A search hashes at most [`SEARCH_BYTES_MAX`], so that a false match of 64 bits is very unlikely.
 //!
-//! Content without a proof is not repaired, because a forgotten vote must not be given twice. See
+//! Content without a proof is not repaired: a node that forgets its vote could vote twice. See
 //! docs/decisions/0011-a-damaged-log-is-repaired-by-proof.md.
 //!
 //! A copy of the damaged segment is kept under [`KEPT_DIR`].
@@ -44,7 +44,7 @@ const PATCH_BYTES_MAX: usize = SEGMENT_HEADER_BYTES;
 /// Approximate number of bytes that a search for the content of a gap may hash.
 const SEARCH_BYTES_MAX: u64 = 256 << 20;
 
-/// Greatest number of records without payload that a search tries. No peer has such records.
+/// Greatest number of records without payload that a search puts in a gap. Peers send only entries.
 const SHORT_RECORDS_MAX: usize = 4;
 
 pub enum Examined {
@@ -79,7 +79,7 @@ pub struct Gap {
     behind: Behind,
     /// Index of the first entry after the gap, if known.
     next_entry: Option<u64>,
-    /// Votes that are known from both sides.
+    /// Votes that were found before or after the gap.
     votes: Vec<Vote>,
 }
 
@@ -218,8 +218,8 @@ fn each_patch(bytes: &[u8], good: impl Fn(&[u8]) -> bool) -> Vec<Vec<u8>> {
     found
 }
 
-/// Copies the last group of the previous segment into this one again. A start makes this copy. If
-/// the copy is lost and nothing was written since, the original is still in the previous segment.
+/// Restores the first group of this segment. Opening the log copied that group from the end of the
+/// previous segment. Returns the repaired bytes only if nothing was written after the copy.
 fn copied_again(disk: &dyn Disk, segment: u64) -> Result<Option<Vec<u8>>, LogError> {
     if !disk.exists(&segment_path(segment))? {
         return Ok(None);
@@ -338,7 +338,7 @@ impl Gap {
         first..self.next_entry.unwrap_or(u64::MAX).min(most)
     }
 
-    /// Size of the gap. More bytes of entries are not needed.
+    /// Size of the gap in bytes. A repair needs at most this many bytes of entries.
     pub fn bytes_lost(&self) -> usize {
         self.lost.len()
     }

@@ -129,8 +129,8 @@ impl Log {
         self.call(Request::Purge(upto), done);
     }
 
-    /// Stores the committed index. Ignores one beyond the last entry. It becomes durable with a
-    /// later call, or when the log is stopped.
+    /// Stores the committed index, unless it is beyond the last entry. The index becomes durable
+    /// with the next write, or when the log is stopped.
     pub fn save_committed(&self, committed: Option<LogId>) {
         let mut front = self.inner.front.lock();
         let before = front.state.committed;
@@ -198,7 +198,7 @@ impl Log {
     }
 }
 
-/// Number of the first positions that are read together.
+/// Number of records at the start of `places` that are close enough for one read.
 fn adjacent_count(places: &[(u64, Place, Arc<dyn DiskFile>)]) -> Option<usize> {
     places.first()?;
     let near = |pair: &[(u64, Place, _)]| {

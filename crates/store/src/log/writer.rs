@@ -1,8 +1,8 @@
 //! Lane that takes queued calls, writes them in sync groups, and calls back.
 //!
-//! A group never crosses a segment. When it does not fit, it begins the next one: one write and one
-//! sync cover the segment's header and the group. The next segment is created early, so that groups
-//! do not wait for it and a full disk is noticed early.
+//! A group never spans two segments. A group that does not fit begins the next segment: one write
+//! and one sync cover the segment's header and the group. The next segment is created early, so
+//! that groups do not wait for it and a full disk is noticed early.
 //!
 //! *Invariant*: after [`start`], only this module writes segment files.
 
@@ -26,7 +26,7 @@ use quire_disk::{Disk, DiskFile};
 /// A group ends when it fills this part of a segment (1/4), even if more is queued.
 const SEGMENT_PART_PER_GROUP: u64 = 4;
 
-/// Part of a segment (1/256) that a start on a full disk uses. Mostly votes are written there.
+/// On a full disk, the log opens with a segment of 1/256 of the usual size, mostly for votes.
 const SEGMENT_PART_OF_FULL_DISK: u64 = 256;
 
 struct Segment {
@@ -88,7 +88,7 @@ pub(super) fn start(
         disk.remove(&segment_path(*number))?;
     }
     for (file, bytes) in &recovered.needed {
-        // Frees unused space: a start leaves its segment mostly empty.
+        // Frees the unused space of old segments. Otherwise each restart would waste a segment.
         if file.len()? > *bytes {
             file.set_len(*bytes)?;
         }
@@ -154,7 +154,7 @@ fn begin_fresh(
         create_segment(disk, number, options.segment_bytes.max(end)).or_else(|error| {
             let full = error.kind() == io::ErrorKind::StorageFull;
             let (file, filled) = recovered.filled.as_ref().filter(|_| full).ok_or(error)?;
-            // The unused part of the last start's segment makes space for this one.
+            // Frees the unused end of the newest segment, to make space for a small new segment.
             end::forget_end(disk)?;
             file.set_len(*filled)?;
             disk.sync_dir(DIR)?;
@@ -171,13 +171,13 @@ fn begin_fresh(
     Ok((segment, end))
 }
 
-/// Creates a segment of zeros, durable with its name.
+/// Creates a segment of zeros, and syncs the file and its directory.
 fn create_segment(disk: &dyn Disk, number: u64, bytes: u64) -> io::Result<Segment> {
     let path = segment_path(number);
     let file = disk.create(&path)?;
     let made = file.allocate(bytes).and_then(|()| file.sync()).and_then(|()| disk.sync_dir(DIR));
     if let Err(error) = made {
-        // Frees space on a full disk. Otherwise the next start would remove the file.
+        // Frees the space at once, as the disk may be full. The next start also removes the file.
         if let Err(error) = disk.remove(&path) {
             tracing::warn!(%error, path, "cannot remove an unfinished segment");
         }
@@ -415,7 +415,7 @@ impl Writer {
     /// Creates the next segment when a quarter of the present one is full. On a full disk this is
     /// retried with each group, until the segment is needed.
     fn make_spare(&mut self) {
-        // A group may take a quarter, so this happens before half of the segment is full.
+        // A group may take a quarter of a segment, so the spare is created before half is full.
         if self.spare.is_some() || self.offset < self.segment.bytes / SEGMENT_PART_PER_GROUP {
             return;
         }

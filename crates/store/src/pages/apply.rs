@@ -77,7 +77,7 @@ impl Store {
         self.catch_up(header, bytes, place)
     }
 
-    /// Applies a delta also while the store holds back: its repaired copy follows the log.
+    /// Applies a delta even while [`Store::apply`] skips deltas, so a repaired copy can catch up.
     pub fn catch_up(
         &self,
         header: &DeltaHeader,
@@ -101,8 +101,8 @@ impl Store {
         Ok(ApplyOutcome::Applied)
     }
 
-    /// Moves applied over `deltas`, all those of the entry at `index`, if they are the oldest
-    /// pending. Never waits: if a lock is taken, changes nothing and returns `false`. Also refuses
+    /// Moves applied over all `deltas` of the entry at `index`, if they are the oldest pending
+    /// deltas. Never waits: if a lock is taken, changes nothing and returns `false`. Also refuses
     /// deltas that were sent in parts, because dropping them may close a file.
     pub fn advance_own_at_once(&self, deltas: &[DeltaHeader], index: u64) -> bool {
         if self.damage().is_some() || self.stage.try_lock().is_none_or(|stage| stage.is_some()) {
@@ -151,7 +151,7 @@ impl Store {
         self.catch_up_part(part, place, before)
     }
 
-    /// Applies a part also while the store holds back.
+    /// Applies a part even while [`Store::apply_part`] skips parts; see [`Store::catch_up`].
     pub fn catch_up_part(
         &self,
         part: &Part<'_>,
@@ -161,8 +161,8 @@ impl Store {
         self.stage_part(part, place, before).map_err(|error| self.mark_apply_failure(error))
     }
 
-    /// True when the copy is damaged and skips deltas. Discards the stage, unless the copy is
-    /// catching up: then it is at another place in the log.
+    /// True when the copy is damaged and skips deltas; the stage is then discarded. A copy that is
+    /// catching up keeps its stage, because that copy is at another place in the log.
     fn is_skipping(&self) -> bool {
         let skips = self.damage().is_some();
         if skips && !self.awaits_catching_up() {
@@ -209,7 +209,7 @@ impl Store {
         Ok(ApplyOutcome::Applied)
     }
 
-    /// Returns the delta with parts in the stage, and the applied state before its first part.
+    /// Returns the id of the delta in the stage, and the applied state before its first part.
     pub fn stage(&self) -> Option<(DeltaId, Applied)> {
         self.stage.lock().as_ref().map(|stage| (stage.id, stage.before.clone()))
     }
@@ -354,7 +354,7 @@ impl Store {
             let found = images.len();
             return Err(self.set_damaged(format!("a committed delta has {found} pages")));
         }
-        // The pages are distinct and ascending, so the right number of new pages means all of them.
+        // The pages are distinct and ascending, so a correct count proves that no new page is lost.
         let new = images.iter().rev().take_while(|(page, _)| *page > before.page_count).count();
         if u32::try_from(new) != Ok(header.page_count.saturating_sub(before.page_count)) {
             return Err(self.set_damaged(format!("a committed delta has {new} new pages")));

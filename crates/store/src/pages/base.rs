@@ -44,7 +44,7 @@ struct State {
     open: Option<Arc<BaseFile>>,
     /// True when the files were created. A missing file is then an error.
     is_made: bool,
-    /// True when another copy has taken the name.
+    /// True when another copy of the database has replaced the files.
     is_replaced: bool,
 }
 
@@ -101,12 +101,12 @@ impl Base {
         Ok(Arc::new(file))
     }
 
-    /// Notes that another copy takes the name. Files that are open still serve their readers.
+    /// Notes that another copy replaces the files. Files that are open still serve their readers.
     pub(super) fn replace(&self) {
         self.slot.state.write().is_replaced = true;
     }
 
-    /// Closes the files for good after the running reads have ended. Blocks.
+    /// Closes the files permanently after the running reads have ended. Blocks.
     pub(super) fn end(&self) {
         self.replace();
         let open = self.slot.state.write().open.take();

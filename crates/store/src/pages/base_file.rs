@@ -27,9 +27,9 @@ pub(crate) struct BaseFile {
     page_size: usize,
 }
 
-/// Copies pages of another version into a base, in ascending order. SQLite must refuse the file
-/// until all are copied. A mark in the first page achieves this: every transaction changes that
-/// page. After a crash the mark may stay until the next start.
+/// Copies pages of another version into a base, in ascending order. A mark in the first page makes
+/// SQLite refuse the file until all pages are copied. That page is always copied, because every
+/// transaction changes it. After a crash the mark may stay until the next start.
 pub(crate) struct Copying<'base> {
     base: &'base BaseFile,
     /// Original content of the marked bytes in the first page.

@@ -2,7 +2,7 @@
 //! base file has, and where replay of the log begins.
 //!
 //! The files `checkpoint` and `checkpoint.copy` both contain the record. Each is replaced by a
-//! rename, and the newer readable one counts. The record contains log id L and the membership at L.
+//! rename; the newer readable file is used. The record contains log id L and the membership at L.
 //! For each database it contains id, name, page size and position. At start a database opens at
 //! that position, or at a newer one in its `NAME.ckpt`. Then the log is replayed from L.
 //!
@@ -51,7 +51,7 @@ pub struct Catalog {
     claims: Arc<Claims>,
     /// An install that stopped at an error.
     pub(super) unfinished: Mutex<Option<Arc<install::Plan>>>,
-    /// Last entry of a whole snapshot, if this start finished its interrupted install.
+    /// Last entry of a whole snapshot, if opening the catalog finished the snapshot's install.
     pub(super) installed_at_start: Mutex<Option<LogId>>,
 }
 
@@ -158,7 +158,7 @@ impl Catalog {
         databases.by_id.get(databases.ids.get(name)?).cloned()
     }
 
-    /// Returns all databases by id. Frequent callers use [`Catalog::changed`] instead.
+    /// Returns all databases, sorted by id. Frequent callers use [`Catalog::changed`] instead.
     pub fn all(&self) -> Vec<Arc<Store>> {
         self.databases.read().by_id.values().cloned().collect()
     }
@@ -180,7 +180,7 @@ impl Catalog {
 
     /// Creates an empty database. Its id is the index of the entry that creates it. If the database
     /// exists, as in a replay, nothing changes. The first checkpoint creates the files, so a disk
-    /// error cannot prevent that the entry is applied.
+    /// error cannot make applying the entry fail.
     pub fn create(&self, id: DatabaseId, name: DatabaseName, page_size: usize) -> Arc<Store> {
         if let Some(store) = self.by_id(id) {
             return store;
@@ -217,7 +217,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Returns the largest size of a checkpoint now: its files and the growth of the bases.
+    /// Returns the most disk space that a checkpoint needs now: its files and the bases' growth.
     fn checkpoint_bytes(&self) -> u64 {
         let (heap, _) = self.overlay_held();
         let growth: u64 = self.changed().iter().map(|store| store.growth_bytes()).sum();
@@ -232,8 +232,8 @@ impl Catalog {
         }
     }
 
-    /// Returns the state after which replay would begin if everything applied were folded. An
-    /// unfinished delta moves it back before its first part. The caller holds [`Catalog::applied`].
+    /// Returns the state after which replay would begin after a checkpoint now. If a delta is
+    /// unfinished, this is the state before its first part. The caller holds [`Catalog::applied`].
     pub fn replay_floor(&self, applied: &Applied) -> Applied {
         let mut floor = applied.clone();
         for store in self.all() {
@@ -247,7 +247,7 @@ impl Catalog {
         floor
     }
 
-    /// Folds everything applied into the base files and writes the checkpoint record. Returns the
+    /// Copies all applied pages into the base files and writes the checkpoint record. Returns the
     /// state that the record covers. Blocks: never call this on the asynchronous runtime.
     pub fn checkpoint(&self) -> Result<Applied, PagesError> {
         self.checkpoint_after_log_sync(&|| Ok(()))
@@ -290,7 +290,7 @@ impl Catalog {
         }
         // The new record covers `cut` only if no database stayed behind.
         let covered = if behind { self.recorded() } else { cut };
-        // Only a fold moves a base, and only one checkpoint runs at a time.
+        // Only a checkpoint changes the version of a base, and only one checkpoint runs at a time.
         let databases = stores.iter().map(|store| store.described()).collect();
         let record = Record { applied: covered.clone(), databases };
         write_record(&**self.disk(), &record)?;
@@ -311,7 +311,8 @@ pub(super) struct Record {
     pub(super) databases: Vec<DatabaseDescription>,
 }
 
-/// Reads the newer readable one of record and copy. Returns an empty record if both are missing.
+/// Reads the record and its copy, and returns the newer readable one. Returns an empty record if
+/// both are missing.
 fn read_record(disk: &dyn Disk) -> Result<Record, PagesError> {
     let read = |path| match quire_disk::read_all(disk, path) {
         Ok(bytes) => decode_record(&bytes).map(Some),

@@ -326,8 +326,8 @@ fn the_newest_transfer_takes_over_and_a_complete_one_is_left_alone() {
     assert!(Incoming::begin(&follower.catalog, whole(&view), described).is_ok());
 }
 
-/// A node kept two files of each database open all the time. With 121 databases and 260 file
-/// descriptors, the node failed to create the next database. The node then ended at each start.
+/// Earlier, a node kept two files of each database open all the time. With 121 databases and 260
+/// file descriptors, the node failed to create the next database. Then every start failed.
 #[test]
 fn more_databases_than_files_may_be_open() {
     let disk = FakeDisk::unrecorded();
@@ -360,8 +360,8 @@ fn more_databases_than_files_may_be_open() {
     assert_eq!(Member::new(late.disk).state(), script.leader.state());
 }
 
-/// A missing file was created again, empty. Files are opened late now, and this must not hide that
-/// one is missing. The copy counts as damaged, and the other databases are served.
+/// Earlier, a missing file was created again, empty. Files are opened on first use, and this must
+/// not hide a missing file. The copy counts as damaged, and the other databases are served.
 #[test]
 fn a_missing_file_is_damage_of_its_database_alone() {
     let (script, known) = script();
@@ -454,8 +454,8 @@ fn leave_a_checkpoint_file(script: &Script, follower: &Member) {
     }
 }
 
-/// A changed byte in `NAME.ckpt` kept the whole node from starting. Now at most one page is
-/// damaged, or this database if the version of its base is unknown. The others are served.
+/// Earlier, a changed byte in `NAME.ckpt` kept the whole node from starting. Now at most one page
+/// is damaged, or one database if the version of its base is unknown. Other databases are served.
 #[test]
 fn a_changed_checkpoint_file_costs_one_page() {
     let (script, _) = script();
@@ -502,7 +502,7 @@ fn a_changed_checkpoint_file_costs_one_page() {
     assert!(whole > 100 && page > 10 && lost > 10, "{whole}, {page} {lost}");
 }
 
-/// The checkpoint record was damaged or missing, and the node did not start.
+/// Earlier, a node did not start when its checkpoint record was damaged or missing.
 #[test]
 fn a_lost_checkpoint_record_has_a_copy() {
     let (script, known) = script();
@@ -524,7 +524,7 @@ fn a_lost_checkpoint_record_has_a_copy() {
     }
 }
 
-/// Only the hashes were damaged or missing, but the whole database counted as damaged.
+/// Earlier, the whole database counted as damaged when only its hashes were damaged or missing.
 #[test]
 fn damaged_hashes_are_computed_again() {
     let (script, known) = script();
@@ -553,7 +553,7 @@ fn damaged_hashes_are_computed_again() {
     }
 }
 
-/// One damaged page of a single node made its whole database unavailable.
+/// Earlier, in a cluster of one node, one damaged page made the whole database unavailable.
 #[test]
 fn a_lone_member_serves_what_is_whole() {
     let (script, known) = script();

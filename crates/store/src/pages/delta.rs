@@ -1,5 +1,5 @@
-//! A delta: the bytes that one transaction changed. This file defines the format, which
-//! docs/format.md draws, and knows neither files nor Raft.
+//! A delta: the bytes that one transaction changed. This module defines the format, as described in
+//! docs/format.md. The module knows neither files nor Raft.
 //!
 //! A changed page is stored as the runs of bytes that differ from the base version. A page that the
 //! transaction added is stored whole.
@@ -11,7 +11,7 @@ use quire_base::{DatabaseId, DeltaId};
 
 use super::page::PageNo;
 
-/// Runs with fewer equal bytes between them are joined, because a run costs four bytes of its own.
+/// Smallest gap between two runs. Closer runs are joined, because a run's header costs four bytes.
 const GAP_BYTES_MIN: usize = 8;
 
 const KIND_RUNS: u8 = 0;

@@ -76,7 +76,7 @@ pub(crate) struct Writer {
     space: Arc<SpillSpace>,
     /// Space for the header, then all pages. With a file: only the pages after the last part.
     pending: Vec<u8>,
-    /// End of each part, in bytes of pages.
+    /// End offset of each part, not counting the delta's header.
     ends: Vec<u64>,
     /// End of the last part.
     ended: u64,

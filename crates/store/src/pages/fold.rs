@@ -41,7 +41,7 @@ const HEADER_BYTES: usize = MAGIC.len() + 8 + FOLDED_BYTES + 4 + 4;
 /// Bytes before each page of a checkpoint file: number and hash.
 const PAGE_HEADER_BYTES: usize = 4 + 16;
 
-/// A start that finishes a checkpoint logs its progress after this many bytes.
+/// Bytes between two progress messages while a starting node finishes a checkpoint.
 const REDO_PROGRESS_BYTES: u64 = 256 << 20;
 
 /// Pinned version to which a fold moves the base.
@@ -276,7 +276,7 @@ fn encode_header(id: DatabaseId, folded: &Folded, page_size: usize, count: usize
 /// Repeats a fold that a crash interrupted after its commit point. Returns `None` if this database
 /// has no `NAME.ckpt`, or if its base is already newer.
 ///
-/// If the checkpoint file is damaged, only its damaged pages are lost. An error of damage means
+/// If the checkpoint file is damaged, only its damaged pages are lost. `PagesError::Damaged` means
 /// that the version of the base is unknown.
 pub(super) fn redo(
     disk: &dyn Disk,
@@ -463,7 +463,7 @@ mod tests {
         assert_eq!((header, expected.len()), (expected, 80));
     }
 
-    /// A start can use a checkpoint file that is built by hand from the drawing in docs/format.md.
+    /// A starting node can read a checkpoint file that was built by hand from docs/format.md.
     #[test]
     fn a_start_reads_the_drawn_bytes() {
         let disk = quire_fake_disk::FakeDisk::new();

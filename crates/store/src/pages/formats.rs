@@ -1,5 +1,5 @@
-//! Detects files of a newer build. The checkpoint record, the checkpoint files and the install
-//! record end their magic number with a format.
+//! Detects files of a newer build. The last byte of the magic number is the file's format. This
+//! holds for the checkpoint record, the checkpoint files and the install record.
 //!
 //! *Invariant*: this module only reads.
 

@@ -1,8 +1,7 @@
 //! Freezing: turns the pages that a transaction wrote into a delta that is ready to be published.
 //!
-//! *Invariant*: nothing waits while the publish permit is held, and all access to files is finished
-//! before. At most [`limits::TRANSACTION_HEAP_BYTES_MAX`] of a transaction's pages and one part of
-//! its delta are in memory.
+//! *Invariant*: the holder of the publish permit never waits and uses no file. Memory holds at most
+//! [`limits::TRANSACTION_HEAP_BYTES_MAX`] of a transaction's pages, and one part of its delta.
 
 use std::io;
 use std::sync::Arc;
@@ -146,7 +145,7 @@ impl Store {
             }
             if page <= before.page_count {
                 digest ^= match self.read_page(page, before.version, stands, old) {
-                    // Writing the damaged page without having read it repairs it.
+                    // The transaction overwrote the damaged page unread, which repairs the page.
                     Err(PagesError::Damaged { .. }) if self.damage().is_none() => {
                         delta::encode_whole(page, new, out.page());
                         self.hash_of(page, before.version, stands)?

@@ -3,7 +3,7 @@
 //!
 //! An interrupted transfer continues where it stopped, because pages that are here with the right
 //! hash are not requested again. Pages with the same hash in this member's own copy are copied from
-//! there. Every page is read and hashed before it counts.
+//! there. Every page is read and hashed before it is accepted.
 //!
 //! When all pages have arrived, the files are synced and moved to `databases/.ID.db` and
 //! `databases/.ID.sum`. No name of a database begins with a dot. Then `install` puts them in place.
@@ -45,11 +45,11 @@ fn incoming_path(id: DatabaseId, kind: &str) -> String {
 #[derive(Default)]
 pub(super) struct Claims {
     state: Mutex<ClaimState>,
-    /// Progress of the present transfer. `state` is locked while files are written; this is not.
+    /// Progress of the transfer. Has its own lock, because `state` is locked during file writes.
     progress: Mutex<Option<Progress>>,
 }
 
-/// Pages of a transfer that this member has, and all its pages.
+/// Progress of a transfer: the number of pages that this member has, and the total.
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {
     pub pages: u64,
@@ -165,8 +165,8 @@ fn refused(what: &'static str) -> PagesError {
 }
 
 impl Incoming {
-    /// Begins to receive `databases`. A whole transfer replaces an incomplete one. A part is
-    /// refused while there is another transfer.
+    /// Begins to receive `databases`. [`Scope::Whole`] cancels an unfinished transfer.
+    /// [`Scope::Part`] is refused while there is another transfer.
     pub fn begin(
         catalog: &Catalog,
         scope: Scope,
@@ -210,8 +210,8 @@ impl Incoming {
         Ok(Incoming { claim, disk, scope, databases: receiving, count })
     }
 
-    /// Returns the missing ones of the pages with these `hashes`, ascending. The caller passes the
-    /// hash of every page once, in order.
+    /// Returns the pages that this member lacks, in ascending order. `hashes` begin at page
+    /// `first`. The caller passes the hash of every page once, in order.
     pub fn missing(
         &mut self,
         database: DatabaseId,
@@ -336,8 +336,8 @@ impl Receiving {
     }
 }
 
-/// Checks the names, because files are named after databases. Names must differ, and a part may
-/// replace only existing databases with the same names.
+/// Checks the names, because files are named after databases. Names must differ. A transfer with
+/// [`Scope::Part`] may replace only existing databases with the same names.
 fn check_names(
     catalog: &Catalog,
     scope: &Scope,

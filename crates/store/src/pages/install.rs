@@ -9,14 +9,14 @@
 //! 5. for a whole snapshot, the caller purges the log up to the last covered entry;
 //! 6. remove the install record, fsync its directory.
 //!
-//! If a start finds an install record, it first repeats the steps from 2 on. A step that was
-//! already done changes nothing.
+//! If a starting node finds an install record, it first repeats the steps from 2 on. A step that
+//! was already done changes nothing.
 //!
 //! Readers of a replaced database keep its old store and files. The files may be closed when other
-//! databases need the file descriptors. Then those snapshots are too old.
+//! databases need the file descriptors. Then those readers get `SnapshotTooOld`.
 //!
 //! *Invariant*: after a power cut at any point, either the old state or the new one opens. A base
-//! never gets the position of another.
+//! never gets the position of another base.
 
 use std::io;
 use std::sync::Arc;
@@ -185,7 +185,7 @@ pub(super) fn recover(disk: &dyn Disk) -> Result<Option<LogId>, PagesError> {
 impl Catalog {
     /// Puts received databases in place and returns their new stores. Blocks. A whole snapshot
     /// takes effect at once, and `covered` purges the log up to the last covered entry. The
-    /// databases of a part are not served until [`Store::finish_catching_up`].
+    /// databases of a [`Scope::Part`] are not served until [`Store::finish_catching_up`].
     pub fn install(
         &self,
         ready: Ready,
@@ -221,7 +221,7 @@ impl Catalog {
     }
 
     /// Finishes an install that stopped at a disk error. No checkpoint may be written before that,
-    /// because the install record contains an older one.
+    /// because the install record contains an older checkpoint record.
     pub(super) fn finish_install(&self) -> Result<(), PagesError> {
         let Some(plan) = self.unfinished.lock().clone() else { return Ok(()) };
         if plan.whole {

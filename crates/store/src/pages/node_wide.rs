@@ -32,7 +32,7 @@ pub(super) struct NodeWide {
 
 impl NodeWide {
     pub(super) fn new(disk: Arc<dyn Disk>, spill: Arc<SpillSpace>) -> Arc<NodeWide> {
-        // Each base has two files. Clients leave more file descriptors than that to the node.
+        // Each base has two files, so the bases use at most an eighth of the file descriptors.
         let bases_open_max = limits::BASES_OPEN_MAX.min(disk.files_max() / 16).max(1);
         Arc::new(NodeWide {
             disk,

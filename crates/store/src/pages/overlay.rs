@@ -3,8 +3,8 @@
 //! Each page has a chain of entries in ascending order of their versions. A reader uses the newest
 //! entry at or below its version. If there is none, the reader uses the base. One entry may be a
 //! mark: from its version on, the base has the page. Without a mark, the base's content is older
-//! than the whole chain. Marks prevent that an image for an old reader hides the folded page from
-//! newer readers.
+//! than the whole chain. The mark sends newer readers to the base while an older reader still needs
+//! an image.
 //!
 //! *Invariant*: versions ascend in a chain. A chain has at most one mark, which is never the first
 //! entry. An image that a snapshot still uses is never dropped.
@@ -273,7 +273,7 @@ mod tests {
         assert_eq!((seen(&overlay, 5), overlay.held().total()), (Some(2), 1));
     }
 
-    /// An image for an old reader hid the folded page from readers of newer versions.
+    /// Past bug: an image for an old reader hid the folded page from readers of newer versions.
     #[test]
     fn an_old_image_never_hides_the_folded_page() {
         let mut overlay = Overlay::new(0);
@@ -300,8 +300,8 @@ mod tests {
         overlay.folded(6, 1, &[5]);
         assert_eq!((seen(&overlay, 5), seen(&overlay, 6)), (Some(4), None));
     }
-    /// The base's content was kept only for the oldest reader, at a version below the base. The
-    /// reader at the base did not find that image and read the base while a fold overwrote it.
+    /// Past bug: the base's content was kept only for the oldest reader, below the base's version.
+    /// A reader at the base's version missed that image, and read the base during a fold.
     #[test]
     fn the_base_is_preserved_for_readers_on_both_sides_of_it() {
         let mut overlay = Overlay::new(4);
@@ -317,8 +317,8 @@ mod tests {
         assert_eq!(overlay.held().total(), 0);
     }
 
-    /// The image at 3 was kept for the reader at 3. Once the base was at 12, that image hid the
-    /// page folded at 8 from the reader at 8.
+    /// Past bug: the image of version 3 was kept for its reader. Once the base was at version 12,
+    /// the reader of version 8 got that image instead of the base's page.
     #[test]
     fn an_old_image_does_not_hide_the_base_after_it_has_moved_on() {
         let mut overlay = Overlay::new(0);

@@ -7,7 +7,7 @@
 //!
 //! Locks are always taken in this order: stage, publish permit, overlay, state. No lock is held
 //! during a write to the disk. A reader holds none while it reads the base file. Consensus takes
-//! the state's lock, so no thread holds it while it processes the pages of a transaction.
+//! the state's lock, so no thread holds that lock while processing the pages of a transaction.
 //!
 //! *Invariant*: base <= applied <= head. `pending` contains exactly the versions above applied, in
 //! order. A snapshot is registered and its version read under one lock.
@@ -105,7 +105,7 @@ pub(super) struct State {
     pub(super) applied: Point,
     pub(super) place: Place,
     pub(super) head: Point,
-    /// Counts openings and rewinds. A handle's cache is valid for one epoch only.
+    /// Counts openings and rewinds. A connection's page cache is valid for one epoch only.
     epoch: u64,
     /// Term in which transactions may publish, or `None` while they must not.
     open: Option<u64>,
@@ -131,7 +131,7 @@ impl State {
         self.pending.is_empty() && self.base.version == self.applied.version
     }
 
-    /// Returns the versions that still need their images, ascending. The last one is applied.
+    /// Returns the versions that still need their images, ascending, up to the applied version.
     pub(super) fn keep(&self) -> Vec<u64> {
         let applied = self.applied.version;
         let from = self.oldest_readable.min(applied);
@@ -190,7 +190,7 @@ impl State {
         self.place = place;
     }
 
-    /// Takes the waiters for versions that are applied now. The caller notifies them unlocked.
+    /// Takes the waiters for applied versions. The caller releases the lock, then notifies them.
     pub(super) fn take_resolved(&mut self) -> Waiters {
         let later = self.waiters.split_off(&(self.applied.version + 1, 0));
         std::mem::replace(&mut self.waiters, later)
@@ -361,7 +361,7 @@ impl Store {
         self.state.lock().place
     }
 
-    /// Returns the epoch. A handle's view of the head is valid in one epoch only.
+    /// Returns the epoch. A connection's view of the head is valid in one epoch only.
     #[inline]
     pub fn epoch(&self) -> u64 {
         self.epoch.load(Ordering::Acquire)
@@ -425,8 +425,8 @@ impl Store {
 
     // ---- on the leader: open, freeze, publish, propose
 
-    /// Allows transactions to publish. This node must lead in `term` and have applied all before
-    /// it. Returns the new epoch.
+    /// Allows transactions to publish. This node must lead in `term`, and must have applied all
+    /// earlier log entries. Returns the new epoch.
     pub fn open_slot(&self, term: u64) -> u64 {
         if self.stage.lock().is_some() {
             // The proposer appends an entry that discards the incomplete delta.
@@ -560,8 +560,8 @@ impl Store {
         Ok((term, state.sequence))
     }
 
-    /// Makes a frozen delta the new head. Cannot fail. Returns a snapshot of the new head, and the
-    /// wait until the delta is applied or dropped.
+    /// Makes a frozen delta the new head. Cannot fail. Returns a snapshot of the new head, and a
+    /// [`Waiting`] that resolves when the delta is applied or dropped.
     pub fn publish(self: &Arc<Store>, frozen: Frozen) -> (Snapshot, Waiting) {
         let Frozen { permit, point, images, encoded } = frozen;
         let mut overlay = self.overlay.write();
@@ -730,7 +730,7 @@ impl Store {
             let (version, stands): (u64, StillValid<'_>) =
                 (snapshot.point.version, &|| snapshot.check());
             digest ^= self.read_page(page, version, stands, &mut page_bytes)?;
-            // If the snapshot was given up meanwhile, the page belongs to another version.
+            // If the snapshot became invalid meanwhile, the page may belong to another version.
             snapshot.check()?;
         }
         if digest != snapshot.point.digest {
@@ -753,7 +753,6 @@ impl Drop for PermitGuard<'_> {
 
 pub enum Waiting {
     Now(Resolution),
-    /// The channel delivers the result.
     Later(oneshot::Receiver<Resolution>),
 }
 

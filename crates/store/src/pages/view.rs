@@ -107,7 +107,7 @@ impl Store {
         (first..first + count).map(hash).collect()
     }
 
-    /// Repairs the page hashes if the base file itself is whole. Returns true if it wrote new ones.
+    /// Rebuilds the page hashes if the base file is undamaged. Returns true if it wrote new hashes.
     pub fn remake_hashes(&self) -> Result<bool, PagesError> {
         let DatabaseDescription { name, page_size, folded, .. } = self.described();
         if folded.point.page_count == 0 || !self.node.disk.exists(&pages_path(name.as_str()))? {

@@ -162,7 +162,7 @@ impl Run {
     }
 }
 
-/// Cuts a run after each disk call, opens the rest, appends an entry, and cuts again.
+/// Cuts the power after each disk call, reopens the log, appends an entry, and cuts again.
 fn cut_everywhere(seed: u64, batches: usize, policies: u64) -> u64 {
     let mut run = Run::new(FakeDisk::new(), seed);
     run.go(batches).unwrap();

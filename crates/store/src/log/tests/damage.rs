@@ -263,8 +263,8 @@ fn a_log_of_a_later_format_is_refused() {
     assert!(matches!(try_open(&disk), Err(LogError::Format { segment: 1, found: 2 })));
 }
 
-/// A fuzzer made records that no log writes, with correct checksums and chain. Earlier, an index
-/// without a successor stopped the process at each start, by an overflow. After a truncation beyond
+/// A fuzzer made records that no log writes, with correct checksums and chain. Earlier, the index
+/// `u64::MAX` caused an overflow that stopped the process at each start. After a truncation beyond
 /// the end, entries got wrong indices.
 #[test]
 fn records_that_no_log_writes_are_not_taken() {

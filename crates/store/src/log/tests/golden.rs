@@ -98,7 +98,7 @@ const GOLDEN_HEADER: &[&str] = &[
     "0b000000000000000000000000000000",
 ];
 
-/// Hash of a whole log file with an entry, a vote and a committed index, closed and opened once.
+/// Checks the hashes of a log with entries, a vote and a committed index, also after reopening.
 #[test]
 fn a_log() {
     let disk = FakeDisk::new();

@@ -15,8 +15,8 @@ fn try_open(disk: &FakeDisk) -> Result<Log, LogError> {
     Log::open(Arc::new(disk.clone()), Executor::Inline, SMALL)
 }
 
-/// Log with every kind of record, in groups of one and of several, over several segments and two
-/// starts. Returns the expected content too.
+/// Creates a log with every kind of record, in groups of one or more records. The log spans several
+/// segments and two starts. Returns the expected content too.
 fn eventful() -> (FakeDisk, Model) {
     let disk = FakeDisk::unrecorded();
     let log = open(&disk);

@@ -63,7 +63,7 @@ impl Store {
         self.partial.load(Ordering::Acquire)
     }
 
-    /// Stops serving and applying until [`Store::finish_catching_up`], although the copy is not damaged.
+    /// Stops serving and applying until [`Store::finish_catching_up`]. The copy is not damaged.
     pub(in crate::pages) fn begin_catching_up(&self, why: &str) {
         self.catching_up.store(true, Ordering::Release);
         *self.damage.lock() = Some(why.to_owned());
@@ -92,7 +92,7 @@ impl Store {
         self.state.lock().sequence = used;
     }
 
-    /// Notes that another copy's files take the names of this one's.
+    /// Notes that the files of another copy are about to replace the files of this copy.
     pub(in crate::pages) fn replace_base(&self) {
         self.base.replace();
     }

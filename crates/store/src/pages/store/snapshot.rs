@@ -143,7 +143,7 @@ pub struct Snapshot {
     pub(super) store: Arc<Store>,
     pub(super) point: Point,
     pub(super) epoch: u64,
-    /// True when the version was already applied at the start. A rewind never drops such a version.
+    /// True when the version was applied before this snapshot began. No rewind drops that version.
     pub(super) of_applied: bool,
 }
 
