@@ -204,7 +204,7 @@ async fn fill(tx: &mut dyn Tx, input: &mut Input<'_>) {
             _ => {
                 let key = input
                     .choose(&["cluster.offline_threshold", "cluster.services_offline_threshold"]);
-                ("config", vec![Value::from(key), value(input)])
+                ("quire_config", vec![Value::from(key), value(input)])
             }
         };
         let marks = vec!["?"; values.len()].join(", ");

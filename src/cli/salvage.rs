@@ -30,7 +30,7 @@ pub struct SalvageArgs {
 pub fn run(args: &SalvageArgs, log: &LogArgs) -> Result<(), Failure> {
     logging::start_client(log)?;
     let to = args.to.clone().unwrap_or_else(|| {
-        let mut to = args.dir.clone().into_os_string();
+        let mut to = args.dir.components().as_path().as_os_str().to_owned();
         to.push("-salvaged");
         to.into()
     });

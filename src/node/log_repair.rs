@@ -87,18 +87,18 @@ pub async fn open_log(
         let place = format!("segment {segment:016x} of the Raft log is damaged at byte {offset}");
         tracing::warn!(first_index, last_index, "{place}");
         let repaired = match repair::examine(&**disk, segment, offset).map_err(failed)? {
-            Examined::Done(mended) => Ok(mended),
+            Examined::Done(repaired) => Ok(repaired),
             Examined::Needs(gap) => {
                 let peers = peers(&**disk, config, stored)?;
-                let mending = LogRepair { disk, gap: &gap, place, peers };
-                lending(listener, disk, stored, env, mending.run(stored, dialer)).await?
+                let repair = LogRepair { disk, gap: &gap, place, peers };
+                lending(listener, disk, stored, env, repair.run(stored, dialer)).await?
             }
             Examined::Unprovable => {
                 Err(format!("{place}, and the lost entries cannot be reconstructed"))
             }
         };
-        let mended = match repaired {
-            Ok(mended) => mended,
+        let repaired = match repaired {
+            Ok(repaired) => repaired,
             Err(why) => {
                 silence::fall_silent(&**disk, stored, config, &why)?;
                 // Until the vote is removed, this log may have the only copy of an entry.
@@ -113,7 +113,7 @@ pub async fn open_log(
                 continue;
             }
         };
-        let Repaired { what, kept } = mended;
+        let Repaired { what, kept } = repaired;
         tracing::warn!(segment, offset, what, kept, "the Raft log is repaired");
     }
     let what =
@@ -195,7 +195,7 @@ fn peers(
 }
 
 enum Asked {
-    Mended(Repaired),
+    Repaired(Repaired),
     /// The peer answered, but has no suitable entries.
     CannotHelp,
     NoAnswer(CallError),
@@ -231,7 +231,7 @@ impl LogRepair<'_> {
             let (mut silent, mut why) = (BTreeSet::new(), Vec::new());
             for (address, client) in &clients {
                 match self.ask(client).await? {
-                    Asked::Mended(mended) => return Ok(Ok(mended)),
+                    Asked::Repaired(repaired) => return Ok(Ok(repaired)),
                     Asked::CannotHelp => {}
                     Asked::NoAnswer(error) => {
                         silent.insert((*address).clone());
@@ -288,7 +288,7 @@ impl LogRepair<'_> {
         }
         let repaired = self.gap.repair(&**self.disk, &entries);
         match repaired.map_err(|error| NodeError::Failed(format!("the Raft log: {error}")))? {
-            Some(mended) => Ok(Asked::Mended(mended)),
+            Some(repaired) => Ok(Asked::Repaired(repaired)),
             None => Ok(Asked::CannotHelp),
         }
     }

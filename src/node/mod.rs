@@ -638,8 +638,9 @@ async fn check_same_cluster(
     let mut wrong = std::pin::pin!(wrong);
     match tokio::time::timeout(limits::JOIN_CHECK_MAX, wrong.next()).await {
         Ok(Some(address)) => Err(NodeError::Configuration(format!(
-            "the data directory belongs to another cluster than {address}: choose a new one with \
-             --dir, or leave {address} out of --join and --cluster"
+            "the data directory belongs to another cluster than {address}. If its cluster was \
+             recovered without this node, start with an empty directory. Otherwise correct --dir, \
+             --join or --cluster"
         ))),
         Ok(None) | Err(_) => Ok(()),
     }

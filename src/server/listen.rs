@@ -10,6 +10,7 @@ use std::convert::Infallible;
 use std::io;
 use std::net::IpAddr;
 use std::os::fd::AsRawFd;
+use std::os::unix::fs::FileTypeExt as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -90,9 +91,9 @@ impl Listener {
                 if UnixStream::connect(path).await.is_ok() {
                     return Err(io::ErrorKind::AddrInUse.into());
                 }
-                match std::fs::remove_file(path) {
-                    Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                    _ => {}
+                // Only the socket of an earlier run is removed, never another file.
+                if std::fs::symlink_metadata(path).is_ok_and(|old| old.file_type().is_socket()) {
+                    std::fs::remove_file(path)?;
                 }
                 Ok(Listener::Unix(UnixListener::bind(path)?))
             }

@@ -709,7 +709,8 @@ fn register() -> bool {
         let mut vfs: ffi::sqlite3_vfs = std::mem::zeroed();
         vfs.iVersion = 2;
         vfs.szOsFile = c_int::try_from(size_of::<RawFile>()).unwrap_or(c_int::MAX);
-        vfs.mxPathname = 64;
+        // A database name, with `.db` and the suffix of a journal.
+        vfs.mxPathname = 256;
         vfs.zName = name.into_raw();
         vfs.xOpen = Some(x_open);
         vfs.xDelete = Some(x_delete);

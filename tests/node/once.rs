@@ -553,7 +553,7 @@ fn a_batch_that_fails_leaves_nothing_and_names_its_statement() {
         ("INSERT INTO t VALUES(1, 2)", None, "statement 2 of the batch: UNIQUE constraint"),
         (or_fail, None, "statement 2 of the batch: UNIQUE constraint"),
         ("DELETE FROM t WHERE a = 9", Some(1), "changed 0 rows, not 1"),
-        ("SELECT a FROM t", None, "statement 2 of the batch: it answers rows"),
+        ("SELECT a FROM t", None, "statement 2 of the batch: it returns rows"),
         ("CREATE TEMP TABLE mine(a)", None, "statement 2 of the batch: it changes a setting"),
         ("no SQL", None, "statement 2 of the batch: near \"no\""),
     ];

@@ -351,7 +351,9 @@ fn a_statement_that_has_committed_is_not_given_up() {
     let (mut given_up, mut done) = (0, 0);
     for _ in 600..1200 {
         run(&writer, "INSERT INTO t VALUES(0)");
-        for _ in 0..60 {
+        // Near the end of the budget, each repetition reaches it at another step.
+        let (repetitions, done_before) = (if given_up == 0 { 5 } else { 60 }, done);
+        for _ in 0..repetitions {
             writer.take_published();
             let before = replicas.leader.store.head().version;
             let (none, mut rows) = (Cancel::default(), common::Collected::default());
@@ -360,6 +362,9 @@ fn a_statement_that_has_committed_is_not_given_up() {
             let committed = replicas.leader.store.head().version > before;
             assert_eq!(committed, ran.as_ref().is_some_and(Result::is_ok), "{ran:?}");
             (given_up, done) = (given_up + u32::from(ran.is_none()), done + u32::from(committed));
+        }
+        if done == done_before && repetitions == 60 {
+            break;
         }
     }
     assert!(given_up > 0 && done > 0, "the budget ends within the sweep");

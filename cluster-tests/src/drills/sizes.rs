@@ -169,8 +169,15 @@ pub async fn bulk_load(size: Size) -> Result<()> {
     let process = |id| format!("/proc/{}", drill.cluster.pid(id).unwrap_or_default());
     let written = |id| -> Result<u64> {
         let counts = fs::read_to_string(process(id) + "/io")?;
-        let bytes = counts.lines().find_map(|line| line.strip_prefix("write_bytes: "));
-        Ok(bytes.unwrap_or_default().parse::<u64>()? / 1_000_000)
+        let bytes = |key| {
+            counts
+                .lines()
+                .find_map(|line| line.strip_prefix(key))
+                .unwrap_or_default()
+                .parse::<u64>()
+        };
+        // A temporary file that is removed in time never reaches the disk.
+        Ok(bytes("write_bytes: ")?.saturating_sub(bytes("cancelled_write_bytes: ")?) / 1_000_000)
     };
     let is_small = async || {
         let files = fs::read_dir(process(leader) + "/fd")?.flatten();

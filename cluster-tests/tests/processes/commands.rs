@@ -90,3 +90,14 @@ fn a_new_directory_without_a_word_on_what_it_is_for() {
          be added to one",
     );
 }
+
+/// Past bug: the node removed any file that was at the path of its socket.
+#[test]
+fn a_file_at_the_address_is_kept() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("notes");
+    std::fs::write(&file, "mine").unwrap();
+    let arguments = ["serve", "--bootstrap", "--dir", "data", "--address", file.to_str().unwrap()];
+    assert!(!quire(dir.path(), &arguments).status.success());
+    assert_eq!(std::fs::read_to_string(&file).unwrap(), "mine");
+}

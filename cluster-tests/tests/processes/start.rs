@@ -214,10 +214,8 @@ async fn a_directory_of_an_early_build_opens() -> Result<()> {
 #[tokio::test]
 async fn two_leaders_are_not_healthy() -> Result<()> {
     let (one, other) = (Cluster::start(1).await?, Cluster::start(1).await?);
-    let output = std::process::Command::new(cluster_tests::program()?)
-        .args(["health", "--timeout", "60s"])
-        .env("QUIRE_CLUSTER", format!("{},{}", one.address(1), other.address(1)))
-        .output()?;
+    let both = format!("{},{}", one.address(1), other.address(1));
+    let output = cluster_tests::quire_on(&both, &["health"])?;
     let said = String::from_utf8(output.stderr)?;
     assert!(output.status.code() == Some(1) && said.contains("different leaders"), "{said}");
     Ok(())

@@ -103,7 +103,7 @@ impl<'a> Sending<'a> {
         // The server can return these errors before it looks up the id. So an earlier attempt may
         // have run.
         const FULL: u64 = 13;
-        let early = [code::BUSY, FULL, code::INTERRUPT, code::CORRUPT, code::IOERR];
+        let early = [code::BUSY, code::NOMEM, FULL, code::INTERRUPT, code::CORRUPT, code::IOERR];
         if !code::is_outcome_unknown(number) {
             self.note_not_executed();
         }

@@ -272,7 +272,8 @@ async fn back_up(
     tx: &mut dyn Tx,
     from: &(Arc<dyn Database>, Arc<dyn Disk>),
 ) -> Result<(), Error> {
-    if is_clustered(tx).await? || !tables::has_application(tx).await? {
+    let is_new = change != Change::Patch && !tables::has_application(tx).await?;
+    if is_new || is_clustered(tx).await? {
         return Ok(());
     }
     let done = backup::write(&*from.0, &from.1).await;

@@ -77,10 +77,6 @@ impl Database for Local {
         Box::pin(async {
             let connection = self.connection.clone().lock_owned().await;
             blocking(move || {
-                if !connection.is_autocommit() {
-                    // The previous caller dropped its transaction during a statement.
-                    connection.execute_batch("ROLLBACK")?;
-                }
                 connection.execute_batch("BEGIN IMMEDIATE")?;
                 Ok(Box::new(LocalTx { connection: Some(connection) }) as Box<dyn Tx>)
             })
@@ -134,15 +130,15 @@ impl LocalTx {
         &mut self,
         work: impl FnOnce(&mut Connection) -> Result<T, DatabaseError> + Send + 'static,
     ) -> Result<T, DatabaseError> {
-        let Some(mut connection) = self.connection.take() else {
-            return Err(DatabaseError::refused("the transaction has ended"));
-        };
-        let (connection, done) = blocking(move || {
-            let done = work(&mut connection);
-            Ok((connection, done))
+        // The thread owns the transaction meanwhile. It rolls back if the caller has gone.
+        let mut lent = LocalTx { connection: self.connection.take() };
+        let done;
+        (*self, done) = blocking(move || {
+            let ended = || DatabaseError::refused("the transaction has ended");
+            let done = work(lent.connection.as_mut().ok_or_else(ended)?);
+            Ok((lent, done))
         })
         .await?;
-        self.connection = Some(connection);
         done
     }
 

@@ -56,7 +56,7 @@ mod tests {
         assert_eq!(kind_of("insert into t values(1)"), Kind::Write);
         assert_eq!(kind_of("SELECT 1"), Kind::ProbablyRead);
         assert_eq!(kind_of("rollback;"), Kind::Rollback);
-        assert!(begins_writing("BEGIN /* x */ IMMEDIATE") || !begins_writing("BEGIN"));
+        assert!(begins_writing("BEGIN /* x */ IMMEDIATE") && !begins_writing("BEGIN"));
         assert!(begins_writing("begin exclusive") && !begins_writing("BEGIN DEFERRED"));
         // SQLite calls this read-only if it analyzes one table.
         assert!(kind_of("PRAGMA optimize") == Kind::Write && begins_writing("PRAGMA optimize"));

@@ -453,7 +453,8 @@ async fn side_rows() {
     let told = first.ensure_schema("", dir()).await;
     assert_eq!(told, Err(Error::Inconsistent));
     execute(&*database, "UPDATE quire_nodes SET api_extensions = 3 WHERE id = 2").await;
-    assert_eq!(first.ensure_schema("", dir()).await, Err(Error::NodeBehind));
+    // The other node is ahead now, and waits for this one.
+    assert_eq!(first.ensure_schema("", dir()).await, Ok(Status::Ready));
     // The details are removed with their node.
     execute(&*database, "DELETE FROM quire_nodes WHERE id = 2").await;
     assert_eq!(side().await.len(), 1);

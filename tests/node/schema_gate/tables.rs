@@ -128,14 +128,14 @@ async fn wait_upgrade_schema() {
         row("internal upgrade, no peers", (1, 2), own, vec![], Ready),
         row("external upgrade, no peers", (2, 1), own, vec![], Ready),
         row("full upgrade, no peers", (1, 1), own, vec![], Ready),
-        row("all ahead, internal", own, own, vec![(3, 2), (3, 2)], Behind),
-        row("all ahead, external", own, own, vec![(2, 3), (2, 3)], Behind),
-        row("all ahead, split", own, own, vec![(3, 2), (2, 3)], Behind),
-        row("all ahead, both", own, own, vec![(3, 3), (3, 3)], Behind),
-        row("all ahead, one waiting", own, own, vec![(3, 3), (2, 3)], Behind),
-        row("some ahead, internal", own, own, vec![(2, 2), (3, 2)], Behind),
-        row("some ahead, external", own, own, vec![(2, 3), (2, 2)], Behind),
-        row("some ahead, both", own, own, vec![(2, 2), (3, 3)], Behind),
+        row("all ahead, internal", (2, 1), own, vec![(3, 2), (3, 2)], Behind),
+        row("all ahead, external", (2, 1), own, vec![(2, 3), (2, 3)], Behind),
+        row("all ahead, split", (2, 1), own, vec![(3, 2), (2, 3)], Behind),
+        row("all ahead, both", (2, 1), own, vec![(3, 3), (3, 3)], Behind),
+        row("all ahead, one waiting", (2, 1), own, vec![(3, 3), (2, 3)], Behind),
+        row("some ahead, internal", (2, 1), own, vec![(2, 2), (3, 2)], Behind),
+        row("some ahead, external", (2, 1), own, vec![(2, 3), (2, 2)], Behind),
+        row("some ahead, both", (2, 1), own, vec![(2, 2), (3, 3)], Behind),
         row("all behind, internal", (1, 2), own, vec![(1, 2), (1, 2)], Waits(2)),
         row("all behind, external", (2, 1), own, vec![(2, 1), (2, 1)], Waits(2)),
         row("all behind, both", (1, 1), own, vec![(1, 1), (1, 1)], Waits(2)),
@@ -152,6 +152,9 @@ async fn wait_upgrade_schema() {
     // Not in the original: one module is behind, the other ahead.
     let split = row("one behind and ahead", own, own, vec![(1, 3)], Inconsistent);
     play(&trio, 20, schemas(split)).await;
+    // The original refuses this node, although the others cannot migrate without it.
+    let restart = row("a restart while all others wait", own, own, vec![(2, 3), (3, 3)], Ready);
+    play(&trio, 21, schemas(restart)).await;
     trio.stop_all().await;
 }
 
@@ -186,7 +189,7 @@ async fn wait_upgrade_schema_and_api() {
     let (schema, api): (Parts, Parts) = ((2, 2, &["a"]), (2, 1, &["a", "b"]));
     let rows = [
         row("in sync", new, new, vec![new, new], Ready),
-        row("behind in both", old, old, vec![new, new], Behind),
+        row("behind in both", (2, 1, &[]), old, vec![new, new], Behind),
         row("ahead of all", old, new, vec![old, schema, api], Waits(3)),
         row("mixed", schema, schema, vec![api], Inconsistent),
     ];

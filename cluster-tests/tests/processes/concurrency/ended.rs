@@ -405,6 +405,13 @@ async fn rewind(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
+fn bytes_in(path: &Path) -> u64 {
+    match path.read_dir() {
+        Ok(entries) => entries.flatten().map(|entry| bytes_in(&entry.path())).sum(),
+        Err(_) => path.metadata().map_or(0, |file| file.len()),
+    }
+}
+
 async fn end_sessions(client: &Client) -> Result<()> {
     for session in client.sessions().await?.sessions {
         if session.database.to_string().starts_with(OPERATOR.name)
@@ -492,8 +499,9 @@ async fn what_is_there_is_what_the_client_was_told() -> Result<()> {
     stage.play(&[REWIND], async |_| rewind(&mut cluster).await).await?;
     stage.play(&[MOVED], async |_| move_and_return(&cluster, &client).await).await?;
     stage.play(&[NO_MEMORY, OPERATOR], async |_| end_sessions(&client).await).await?;
-    let set_full = async |full: bool| {
-        budget(if full { "1 MiB" } else { "none" })?;
+    let resize = async |size: &str| {
+        let full = size != "none";
+        budget(size)?;
         (1..=3).try_for_each(|id| cluster.reload(id))?;
         wait_for("the disks to have their new size", async || {
             Ok(match client.database("probe").execute(CONTENDER, ()).await {
@@ -504,17 +512,19 @@ async fn what_is_there_is_what_the_client_was_told() -> Result<()> {
         })
         .await
     };
-    stage.play(&[FULL], async |_| set_full(true).await).await?;
-    set_full(false).await?;
+    stage.play(&[FULL], async |_| resize("1 MiB").await).await?;
+    resize("none").await?;
     stage
         .play(&[GIVEN_UP], async |rows| {
             cluster.checkpoint("probe").await?;
             for row in rows {
                 client.database(&row.database).execute(CONTENDER, ()).await?;
             }
-            set_full(true).await?;
+            // Less free space than the reserve, but enough for the checkpoint.
+            let used = bytes_in(cluster.dir(cluster.wait_for_leader().await?));
+            resize(&format!("{} MiB", (used >> 20) + 4)).await?;
             cluster.checkpoint("probe").await?;
-            set_full(false).await
+            resize("none").await
         })
         .await?;
     stage

@@ -123,7 +123,7 @@ async fn rows_become_values_of_a_type() {
     }
     let fake = Fake::tcp().await;
     let db = client(&[&fake]).database("db");
-    for _ in 0..4 {
+    for _ in 0..3 {
         fake.next(kind::QUERY_SQL, Reply::Parts(vec![2, 1]));
     }
     let sql = "SELECT n FROM t";

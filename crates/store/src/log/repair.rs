@@ -90,22 +90,23 @@ enum Behind {
 
 /// Examines damage that [`super::Log::open`] reported, and repairs it if no peer is needed.
 pub fn examine(disk: &dyn Disk, segment: u64, offset: u64) -> Result<Examined, LogError> {
-    if let Some(mended) = repair_header(disk)? {
-        return Ok(Examined::Done(mended));
+    if let Some(repaired) = repair_header(disk)? {
+        return Ok(Examined::Done(repaired));
     }
     let gap = find_gap(disk, segment, offset)?;
     if let Some(gap) = &gap {
         if let Some(bytes) = gap.patched() {
-            let mended = replace(disk, segment, &bytes, "one changed byte")?;
-            return Ok(Examined::Done(mended));
+            let repaired = replace(disk, segment, &bytes, "one changed byte")?;
+            return Ok(Examined::Done(repaired));
         }
         if let Some(repaired) = gap.repair(disk, &[])? {
             return Ok(Examined::Done(repaired));
         }
     }
     if let Some(bytes) = copied_again(disk, segment)? {
-        let mended = replace(disk, segment, &bytes, "the first group, from the previous segment")?;
-        return Ok(Examined::Done(mended));
+        let repaired =
+            replace(disk, segment, &bytes, "the first group, from the previous segment")?;
+        return Ok(Examined::Done(repaired));
     }
     match gap.filter(|gap| !gap.needs().is_empty()) {
         Some(gap) => Ok(Examined::Needs(Box::new(gap))),

@@ -62,7 +62,7 @@ fn open_repaired(disk: &FakeDisk, model: &Model) -> Option<Log> {
             Ok(log) => return Some(log),
             Err(LogError::Damaged { segment, offset, .. }) => {
                 match examine(disk, segment, offset).unwrap() {
-                    Examined::Done(mended) => assert!(disk.exists(&mended.kept).unwrap()),
+                    Examined::Done(restored) => assert!(disk.exists(&restored.kept).unwrap()),
                     Examined::Needs(gap) => {
                         gap.repair(disk, &peer(model, gap.needs())).unwrap()?;
                     }
@@ -85,7 +85,7 @@ fn files(disk: &FakeDisk) -> BTreeMap<String, Vec<u8>> {
 fn whichever_byte_changes_the_log_is_what_it_was() {
     let (disk, model) = eventful();
     let last = model.entries.keys().next_back().copied().unwrap();
-    let (mut mended, mut torn, mut refused) = (0, 0, Vec::new());
+    let (mut restored, mut torn, mut refused) = (0, 0, Vec::new());
     for (name, bytes) in files(&disk) {
         let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1);
         for at in (0..end as u64).step_by(5).chain([bytes.len() as u64 - 1]) {
@@ -98,7 +98,7 @@ fn whichever_byte_changes_the_log_is_what_it_was() {
             let got = Model::of(&log);
             if got.state.last == Some(id(4, last)) {
                 assert_eq!(got, model, "{name}, byte {at}");
-                mended += usize::from(!disk.list(KEPT_DIR).unwrap().is_empty());
+                restored += usize::from(!disk.list(KEPT_DIR).unwrap().is_empty());
             } else {
                 // Damage in the last group looks like a torn tail.
                 torn += 1;
@@ -108,7 +108,7 @@ fn whichever_byte_changes_the_log_is_what_it_was() {
             }
         }
     }
-    assert!(mended > 800 && torn < 80, "{mended} repaired, {torn} torn");
+    assert!(restored > 800 && torn < 80, "{restored} repaired, {torn} torn");
     assert!(refused.is_empty(), "{}: {refused:?}", refused.len());
 }
 
@@ -167,8 +167,8 @@ fn what_does_not_fit_the_chain_is_not_taken() {
         assert!(gap.repair(&disk, &wrong).unwrap().is_none(), "{wrong:?}");
         assert!(disk.list(KEPT_DIR).unwrap().is_empty());
     }
-    let mended = gap.repair(&disk, &[entry(1, 2, 600)]).unwrap().unwrap();
-    assert_eq!(mended.what, "entries: 1, other records: 0");
+    let restored = gap.repair(&disk, &[entry(1, 2, 600)]).unwrap().unwrap();
+    assert_eq!(restored.what, "entries: 1, other records: 0");
     assert_eq!(disk.bytes(path).unwrap(), before, "byte for byte");
     assert_eq!(all(&open(&disk)).len(), 6);
 }
