@@ -120,7 +120,8 @@ impl Offline {
         finish_install(&log, &catalog)?;
         check_log_reaches(&log, &catalog)?;
         let (id, cluster) = (stored.id, random.next_u64().max(1));
-        // The new cluster id is stored first: under it the old membership has no quorum.
+        // Stores the new cluster id before the new membership. After a crash in between, this node
+        // cannot form a quorum with the old members.
         let stored =
             StoredIdentity { silent: false, entries_needed: None, ..stored.in_cluster(cluster) };
         stored.store(&*disk).map_err(failed)?;

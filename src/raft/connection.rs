@@ -396,7 +396,8 @@ pub fn connect(
                 }
                 identity.note_answer(to, &address, None);
                 identity.members.lock().leases.insert(node, lease_ms);
-                // A silent node may still connect. It checks its silence before it asks for a vote.
+                // Ignores the `Silent` error, because a silent node may still connect. The node
+                // checks again before it asks for a vote.
                 let _ = identity.promises.hear(identity.node(), promise);
                 Ok(connection)
             }
@@ -414,8 +415,9 @@ pub fn connect(
 
 const WRONG_CLUSTER: &str = "wrong cluster: this node belongs to another one";
 
-/// Temporary refusal, until the membership is known. A node without a cluster sends it when the
-/// connecting member does not list that node. A founder sends it before it has begun its log.
+/// Temporary refusal, until the membership is known. Sent by a node that has no cluster and is
+/// missing from the connecting member's membership. Also sent by a node that founds a cluster and
+/// has not begun its log.
 pub const NOT_LISTED: &str =
     "this node belongs to no cluster yet, or is not listed as a member yet";
 
@@ -532,8 +534,9 @@ mod tests {
         assert_eq!(admit(&joining, &voter), Ok(Channel::Requests), "the node votes by now");
     }
 
-    /// An operator raised one node's election timeout to some seconds. As leader that node answered
-    /// reads from its lease for so long. The others had elected another leader after half a second.
+    /// Regression test: one node had an election timeout of several seconds, and so a long lease.
+    /// The other nodes elected a new leader after half a second. The old leader still answered
+    /// reads.
     #[test]
     fn the_shortest_lease_of_the_voters_counts() {
         let identity = Identity::new(1, 77);
@@ -581,8 +584,8 @@ mod tests {
         assert!(theirs.reader.next().await.unwrap().is_none());
     }
 
-    /// The system probed an idle connection only after two hours. Until then the sockets to a
-    /// machine without power stayed open.
+    /// Regression test: by default, TCP keepalive starts after two hours. Sockets to a machine
+    /// without power stayed open that long.
     #[tokio::test]
     async fn a_machine_that_vanishes_is_noticed() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

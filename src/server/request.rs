@@ -99,7 +99,7 @@ pub struct Client {
     closings: Arc<Closings>,
     origin: Origin,
     place: SocketPlace,
-    /// Set when there was no place for the client. Its connection is closed.
+    /// Set when a limit on clients or file descriptors was reached. The connection is then closed.
     refused: bool,
     legacy: bool,
     follower_reads: bool,
@@ -176,7 +176,7 @@ impl Client {
         self.member.env().executor == Executor::Threads
     }
 
-    /// True when the client was refused because there is no place for it.
+    /// True when the client was refused because of a limit on clients or file descriptors.
     pub fn is_refused(&self) -> bool {
         self.refused
     }
@@ -288,7 +288,7 @@ impl Client {
             }
             Request::Checkpoint { database } => self.checkpoint(&database).await?,
             Request::Status => Response::StatusOk(admin::status(&self.member)),
-            // This cannot fail. So the next statement never runs without its id.
+            // RequestId must never fail. Otherwise the next statement could run without its id.
             Request::RequestId { id, age_ms, .. } => {
                 let (id, age) = (RequestId(id), Duration::from_millis(age_ms));
                 self.request = Some(Once { id, age, sent_after: self.answered });
@@ -320,7 +320,8 @@ impl Client {
         if format > 1 {
             return failure(code::PARSE, code::BAD_CLUSTER_FORMAT);
         }
-        // The core knows a role change first. A client may ask for the members right after one.
+        // Reads the members from the Raft core, which sees a role change first. A client may ask
+        // right after such a change.
         let nodes = self.member.core().view().members.into_iter();
         let nodes = nodes.map(|member| NodeInfo {
             id: member.id,
@@ -510,7 +511,7 @@ impl Client {
         Ok(Response::Db { id: 0 })
     }
 
-    /// Takes a client's place for the connection. Members need none.
+    /// Counts this connection against the limits on clients. Members are not counted.
     fn take_place(&mut self) -> Result<(), Refusal> {
         if self.origin == Origin::Member {
             return Ok(());

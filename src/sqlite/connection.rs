@@ -222,7 +222,7 @@ pub struct ConnectionOptions {
     pub requests: Arc<RequestClock>,
 }
 
-/// Counters that a session brings to a connection of its own.
+/// Counters of a session. [`Connection::seed`] copies them to the session's own connection.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counters {
     pub last_insert_rowid: i64,
@@ -513,7 +513,8 @@ impl Connection {
         if self.link.knows_schema() || sql::control(sql).is_some() {
             return Ok(());
         }
-        // The first read of a transaction selects its version. The client must make that read.
+        // The first read of a transaction selects its snapshot. `PRAGMA schema_version` is a read,
+        // so it must not run before the client's first read.
         let reads_nothing = !self.is_autocommit() && !self.link.holds_version();
         let version = match reads_nothing.then(|| self.link.newest_schema()) {
             Some(Ok(version)) => version,
@@ -573,7 +574,8 @@ impl Connection {
         described.or_else(|error| {
             let notes = self.guard.notes();
             let needs_own_connection = notes.needs_own_connection;
-            // Refused functions and refused actions have different codes, so the notes decide.
+            // Checks the guard's notes instead of the error code. SQLite uses different codes for a
+            // refused function and a refused action.
             if self.guard.is_shared() && needs_own_connection && notes.denied.is_none() {
                 return Ok(Described { needs_own_connection, ..Described::default() });
             }
@@ -606,8 +608,9 @@ impl Connection {
         }
     }
 
-    /// Runs a short statement. No open transaction may have written. Returns `None` when the
-    /// statement takes too many steps or its rows exceed one batch. Then nothing has changed.
+    /// Runs a short statement. Must not be called in a transaction that has written. Returns `None`
+    /// when the statement takes too many steps or its rows exceed one batch. Then nothing has
+    /// changed.
     pub fn try_short(
         &self,
         sql: &str,
@@ -811,9 +814,9 @@ impl Connection {
         *self.query.borrow_mut() = None;
     }
 
-    /// Steps a statement that writes and returns rows. An error of the sink, or a lack of memory
-    /// for a row, undoes the statement. A reset after the first row would keep the changes. After
-    /// its own errors SQLite has already undone the statement (`OR FAIL` keeps its rows).
+    /// Steps a statement that writes and returns rows. Undoes the statement if the sink fails or a
+    /// row does not fit in memory. A reset alone would keep the changes. If SQLite itself fails, it
+    /// undoes the statement (except with `OR FAIL`).
     fn step_returning(
         &self,
         statement: &mut Statement,
@@ -887,7 +890,8 @@ impl Connection {
         }
     }
 
-    /// Adds the reasons that the file, the memory account and the guard know.
+    /// Adds details to `error`: the database file's error, the exceeded memory limit, or the action
+    /// that the guard refused.
     fn explain(&self, error: SqlError) -> SqlError {
         let mut error = with_cause(&self.link, error);
         if error.primary() == ffi::SQLITE_NOMEM

@@ -1,4 +1,5 @@
-//! Row of a node: the join gate for a new node, and changes of a node's name and address.
+//! Writes a node's row in `quire_nodes`, and updates its name and address. The *join gate* is the
+//! check that a new node must pass to get a row.
 //!
 //! *Invariant*: each name and each address belongs to one node. A node joins only with the level
 //! that all other nodes have.

@@ -28,7 +28,7 @@ const OUTCOME_TOO_LARGE: &str = "the outcome of the transaction is too large to 
 
 pub struct OnceTransaction {
     request: Request,
-    /// Bytes for the answer to a repeat, or `None` if they were too many.
+    /// Outcome to return if the client retries the transaction. `None` if it exceeded the limit.
     outcome: Option<Vec<u8>>,
 }
 
@@ -47,7 +47,7 @@ impl Session {
         });
     }
 
-    /// Stores the bytes for the answer to a repeat of the open transaction.
+    /// Stores the outcome to return if the client retries the open transaction.
     pub fn set_outcome(&mut self, outcome: &[u8]) -> Result<(), Failure> {
         let Some(once) = &mut self.once else { return Err(Failure::Once(NO_TRANSACTION)) };
         let fits = outcome.len() < limits::REQUEST_RESULT_BYTES_MAX;
@@ -82,9 +82,9 @@ impl Session {
         }
     }
 
-    /// Before BEGIN: returns an error with the result if the transaction was executed before. The
-    /// search runs outside of the transaction, so the transaction takes its snapshot no earlier
-    /// than without an id. COMMIT finds a repeat that is committed meanwhile.
+    /// Looks up the request id before BEGIN. If the transaction was already executed, returns an
+    /// error with the stored result. The lookup runs outside the transaction, to avoid taking the
+    /// transaction's snapshot early. COMMIT detects a duplicate that is committed after the lookup.
     pub(super) fn begin_once(&mut self, debts: &mut Debts) -> Result<(), Failure> {
         let (Some(request), Some(own)) = (self.request.take(), &self.own) else { return Ok(()) };
         let connection = &own.borrowed.connection;

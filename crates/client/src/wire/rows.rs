@@ -117,9 +117,10 @@ impl RowsEncoder {
         out.put_slice(&self.head);
     }
 
-    /// Appends a row with one value for each column. A large row may exceed the size at which a
-    /// message is full. [`WireError::TooLong`] refuses a row that would not fit into an almost full
-    /// message, even when it comes first. After an error the message is unchanged.
+    /// Appends a row with one value for each column. The message may grow beyond `batch_bytes`.
+    /// Fails with [`WireError::TooLong`] if row, column names and `batch_bytes` together exceed
+    /// `message_bytes_max`. This also applies to the first row. After an error the message is
+    /// unchanged.
     pub fn row(&mut self, out: &mut BytesMut, values: &[ValueRef<'_>]) -> Result<Batch, WireError> {
         if values.len() != self.columns || self.columns == 0 {
             return Err(WireError::Malformed("number of values in a row"));

@@ -79,7 +79,7 @@ struct Segment {
     bytes: Vec<u8>,
 }
 
-/// True when no entry before the segment with this header is newer than `covered`.
+/// True when `covered` includes all entries before the segment `next`.
 fn is_covered(next: &SegmentHeader, covered: Option<LogId>) -> bool {
     next.state.last.is_some() && index_of(next.state.last) <= index_of(covered)
 }
@@ -159,7 +159,8 @@ impl Recovered {
             // The first entry of a log may have any index.
             Some(_) if self.from_the_start && self.state.purged.is_none() => Ok(()),
             None if last < Some(first_needed) => Ok(()),
-            // A log that ends before `covered` has also lost its end. That must be reported.
+            // Missing first entries are harmless if the checkpoint covers them all. But the log
+            // must reach `covered`. Otherwise its last entries are lost too, which is damage.
             first
                 if last >= covered
                     && first.or(last.map(|last| last + 1)) <= covered.map(|of| of + 1) =>
@@ -412,7 +413,7 @@ impl Replay {
         true
     }
 
-    /// Checks that a header repeats the state and the chain of the records before it.
+    /// Checks that the header's `state` and `chain` equal the values computed from earlier records.
     fn check_header(&self, header: &SegmentHeader) -> Result<(), LogError> {
         if header.state == self.state && header.chain == self.chain {
             Ok(())

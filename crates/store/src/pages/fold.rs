@@ -339,7 +339,7 @@ impl<'a> CheckpointFile<'a> {
         Ok(is_usable.then_some(written))
     }
 
-    /// Returns the offset of the page that comes after `before` others.
+    /// Returns the file offset of the page at position `before`, counted from 0.
     fn place(&self, before: u32) -> u64 {
         let bytes = (PAGE_HEADER_BYTES + self.page_size) as u64;
         HEADER_BYTES as u64 + u64::from(before) * bytes

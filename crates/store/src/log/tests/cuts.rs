@@ -89,7 +89,8 @@ impl Run {
         }
     }
 
-    /// Makes several calls at once. Calls from within a callback are only queued.
+    /// Makes several log calls as one batch. They are made inside a callback, where the log only
+    /// queues them.
     fn batch(&mut self) -> Result<(), String> {
         let began = self.disk.calls();
         let calls: Vec<_> = (0..1 + self.below(4)).map(|_| self.plan()).collect();

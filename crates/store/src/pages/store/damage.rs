@@ -44,7 +44,8 @@ impl Store {
         self.in_doubt.swap(false, Ordering::AcqRel)
     }
 
-    /// Reports damage that a read found. A copy that no member can repair still serves other pages.
+    /// Returns the error for a damaged page, and marks the whole copy as damaged. After
+    /// [`Store::serve_undamaged_pages`], only this read fails.
     pub(in crate::pages) fn cannot_read(&self, what: String) -> PagesError {
         if !self.is_partial() || self.damaged.load(Ordering::Acquire) {
             return self.set_damaged(what);
