@@ -59,6 +59,10 @@ pub fn spawn_rounds(member: &Arc<Member>) -> JoinHandle<()> {
         loop {
             member.reads.wake.notified().await;
             let waiting = std::mem::take(&mut *member.reads.waiting.lock());
+            if waiting.is_empty() {
+                // The last round took the reads that caused this wake-up.
+                continue;
+            }
             let limit = member.options.commit_timeout;
             let round = tokio::time::timeout(limit, member.core.read_index());
             let index = match round.await {

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf, split};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
@@ -30,8 +30,7 @@ use super::sockets::{SocketPlace, SocketState, WatchedStream};
 use quire_client::Polling;
 
 struct Socket {
-    read: ReadHalf<WatchedStream>,
-    write: WriteHalf<WatchedStream>,
+    stream: WatchedStream,
     decoder: FrameDecoder,
     ahead: VecDeque<Frame>,
     ended: bool,
@@ -96,14 +95,13 @@ enum Ended {
 impl Socket {
     /// Moves the socket to the current runtime.
     fn move_here(self) -> io::Result<Socket> {
-        let (read, write) = split(self.read.unsplit(self.write).move_here()?);
-        Ok(Socket { read, write, ..self })
+        Ok(Socket { stream: self.stream.move_here()?, ..self })
     }
 
     /// Writes `bytes`. Fails when the client takes nothing for `stall_max`.
     async fn send(&mut self, mut bytes: &[u8], stall_max: Duration) -> io::Result<()> {
         while !bytes.is_empty() {
-            let written = tokio::time::timeout(stall_max, self.write.write(bytes)).await;
+            let written = tokio::time::timeout(stall_max, self.stream.write(bytes)).await;
             let stalled = |_| {
                 let what = format!("the client read nothing of its answer for {stall_max:?}");
                 io::Error::new(io::ErrorKind::TimedOut, what)
@@ -129,7 +127,7 @@ impl Socket {
         }
         self.waits_since = None;
         let deadline = self.deadline();
-        let read = self.read.read_buf(self.decoder.space());
+        let read = self.stream.read_buf(self.decoder.space());
         let got = match deadline {
             Some(deadline) => tokio::time::timeout_at(deadline, read).await.map_err(|_| {
                 let what = "a request did not arrive completely in time (timeouts.frame)";
@@ -142,17 +140,6 @@ impl Socket {
             return Ok(());
         }
         self.take_frames()
-    }
-
-    /// Reads like [`Socket::read_more`], and polls first if the caller allows that.
-    async fn read_request(&mut self, polling: Option<&mut Polling>) -> io::Result<()> {
-        let mut read = std::pin::pin!(self.read_more());
-        if let Some(polling) = polling
-            && let Some(done) = polling.poll(read.as_mut()).await
-        {
-            return done;
-        }
-        read.await
     }
 
     /// Charges the memory of the next read to the connection's account, before the read.
@@ -219,11 +206,9 @@ pub async fn serve(
 ) {
     let (from, is_member) = (sessions::name_of(&stream), origin == Origin::Member);
     let record = context.sessions.add(&context.member, from, is_member);
-    let (read, write) = split(stream);
     let account = record.account().clone();
     let mut socket = Socket {
-        read,
-        write,
+        stream,
         decoder: FrameDecoder::new(limits::FRAME_BYTES_BEFORE_OPEN_MAX),
         ahead: VecDeque::new(),
         ended: false,
@@ -299,12 +284,12 @@ async fn refuse(mut socket: Socket, why: &Response) {
 /// after it has sent its whole request, and closing earlier would lose the answer. So the rest of
 /// the request is read and dropped.
 async fn let_read(socket: Socket) {
-    let Socket { mut read, mut write, place, held, decoder, ahead, .. } = socket;
+    let Socket { mut stream, place, held, decoder, ahead, .. } = socket;
     drop((decoder, ahead, held));
     place.keep(false);
     let until_closed = async {
-        write.shutdown().await?;
-        tokio::io::copy(&mut read, &mut tokio::io::sink()).await
+        stream.shutdown().await?;
+        tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
     };
     tokio::select! {
         biased;
@@ -335,7 +320,7 @@ async fn answer_requests(
 ) -> io::Result<Ended> {
     let place = socket.place.clone();
     let mut answered = 0;
-    let mut polling = client.may_poll().then(Polling::default);
+    let mut polling = Polling::default();
     // Set when the last request was stopped for an operator.
     let mut interrupted = false;
     loop {
@@ -356,10 +341,12 @@ async fn answer_requests(
             if socket.ended {
                 return Ok(Ended::ByClient);
             }
-            let polling = polling.as_mut().filter(|_| client.holds_write_slot());
+            if client.holds_write_slot() {
+                polling.poll(socket.stream.stream());
+            }
             tokio::select! {
                 biased;
-                read = socket.read_request(polling) => read?,
+                read = socket.read_more() => read?,
                 () = stopped_and_quiet(&mut stopping) => return Ok(Ended::Stopping),
                 () = record.asked_to_end() => {}
                 () = client.in_the_way() => client.expire(),

@@ -14,7 +14,7 @@ use bytes::BytesMut;
 use crate::member::{Failure, Member, Session, session};
 use crate::sqlite::{Cancel, Ran};
 use quire_base::memory::{Account, Held};
-use quire_base::{DatabaseName, Executor, Freshness, ReadLevel, RequestId, address, limits, sql};
+use quire_base::{DatabaseName, Freshness, ReadLevel, RequestId, address, limits, sql};
 use quire_client::wire::error::Answer;
 use quire_client::wire::request::{DIGEST_DEEP, HELLO_FOLLOWER_READS, HELLO_NO_TIME_LIMIT};
 use quire_client::wire::response::{self, Digest, NodeInfo};
@@ -169,11 +169,6 @@ impl Client {
 
     pub fn holds_write_slot(&self) -> bool {
         self.open.as_ref().is_some_and(|open| open.session.holds_write_slot())
-    }
-
-    /// False in a simulation, where real time must not matter.
-    pub fn may_poll(&self) -> bool {
-        self.member.env().executor == Executor::Threads
     }
 
     /// True when the client was refused because of a limit on clients or file descriptors.

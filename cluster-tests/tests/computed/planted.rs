@@ -28,7 +28,6 @@ const FOUND: &[(&str, Rung, u64, u64)] = &[
     ("speculation-kept", Rung::Simulation, 1, 30),
     ("request-forgotten", Rung::Simulation, 1, 30),
     ("stale-read", Rung::Simulation, 1, 30),
-    ("lease-outlived", Rung::Simulation, 1, 30),
     ("gate-alone", Rung::Simulation, 1, 30),
 ];
 

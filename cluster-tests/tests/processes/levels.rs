@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
-use cluster_tests::Cluster;
+use anyhow::{Result, ensure};
+use cluster_tests::{Cluster, Options, wait_for};
 use quire_client::{ReadLevel, Value};
 
 /// Number of writes, each followed by reads on the followers.
@@ -33,5 +33,32 @@ async fn a_follower_answers_linearizable_reads_with_what_was_acknowledged_before
     let bounded = there.read_level(ReadLevel::Local).max_staleness(Duration::from_millis(1));
     let rows = bounded.query("SELECT v FROM r", vec![]).await?.rows;
     assert_eq!(rows, [[Value::Integer(ROUNDS)]], "confirmed at most a millisecond ago");
+    Ok(())
+}
+
+/// Past bug: the leader trusted its own long lease, although its followers had granted short ones.
+/// They elected another leader meanwhile, and lease reads were stale.
+#[tokio::test]
+async fn a_lease_ends_with_the_shortest_that_a_voter_granted() -> Result<()> {
+    let mut cluster =
+        Cluster::start_with(Options::new(3).set("timeouts.election_max", "20s")).await?;
+    let leader = cluster.wait_for_leader().await?;
+    let followers: Vec<usize> = cluster.all().filter(|id| *id != leader).collect();
+    for id in &followers {
+        cluster.kill(*id)?;
+        cluster.flag(*id, &["--set", "timeouts.election_max=1s"]);
+        cluster.restart(*id)?;
+        let is_healthy =
+            async || Ok(cluster.quire_at(*id, &["health"])?.status.success().then_some(()));
+        wait_for("the follower", is_healthy).await?;
+    }
+    let shop = cluster.client()?.database("shop").read_level(ReadLevel::Lease);
+    shop.execute("CREATE TABLE t(x)", ()).await?;
+    shop.query("SELECT * FROM t", ()).await?;
+    followers.iter().try_for_each(|id| cluster.pause(*id))?;
+    // The length of the followers' leases.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let read = shop.timeout(Duration::from_secs(3)).query("SELECT * FROM t", ()).await;
+    ensure!(read.is_err(), "a read was answered without a lease");
     Ok(())
 }

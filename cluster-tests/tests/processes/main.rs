@@ -19,6 +19,7 @@ mod log_damage;
 mod membership;
 mod nemeses;
 mod once;
+mod planted;
 mod python;
 mod real_input;
 mod recover;

@@ -73,8 +73,7 @@ pub(super) struct Connection {
     last_answer_at: Instant,
     /// Deadline of the next answer. Moving one timer is cheap; a new one wakes the runtime.
     timer: Pin<Box<Sleep>>,
-    /// `None` on a simulated network, where real time must not matter.
-    polling: Option<Polling>,
+    polling: Polling,
     _open: OpenMark,
 }
 
@@ -137,7 +136,7 @@ impl Connection {
             statements: VecDeque::new(),
             last_answer_at: Instant::now(),
             timer: Box::pin(sleep_until(deadline)),
-            polling: (!dial.needs_callers_runtime()).then(Polling::default),
+            polling: Polling::default(),
             _open: OpenMark::new(counters),
         }))
     }
@@ -315,13 +314,11 @@ impl Connection {
                 Ok(None) => {}
                 Err(error) => return Err(Fault::Lost(error.to_string())),
             }
-            let mut read = pin!(self.stream.read_buf(self.decoder.space()));
-            let read = if self.in_transaction
-                && let Some(polling) = &mut self.polling
-                && let Some(read) = polling.poll(read.as_mut()).await
-            {
-                Some(read)
-            } else if self.runtime == Some(runtime) {
+            if self.in_transaction {
+                self.polling.poll(&*self.stream);
+            }
+            let read = pin!(self.stream.read_buf(self.decoder.space()));
+            let read = if self.runtime == Some(runtime) {
                 self.timer.as_mut().reset(deadline);
                 match select(read, self.timer.as_mut()).await {
                     Either::Left((read, _)) => Some(read),

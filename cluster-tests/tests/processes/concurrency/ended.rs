@@ -516,14 +516,14 @@ async fn what_is_there_is_what_the_client_was_told() -> Result<()> {
     resize("none").await?;
     stage
         .play(&[GIVEN_UP], async |rows| {
-            cluster.checkpoint("probe").await?;
+            client.checkpoint("probe").await?;
             for row in rows {
                 client.database(&row.database).execute(CONTENDER, ()).await?;
             }
             // Less free space than the reserve, but enough for the checkpoint.
             let used = bytes_in(cluster.dir(cluster.wait_for_leader().await?));
             resize(&format!("{} MiB", (used >> 20) + 4)).await?;
-            cluster.checkpoint("probe").await?;
+            client.checkpoint("probe").await?;
             resize("none").await
         })
         .await?;
