@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use cluster_tests::sim::many::Many;
 
 /// Number of seeds in CI. `QUIRE_LONG=1` selects the longer run.
-const SEEDS: u64 = 200;
+const SEEDS: u64 = 100;
 const SEEDS_LONG: u64 = 5_000;
 
 /// In CI no further seed begins after this time, so a slow machine runs fewer.

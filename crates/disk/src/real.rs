@@ -129,7 +129,7 @@ impl RealDisk {
     }
 
     fn file(&self, file: File) -> Arc<dyn DiskFile> {
-        Arc::new(RealFile { file, budget: self.budget.clone() })
+        Arc::new(RealFile { file, budget: self.budget.clone(), unsynced_bytes: Some(0.into()) })
     }
 }
 
@@ -148,7 +148,7 @@ impl Disk for RealDisk {
         let path = dir.join(format!("{}", self.temp_count.fetch_add(1, Ordering::Relaxed)));
         let file = new_file().open(&path)?;
         std::fs::remove_file(&path)?;
-        Ok(self.file(file))
+        Ok(Arc::new(RealFile { file, budget: self.budget.clone(), unsynced_bytes: None }))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -205,9 +205,15 @@ impl Disk for RealDisk {
     }
 }
 
+/// Written bytes after which a file is synced early. One sync of a whole checkpoint would occupy the
+/// disk for seconds, and the log's syncs would wait for it.
+const UNSYNCED_BYTES_MAX: u64 = 8 << 20;
+
 struct RealFile {
     file: File,
     budget: Arc<Budget>,
+    /// `None` for a temporary file, which is never synced.
+    unsynced_bytes: Option<AtomicU64>,
 }
 
 impl DiskFile for RealFile {
@@ -229,11 +235,20 @@ impl DiskFile for RealFile {
         note_blocking();
         self.budget.growing_to(&self.file, offset.saturating_add(data.len() as u64), || {
             self.file.write_all_at(data, offset)
-        })
+        })?;
+        if let Some(unsynced) = &self.unsynced_bytes
+            && unsynced.fetch_add(data.len() as u64, Ordering::Relaxed) >= UNSYNCED_BYTES_MAX
+        {
+            self.sync()?;
+        }
+        Ok(())
     }
 
     fn sync(&self) -> io::Result<()> {
         note_blocking();
+        if let Some(unsynced) = &self.unsynced_bytes {
+            unsynced.store(0, Ordering::Relaxed);
+        }
         Ok(retry_on_intr(|| rustix::fs::fdatasync(&self.file))?)
     }
 
