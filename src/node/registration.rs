@@ -156,6 +156,9 @@ impl Belonging {
                 Ok(Ok(Joined::AskLeader(_))) => format!("{next} knows no leader"),
                 Ok(Ok(Joined::Answered(answer))) => return self.told(past, answer).await,
                 Ok(Err(error)) => error.to_string(),
+                Err(_) if next == self.address => {
+                    "the others have not elected a new leader yet".to_owned()
+                }
                 Err(error) => error.to_string(),
             };
         }

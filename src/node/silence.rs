@@ -68,8 +68,9 @@ pub fn fall_silent(
     let Members { addresses, voters } = members(disk)?;
     // A listed member may be a voter by now: the log entry that says so may be lost.
     let others = addresses.keys().any(|id| *id != stored.id);
-    // Before the first checkpoint only the log and the configuration name other nodes.
-    let may_have_others = addresses.is_empty() && !config.known_addresses().is_empty();
+    // The entries that added the other members may be lost too. Then only the configuration names
+    // these members.
+    let may_have_others = !config.known_addresses().is_empty();
     if !others && !may_have_others || config.accept_loss && votes_alone(&voters, stored) {
         return Err(NodeError::Configuration(format!("{why}: {REJOIN_ADVICE}")));
     }
@@ -150,7 +151,7 @@ mod tests {
     /// leaders.
     #[test]
     fn a_listed_member_may_be_a_voter() {
-        let fall_silent = |others: &[u64], accept_loss| {
+        let fall_silent = |others: &[u64], accept_loss, join| {
             let disk = FakeDisk::new();
             let log = Log::open(Arc::new(disk.clone()), Executor::Inline, LogOptions::default());
             let ids = others.iter().chain(&[1]);
@@ -160,12 +161,17 @@ mod tests {
             let entry = Entry { id, kind, payload: members.encode().unwrap() };
             log.unwrap().append(vec![entry], Box::new(|written| written.unwrap()));
             let mut stored = StoredIdentity::new(1, "n:1").in_cluster(5);
-            let config = Config { accept_loss, ..Config::default() };
+            let config = Config { accept_loss, join, ..Config::default() };
             fall_silent(&disk, &mut stored, &config, "its end is lost").map(|()| stored.silent)
         };
-        assert!(fall_silent(&[2, 3], false).unwrap());
-        assert!(fall_silent(&[], false).unwrap_err().is_configuration());
-        assert!(fall_silent(&[2], true).unwrap_err().is_configuration(), "an operator has decided");
+        assert!(fall_silent(&[2, 3], false, vec![]).unwrap());
+        assert!(fall_silent(&[], false, vec![]).unwrap_err().is_configuration());
+        assert!(
+            fall_silent(&[2], true, vec![]).unwrap_err().is_configuration(),
+            "an operator has decided"
+        );
+        // Past bug: the node asked for `--join`, although the operator had given it.
+        assert!(fall_silent(&[], false, vec!["n:2".to_owned()]).unwrap());
         // The operator can also accept the loss at a later start.
         let disk = FakeDisk::new();
         let config = Config { accept_loss: true, ..Config::default() };

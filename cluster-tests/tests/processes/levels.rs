@@ -40,8 +40,10 @@ async fn a_follower_answers_linearizable_reads_with_what_was_acknowledged_before
 /// They elected another leader meanwhile, and lease reads were stale.
 #[tokio::test]
 async fn a_lease_ends_with_the_shortest_that_a_voter_granted() -> Result<()> {
-    let mut cluster =
-        Cluster::start_with(Options::new(3).set("timeouts.election_max", "20s")).await?;
+    let mut cluster = Cluster::start_with(
+        Options::new(3).set("timeouts.election_max", "20s").set("roles.offline_after", "60s"),
+    )
+    .await?;
     let leader = cluster.wait_for_leader().await?;
     let followers: Vec<usize> = cluster.all().filter(|id| *id != leader).collect();
     for id in &followers {
