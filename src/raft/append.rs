@@ -215,6 +215,10 @@ impl AppendLink {
                         return Ok(Some(answer));
                     }
                 }
+                Event::Request(Some(request)) if is_stuck(&request) => {
+                    (*input, self.lingering) = (None, None);
+                    self.push(request);
+                }
                 Event::Request(Some(request)) => self.take(request),
                 Event::Request(None) => {
                     *input = None;
@@ -273,6 +277,12 @@ impl AppendLink {
             () = self.linger.as_mut(), if self.lingering.is_some() => Event::Lingered,
         }
     }
+}
+
+/// True if `request` has no entries, although committed ones follow. They may be purged, and then
+/// openraft repeats the request without end. Only a new session starts behind the peer's snapshot.
+fn is_stuck(request: &AppendRequest) -> bool {
+    request.entries.is_empty() && request.leader_commit > request.prev_log_id
 }
 
 fn invalid(what: &'static str) -> io::Error {

@@ -297,6 +297,18 @@ async fn a_connection_that_broke_idle_is_opened_again() {
     }
 }
 
+/// Past bug (seed 20701): a member lost its log and got a snapshot. The leader's old session kept
+/// asking for entries that were purged, and sent empty requests. The member never caught up.
+#[tokio::test(start_paused = true)]
+async fn a_session_ends_when_its_entries_are_purged() {
+    let (handler, ..) = handler(2, CLUSTER, true);
+    let (mut client, _) = client(&Pipes::to(&handler));
+    let leader_commit = Some(raft_log_id(LogId { term: 1, index: 90 }));
+    let empty = AppendRequest { entries: Vec::new(), leader_commit, ..append_of(5, 0) };
+    let answers = client.session(stream::iter([empty]).chain(stream::pending())).await.unwrap();
+    assert_eq!(tokio::time::timeout(Duration::from_secs(60), answers.count()).await, Ok(1));
+}
+
 #[tokio::test]
 async fn a_conflict_ends_the_session() {
     let (handler, door, _) = handler(2, CLUSTER, true);
