@@ -304,6 +304,30 @@ async fn backup_of_a_replicated_database() {
     trio.stop_all().await;
 }
 
+/// Past bug (seed 20983): a node was cut off while it only checked the levels. Its transaction had
+/// no time limit, so no other node could pass its gate, and no client could write.
+#[tokio::test(start_paused = true)]
+async fn a_node_that_vanishes_during_its_check_blocks_no_writer() {
+    let trio = Trio::start().await;
+    let database = Replicated::new(trio.client(), "checked");
+    let mut schema = Schema::of([Module::new("app")]).unwrap();
+    let vanished = Arc::new(tokio::sync::Notify::new());
+    let vanishes = vanished.clone();
+    schema.check(Arc::new(move |_, _| {
+        vanishes.notify_one();
+        Box::pin(std::future::pending())
+    }));
+    let write = async {
+        vanished.notified().await;
+        trio.client().database("checked").execute("CREATE TABLE t(x)", ()).await
+    };
+    tokio::select! {
+        ensured = schema.ensure(&database) => panic!("{ensured:?}"),
+        written = write => assert!(written.is_ok(), "{written:?}"),
+    }
+    trio.stop_all().await;
+}
+
 /// Past bug: a migration that blocked other writers was rolled back after 30 s, or after 3 s
 /// without a statement. Every retry failed in the same way.
 #[tokio::test(start_paused = true)]

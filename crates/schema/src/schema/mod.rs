@@ -226,7 +226,6 @@ impl Schema {
     pub(super) async fn begin(database: &dyn Database) -> Result<Box<dyn Tx>, Error> {
         let mut tx = database.begin().await.within("failed to begin")?;
         tx.set_statement_timeout(BOOKKEEPING_MAX);
-        tx.exempt().await?;
         Ok(tx)
     }
 
@@ -254,7 +253,7 @@ impl Schema {
 
     async fn apply(&self, tx: &mut dyn Tx, patch: Option<&patch::Patch>) -> Result<u64, Error> {
         if let Some(patch) = patch {
-            tx.set_statement_timeout(STATEMENT_MAX);
+            allow_long_change(tx).await?;
             patch.run(tx, self.hook.as_ref()).await?;
         }
         book::ensure_tables(tx).await?;
@@ -270,7 +269,7 @@ impl Schema {
             && initial == 0
             && !has_baseline
         {
-            tx.set_statement_timeout(STATEMENT_MAX);
+            allow_long_change(tx).await?;
             self.call_hook(Change::Fresh, tx).await?;
             script(tx, "the fresh schema", fresh).await.within("cannot apply fresh schema")?;
             current = book::current(tx).await?;
@@ -312,7 +311,7 @@ impl Schema {
             let baseline = if has_baseline && applied == 0 { module.baseline } else { 0 };
             for (version, update) in (1..).zip(module.updates()).skip_while(|(v, _)| *v <= applied)
             {
-                tx.set_statement_timeout(STATEMENT_MAX);
+                allow_long_change(tx).await?;
                 self.call_hook(Change::Update(current), tx).await?;
                 let (of, name) = (module.name(), update.name());
                 if version <= baseline {
@@ -334,4 +333,12 @@ impl Schema {
         let Some(hook) = &self.hook else { return Ok(()) };
         hook(change, tx).await.within(format!("failed to execute hook (version {change})"))
     }
+}
+
+/// Lifts the time limits before a change of the schema. A mere check keeps them: a node that
+/// vanishes during its check must not block the writes of all others.
+async fn allow_long_change(tx: &mut dyn Tx) -> Result<(), Error> {
+    tx.exempt().await?;
+    tx.set_statement_timeout(STATEMENT_MAX);
+    Ok(())
 }
