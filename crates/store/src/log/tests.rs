@@ -339,3 +339,22 @@ fn log_speed() {
         println!("      reopening {} MiB took {:?}", bytes >> 20, start.elapsed());
     }
 }
+
+/// Zeros are written ahead of small groups only. They must never reach the records of a large group
+/// in between, nor make the segment longer.
+#[test]
+fn zeros_ahead_of_small_groups_overwrite_nothing() {
+    let disk = FakeDisk::unrecorded();
+    let options = LogOptions { segment_bytes: 1 << 20, ..SMALL };
+    let open = |disk: FakeDisk| Log::open(Arc::new(disk), Executor::Inline, options).unwrap();
+    let log = open(disk.clone());
+    let bytes = [100, 3000, 40_000, 1, 3900, 5000, 2000].into_iter().cycle();
+    let written: Vec<Entry> = (0..300).zip(bytes).map(|(at, bytes)| entry(1, at, bytes)).collect();
+    for entry in &written {
+        wait(|done| log.append(vec![entry.clone()], done)).unwrap();
+    }
+    for name in disk.list("log").unwrap() {
+        assert!(disk.open(&format!("log/{name}")).unwrap().len().unwrap() <= options.segment_bytes);
+    }
+    assert!(all(&open(disk.cut(quire_fake_disk::Cut::Keep))) == written);
+}

@@ -29,10 +29,37 @@ const SEGMENT_PART_PER_GROUP: u64 = 4;
 /// On a full disk, the log opens with a segment of 1/256 of the usual size, mostly for votes.
 const SEGMENT_PART_OF_FULL_DISK: u64 = 256;
 
+/// Usual size of a file system's block.
+const BLOCK_BYTES: u64 = 4096;
+
+/// Part of a segment (1/64) that is filled with zeros ahead of small groups.
+const SEGMENT_PART_ZEROED: u64 = 64;
+
 struct Segment {
     number: u64,
     file: Arc<dyn DiskFile>,
     bytes: u64,
+    /// End of the zeros that [`Segment::zero_ahead`] has written.
+    zeroed: u64,
+}
+
+impl Segment {
+    /// Writes zeros behind `end`, the end of the records, if the earlier zeros are used up. The
+    /// first write to an allocated block changes the file system's metadata, which makes its sync
+    /// slow. This way one sync pays for many blocks.
+    fn zero_ahead(&mut self, end: u64) -> io::Result<()> {
+        if end <= self.zeroed {
+            return Ok(());
+        }
+        self.zeroed = end.next_multiple_of(BLOCK_BYTES);
+        let until = self.bytes.min(self.zeroed + self.bytes / SEGMENT_PART_ZEROED);
+        // One block per call: after a large write, the kernel handles all its blocks at each sync.
+        while self.zeroed + BLOCK_BYTES <= until {
+            self.file.write_at(&[0; BLOCK_BYTES as usize], self.zeroed)?;
+            self.zeroed += BLOCK_BYTES;
+        }
+        Ok(())
+    }
 }
 
 pub(super) struct Writer {
@@ -183,7 +210,7 @@ fn create_segment(disk: &dyn Disk, number: u64, bytes: u64) -> io::Result<Segmen
         }
         return Err(error);
     }
-    Ok(Segment { number, file, bytes })
+    Ok(Segment { number, file, bytes, zeroed: 0 })
 }
 
 impl Group {
@@ -343,6 +370,9 @@ impl Writer {
                 let buf = &mut self.building.buf[SEGMENT_HEADER_BYTES..];
                 let records = seal(buf, self.group, self.segment.number, self.offset);
                 self.segment.file.write_at(buf, self.offset)?;
+                if bytes < BLOCK_BYTES {
+                    self.segment.zero_ahead(self.offset + bytes)?;
+                }
                 self.sync_group(records)?;
             }
         }
