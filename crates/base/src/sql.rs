@@ -34,37 +34,37 @@ enum Token<'a> {
 }
 
 /// First token of `text` and its length in bytes; `None` at the end.
+#[inline]
 fn token(text: &str) -> Option<(Token<'_>, usize)> {
-    let first = text.chars().next()?;
-    let rest = text.get(first.len_utf8()..).unwrap_or_default();
-    Some(match first {
-        ';' => (Token::Semicolon, 1),
-        ' ' | '\t' | '\n' | '\r' | '\x0C' => (Token::Blank { ended: true }, 1),
+    Some(match text.as_bytes() {
+        [] => return None,
+        [b';', ..] => (Token::Semicolon, 1),
+        [b' ' | b'\t' | b'\n' | b'\r' | b'\x0C', ..] => (Token::Blank { ended: true }, 1),
         // SQLite treats a byte order mark as a blank wherever a word could begin.
-        '\u{feff}' => (Token::Blank { ended: true }, first.len_utf8()),
-        '-' if rest.starts_with('-') => {
+        [0xEF, 0xBB, 0xBF, ..] => (Token::Blank { ended: true }, 3),
+        [b'-', b'-', ..] => {
             (Token::Blank { ended: true }, text.find('\n').map_or(text.len(), |at| at + 1))
         }
-        '/' if rest.starts_with('*') => {
+        [b'/', b'*', ..] => {
             let end = text.get(2..).and_then(|inner| inner.find("*/"));
             (Token::Blank { ended: end.is_some() }, end.map_or(text.len(), |at| at + 4))
         }
         // A doubled quote counts as two adjacent strings. The result is the same.
-        '\'' | '"' | '`' | '[' => {
-            let close = if first == '[' { ']' } else { first };
-            let end = rest.find(close);
+        [first @ (b'\'' | b'"' | b'`' | b'['), ..] => {
+            let close = if *first == b'[' { ']' } else { char::from(*first) };
+            let end = text.get(1..).and_then(|inner| inner.find(close));
             (Token::Quoted { ended: end.is_some() }, end.map_or(text.len(), |at| at + 2))
         }
-        c if is_word(c) => {
-            let len = text.find(|c| !is_word(c)).unwrap_or(text.len());
+        [first, ..] if is_word(*first) => {
+            let len = text.bytes().position(|byte| !is_word(byte)).unwrap_or(text.len());
             (Token::Word(text.get(..len).unwrap_or_default()), len)
         }
-        c => (Token::Other, c.len_utf8()),
+        _ => (Token::Other, 1),
     })
 }
 
-fn is_word(c: char) -> bool {
-    c.is_ascii_alphanumeric() || c == '_' || c == '$' || !c.is_ascii()
+fn is_word(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'$' || !byte.is_ascii()
 }
 
 /// Position of the reader within a statement.
@@ -222,7 +222,7 @@ impl<'a> Iterator for Pieces<'a> {
             let Some((token, len)) = token(rest) else { break };
             let (at, line) = (self.at, self.line);
             self.at += len;
-            self.line += rest.get(..len).map_or(0, |t| t.matches('\n').count());
+            self.line += rest.bytes().take(len).filter(|byte| *byte == b'\n').count();
             state = state.next(token);
             if !matches!(token, Token::Blank { .. } | Token::Semicolon) && begin.is_none() {
                 begin = Some((at, line));
@@ -377,20 +377,19 @@ pub fn operation(text: &str) -> &str {
 
 /// Hash that is equal for statements which differ only in literals, case and blanks.
 pub fn fingerprint(text: &str) -> u64 {
-    let (mut at, mut kept) = (0, String::with_capacity(text.len()));
+    let (mut at, mut kept) = (0, Vec::with_capacity(text.len() + 64));
     while let Some((found, len)) = token(text.get(at..).unwrap_or_default()) {
-        let piece = text.get(at..at + len).unwrap_or_default();
+        let piece = text.as_bytes().get(at..at + len).unwrap_or_default();
         at += len;
-        match found {
-            Token::Blank { .. } => continue,
-            Token::Word(word) if word.starts_with(|c: char| c.is_ascii_digit()) => kept.push('?'),
-            Token::Word(word) => kept.extend(word.chars().map(|c| c.to_ascii_lowercase())),
-            Token::Quoted { .. } if piece.starts_with('\'') => kept.push('?'),
-            _ => kept.push_str(piece),
+        match (found, piece) {
+            (Token::Blank { .. }, _) => continue,
+            (_, [b'0'..=b'9' | b'\'', ..]) => kept.push(b'?'),
+            (Token::Word(_), _) => kept.extend(piece.iter().map(u8::to_ascii_lowercase)),
+            _ => kept.extend_from_slice(piece),
         }
-        kept.push(' ');
+        kept.push(b' ');
     }
-    xxhash_rust::xxh3::xxh3_64(kept.as_bytes())
+    xxhash_rust::xxh3::xxh3_64(&kept)
 }
 
 #[cfg(test)]
