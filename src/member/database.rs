@@ -70,11 +70,11 @@ pub struct Database {
 
 #[derive(Default)]
 struct Pool {
-    idle: Mutex<Vec<(u64, Connection)>>,
+    idle: Mutex<Vec<(u64, Box<Connection>)>>,
 }
 
 impl Pool {
-    fn take(&self, epoch: u64) -> Option<Connection> {
+    fn take(&self, epoch: u64) -> Option<Box<Connection>> {
         let mut idle = self.idle.lock();
         while let Some((of, connection)) = idle.pop() {
             if of == epoch {
@@ -84,7 +84,7 @@ impl Pool {
         None
     }
 
-    fn put(&self, epoch: u64, connection: Connection) {
+    fn put(&self, epoch: u64, connection: Box<Connection>) {
         let mut idle = self.idle.lock();
         if idle.len() < limits::IDLE_CONNECTIONS_MAX {
             idle.push((epoch, connection));
@@ -93,7 +93,8 @@ impl Pool {
 }
 
 pub struct Borrowed {
-    pub connection: Connection,
+    /// In a box, because the futures of a request move it many times.
+    pub connection: Box<Connection>,
     /// Epoch in which the connection was opened. It is not used in a later one.
     pub epoch: u64,
 }
@@ -121,7 +122,7 @@ impl Database {
         };
         let (of, writer, pays) = (store.clone(), base.clone(), idle.clone());
         let connect = Box::new(move || match Connection::open(of.clone(), &writer) {
-            Ok(connection) => Some(connection.shared_by(&pays)),
+            Ok(connection) => Some(Box::new(connection.shared_by(&pays))),
             Err(error) => {
                 tracing::error!(database = %of.name(), %error, "cannot open a connection");
                 None
@@ -204,7 +205,7 @@ impl Database {
     ) -> Result<Borrowed, SqlError> {
         let connection = match pool.take(epoch) {
             Some(connection) => connection,
-            None => Connection::open(self.store.clone(), options)?.shared_by(&self.idle),
+            None => Connection::open(self.store.clone(), options)?.shared_by(&self.idle).into(),
         };
         connection.lend(account);
         Ok(Borrowed { connection, epoch })

@@ -15,7 +15,8 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 use super::membership::Description;
-use super::roles::{Known, Next, Targets, next_change, successor_of};
+use super::options::RoleOptions;
+use super::roles::{Known, Next, next_change, successor_of};
 use super::{Member, membership};
 use crate::raft::messages::Question;
 use crate::raft::{ChangeFailure, Turn};
@@ -41,15 +42,6 @@ const AWAY_AFTER: Duration = Duration::from_secs(5);
 
 /// Pause before a member that did not catch up is considered again.
 const STALLED_FOR: Duration = Duration::from_secs(60);
-
-#[derive(Clone, Debug)]
-pub struct RoleOptions {
-    /// True if the keeper changes roles.
-    pub automatic: bool,
-    pub targets: Targets,
-    /// Silence after which a member counts as offline.
-    pub offline_after: Duration,
-}
 
 #[derive(Default)]
 pub struct Keeper {

@@ -12,6 +12,7 @@
 //! | [`roles`], `keeper` | choice of the next change of a role; the task that makes it |
 //! | [`repair`] | repair of a damaged copy from other members |
 //! | [`diagnosis`] | reasons why there is no leader |
+//! | `options`, `failure` | settings; reasons why a request fails |
 //! | `entry` | admission of clients |
 //! | [`database`] | slot and connections of one database |
 //! | [`session`] | statements, transactions and answers of one client |
@@ -22,9 +23,11 @@
 pub(crate) mod database;
 pub(crate) mod diagnosis;
 mod entry;
+mod failure;
 mod keeper;
 mod lead;
 pub(crate) mod membership;
+mod options;
 mod places;
 mod propose;
 mod read;
@@ -36,7 +39,6 @@ pub(crate) mod write;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -46,133 +48,18 @@ use tokio::task::JoinHandle;
 use crate::raft::lease::LeaseGuard;
 use crate::raft::network::Network;
 use crate::raft::{Command, Core, WriteFailure};
-use crate::sqlite::{RequestClock, SqlError, TempSpace};
+use crate::sqlite::{RequestClock, TempSpace};
 use quire_base::memory::Account;
-use quire_base::{DatabaseId, DatabaseName, Env, Fate, Memory, NodeId, Worker, limits};
+use quire_base::{DatabaseId, DatabaseName, Env, Memory, NodeId, Worker, limits};
 use quire_store::log::Log;
-use quire_store::pages::{Catalog, PagesError, Store};
+use quire_store::pages::{Catalog, Store};
 
 use database::Database;
-pub use keeper::RoleOptions;
+pub use failure::Failure;
 pub use lead::Leadership;
+pub use options::{MemberOptions, RoleOptions};
 use places::Places;
 pub use session::Session;
-
-#[derive(Clone, Debug)]
-pub struct MemberOptions {
-    /// Longest wait for the write slot.
-    pub busy_timeout: Duration,
-    /// Time that other writers wait for an idle transaction. Then the node rolls it back.
-    pub idle_writer_max: Duration,
-    /// Total time that other writers wait for any transaction before the node rolls it back.
-    pub transaction_max: Duration,
-    pub statement_max: Option<Duration>,
-    pub databases_max: usize,
-    /// Limit of the pending transactions of a database.
-    pub run_ahead_transactions_max: usize,
-    /// Limit of the bytes of a database's pending transactions.
-    pub run_ahead_bytes_max: usize,
-    pub transaction_bytes_max: u64,
-    /// Length of the leader's lease after a quorum's last answer, less the clock drift.
-    pub lease: Duration,
-    /// Time limit of a commit or a quorum round. After it the outcome is unknown.
-    pub commit_timeout: Duration,
-    pub roles: RoleOptions,
-    /// Number of the failure domain. Nodes with the same number can fail together.
-    pub failure_domain: u64,
-    /// Weight for the choice of voters. Lower weights are preferred.
-    pub weight: u64,
-}
-
-#[derive(Debug, thiserror::Error)]
-pub enum Failure {
-    #[error("{0}")]
-    Sql(SqlError),
-    /// This node does not lead. The request was not executed.
-    #[error("not leader")]
-    NotLeader,
-    /// This node lost leadership meanwhile. The request may have been executed.
-    #[error(
-        "leadership was lost while the request ran: it may have been executed or not; check that \
-         before you repeat it"
-    )]
-    LeadershipLost,
-    /// The node has ended the client's transaction. The text says why.
-    #[error("{0}")]
-    TransactionEnded(String),
-    /// The session waited longer than the busy timeout for the write slot or run-ahead window.
-    #[error("database is locked")]
-    Busy,
-    /// The cluster has this number of databases already, which is the limit.
-    #[error(
-        "there are {0} databases, as many as limits.databases allows: raise it on every node, or \
-         use a database that exists"
-    )]
-    TooManyDatabases(usize),
-    /// The request has more parameters than its statements take.
-    #[error("bind parameters")]
-    BindParameters,
-    #[error("rows yielded when none expected for EXEC request")]
-    RowsYielded,
-    #[error("nonempty statement tail")]
-    NonemptyTail,
-    #[error("empty statement")]
-    EmptyStatement,
-    /// The client or an operator cancelled the request.
-    #[error("interrupted")]
-    Interrupted,
-    /// The request id cannot be used here. The text says why.
-    #[error("{0}")]
-    Once(&'static str),
-    /// Answer to BEGIN: a transaction with this request id was committed before.
-    #[error("the transaction of this request id was executed before")]
-    AlreadyExecuted {
-        last_insert_rowid: i64,
-        changes: u64,
-        /// Bytes that the client stored for a repeat ([`Session::set_outcome`]).
-        outcome: Vec<u8>,
-    },
-    /// This member's copy of the database is damaged, so it answers nothing from that copy.
-    #[error("{0}; it is being repaired: retry later, or ask another member")]
-    Damaged(String),
-    /// The node is stopping or broken.
-    #[error("{0}")]
-    Stopped(String),
-}
-
-impl Failure {
-    pub fn fate(&self) -> Fate {
-        match self {
-            Failure::NotLeader => Fate::RetryElsewhere,
-            Failure::LeadershipLost => Fate::OutcomeUnknown,
-            Failure::Busy => Fate::RetryHere,
-            Failure::Damaged(_) | Failure::Stopped(_) => Fate::RetryElsewhere,
-            _ => Fate::Reject,
-        }
-    }
-}
-
-impl From<SqlError> for Failure {
-    fn from(error: SqlError) -> Failure {
-        match error.cause.as_deref() {
-            Some(PagesError::NotLeader | PagesError::Rewound) => Failure::NotLeader,
-            Some(damaged @ PagesError::Damaged { .. }) => Failure::Damaged(damaged.to_string()),
-            Some(PagesError::Ended) => Failure::LeadershipLost,
-            _ if error.is_interrupted() => Failure::Interrupted,
-            _ => Failure::Sql(error),
-        }
-    }
-}
-
-impl From<PagesError> for Failure {
-    fn from(error: PagesError) -> Failure {
-        match error {
-            PagesError::NotLeader | PagesError::Rewound => Failure::NotLeader,
-            PagesError::Damaged { .. } => Failure::Damaged(error.to_string()),
-            other => Failure::Stopped(other.to_string()),
-        }
-    }
-}
 
 /// Waits until everything appended so far is durable: an empty append completes last.
 fn wait_durable(log: &Log) -> std::io::Result<()> {

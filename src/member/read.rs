@@ -14,15 +14,32 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
+use super::database::Database;
 use super::{Failure, Member};
 use crate::raft::config::without_drift;
 use crate::raft::messages::Question;
 use quire_base::planted::{Bug, planted};
 use quire_base::wake_pipe::woken_by_pipe;
+use quire_base::{DatabaseName, Freshness, ReadLevel};
+
+/// Number of concurrent reads from which a round waits for more of them.
+const CROWD_MIN: usize = 12;
+
+/// Longest wait of a round for more reads.
+const GATHER_MAX: Duration = Duration::from_millis(1);
+
+type Reader = oneshot::Sender<Result<u64, Failure>>;
+
+#[derive(Default)]
+struct Waiting {
+    readers: Vec<Reader>,
+    /// Number of readers at which the task of the rounds is woken.
+    wanted: usize,
+}
 
 #[derive(Default)]
 pub struct Rounds {
-    waiting: Mutex<Vec<oneshot::Sender<Result<u64, Failure>>>>,
+    waiting: Mutex<Waiting>,
     wake: Notify,
     /// True once everything applied before the last stop is applied again.
     recovered: watch::Sender<bool>,
@@ -53,16 +70,45 @@ impl Awake {
     }
 }
 
+impl Rounds {
+    fn join(&self, reader: Reader) {
+        let mut waiting = self.waiting.lock();
+        waiting.readers.push(reader);
+        if waiting.readers.len() == waiting.wanted {
+            drop(waiting);
+            self.wake.notify_one();
+        }
+    }
+
+    async fn until_waiting(&self, count: usize) {
+        self.waiting.lock().wanted = count;
+        while self.waiting.lock().readers.len() < count {
+            self.wake.notified().await;
+        }
+        self.waiting.lock().wanted = 0;
+    }
+
+    /// Takes the readers of the next round. `last` is the size of the round that has just ended. A
+    /// round costs as much processor time as several reads. So if many clients read, it waits a
+    /// moment for most of them.
+    async fn gather(&self, last: usize) -> Vec<Reader> {
+        let crowd = last + self.waiting.lock().readers.len();
+        if crowd >= CROWD_MIN {
+            // After the timeout, the round begins with fewer readers.
+            let _ = tokio::time::timeout(GATHER_MAX, self.until_waiting(crowd * 7 / 8)).await;
+        }
+        self.until_waiting(1).await;
+        std::mem::take(&mut self.waiting.lock().readers)
+    }
+}
+
 pub fn spawn_rounds(member: &Arc<Member>) -> JoinHandle<()> {
     let member = member.clone();
     tokio::spawn(async move {
+        let mut last = 0;
         loop {
-            member.reads.wake.notified().await;
-            let waiting = std::mem::take(&mut *member.reads.waiting.lock());
-            if waiting.is_empty() {
-                // The last round took the reads that caused this wake-up.
-                continue;
-            }
+            let waiting = member.reads.gather(last).await;
+            last = waiting.len();
             let limit = member.options.commit_timeout;
             let round = tokio::time::timeout(limit, member.core.read_index());
             let index = match round.await {
@@ -100,8 +146,7 @@ impl Member {
             return Ok(self.core.applied_index().unwrap_or(0));
         }
         let (sender, receiver) = oneshot::channel();
-        self.reads.waiting.lock().push(sender);
-        self.reads.wake.notify_one();
+        self.reads.join(sender);
         woken_by_pipe(receiver).await.unwrap_or(Err(Failure::NotLeader))
     }
 
@@ -124,6 +169,37 @@ impl Member {
         }
     }
 
+    /// Finds a database for reads at `level`. "No such database" is the result of a read, too: the
+    /// entry that creates it may be acknowledged and not yet applied here.
+    pub async fn find_on_follower(
+        &self,
+        name: &DatabaseName,
+        level: Freshness,
+    ) -> Result<Option<Arc<Database>>, Failure> {
+        if self.catalog.by_name(name).is_none() {
+            self.check_level(level).await?;
+        }
+        Ok(self.find_database(name))
+    }
+
+    /// Checks what the read level requires of this node now.
+    pub async fn check_level(&self, level: Freshness) -> Result<(), Failure> {
+        match level.level {
+            ReadLevel::Local => self.confirm_local(level.staleness_max).await,
+            ReadLevel::Lease if self.lease_holds() => Ok(()),
+            ReadLevel::Lease | ReadLevel::Linearizable => self.confirm().await,
+        }
+    }
+
+    async fn confirm(&self) -> Result<(), Failure> {
+        if self.leading_term().is_ok() {
+            self.confirm_by_quorum().await.map(drop)
+        } else {
+            // Without the box, the future of every read on the leader would be larger.
+            Box::pin(self.confirm_by_leader()).await
+        }
+    }
+
     /// Waits until everything applied before the last stop is applied again. With `staleness_max`,
     /// also confirms that this node's data is at most that old.
     pub async fn confirm_local(&self, staleness_max: Option<Duration>) -> Result<(), Failure> {
@@ -140,11 +216,7 @@ impl Member {
         if self.reads.fresh_at.lock().is_some_and(|at| now.saturating_sub(at) < max) {
             return Ok(());
         }
-        if self.leading_term().is_ok() {
-            self.confirm_by_quorum().await?;
-        } else {
-            self.confirm_by_leader().await?;
-        }
+        self.confirm().await?;
         *self.reads.fresh_at.lock() = Some(now);
         Ok(())
     }
@@ -167,6 +239,17 @@ impl Member {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_round_waits_only_for_a_crowd_and_only_for_a_moment() {
+        for (last, readers, waits) in [(1, 1, false), (8, 1, false), (60, 1, true), (4, 40, false)]
+        {
+            let (rounds, began) = (Rounds::default(), tokio::time::Instant::now());
+            (0..readers).for_each(|_| rounds.join(oneshot::channel().0));
+            assert_eq!(rounds.gather(last).await.len(), readers);
+            assert_eq!(began.elapsed(), GATHER_MAX * u32::from(waits));
+        }
+    }
 
     /// Past bug: a leader's machine was suspended for a minute, and its clock stopped. Afterwards
     /// the node still trusted its lease, though another node had led for most of that minute.

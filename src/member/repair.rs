@@ -278,7 +278,7 @@ impl Watch {
         }
         self.campaign_without_a_leader(member);
         let now = member.env.clock.monotonic();
-        if !member.core.view().leads || now < self.handover_after {
+        if member.core.leads_in().is_none() || now < self.handover_after {
             return;
         }
         let to = match member.find_successor(&member.core.successors(), Duration::ZERO).await {
@@ -337,7 +337,7 @@ impl Member {
             self.core.wait_level(to).await;
             self.core.transfer(to).await;
             let mut core = self.core.clone();
-            while core.view().leads && core.changed().await {}
+            while core.leads_in().is_some() && core.changed().await {}
         };
         tokio::time::timeout(limit, handed).await.is_ok()
     }

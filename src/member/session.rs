@@ -17,6 +17,7 @@
 mod batch;
 mod believed;
 mod debts;
+mod describe;
 mod once;
 mod route;
 mod work;
@@ -26,7 +27,7 @@ use std::time::Duration;
 
 use rusqlite::ffi;
 
-use crate::sqlite::connection::{Counters, Described};
+use crate::sqlite::connection::Counters;
 use crate::sqlite::{
     Cancel, Columns, Ran, Request, RowSink, SqlError, Surplus, Value, ValueRef, pragma,
 };
@@ -100,7 +101,7 @@ struct Own {
 
 /// Connection of a query that has more rows.
 enum Reading {
-    Pooled(Box<Borrowed>),
+    Pooled(Borrowed),
     Own,
 }
 
@@ -328,7 +329,7 @@ impl Session {
         sink: S,
     ) -> Result<Answer<S>, Failure> {
         let result = match self.reading.take() {
-            Some(Reading::Pooled(reader)) => self.read_on(*reader, None, cancel, sink).await,
+            Some(Reading::Pooled(reader)) => self.read_on(reader, None, cancel, sink).await,
             Some(Reading::Own) => match self.own.take() {
                 Some(own) => self.read_own(own, None, cancel, sink).await,
                 None => Err(Failure::NotLeader),
@@ -343,7 +344,7 @@ impl Session {
         match self.reading.take() {
             Some(Reading::Pooled(reader)) => {
                 reader.connection.close_query();
-                self.database.return_reader(*reader);
+                self.database.return_reader(reader);
             }
             Some(Reading::Own) => {
                 if let Some(own) = &self.own {
@@ -402,59 +403,6 @@ impl Session {
         Ok(statement)
     }
 
-    /// Prepares the first statement of `sql`. Returns its description and its length in bytes.
-    pub async fn describe(&mut self, sql: &str) -> Result<(Described, usize), Failure> {
-        let first = sql::pieces(sql).next().ok_or(Failure::EmptyStatement)?;
-        let (statement, bytes) = (first.text, first.start + first.text.len());
-        self.leave_old_epoch()?;
-        if self.own.is_none() {
-            let described = match self.describe_on_reader(statement) {
-                // This node may have an old schema, because it lost leadership without knowing it.
-                Err(_) => {
-                    debts::check_level(&self.member, self.level).await?;
-                    self.describe_on_reader(statement)?
-                }
-                Ok(described) => described,
-            };
-            if !described.needs_own_connection {
-                return Ok((described, bytes));
-            }
-        }
-        if let Some(described) = self.describe_before_snapshot(statement) {
-            return Ok((described, bytes));
-        }
-        self.pin()?;
-        let Some(Own { borrowed, .. }) = &self.own else { return Err(Failure::NotLeader) };
-        let described = borrowed.connection.describe(statement);
-        self.keeps |= borrowed.connection.notes().keeps_connection;
-        let mut debts = Debts::of_description(&borrowed.connection);
-        let settled = debts.settle(&self.member, self.database.store(), self.level).await;
-        self.abandon_unsettled(&settled);
-        self.follow_transaction(settled.is_err() || described.is_err());
-        settled?;
-        Ok((described?, bytes))
-    }
-
-    fn describe_on_reader(&self, statement: &str) -> Result<Described, Failure> {
-        let reader = self.database.reader(&self.account)?;
-        let described = reader.connection.describe(statement);
-        self.database.return_reader(reader);
-        Ok(described?)
-    }
-
-    /// Describes a statement on a pooled reader while the open transaction has no snapshot yet.
-    /// Preparing the statement on the transaction's connection would take the snapshot. But a
-    /// transaction that writes must take the write slot first. Returns `None` if only the
-    /// transaction's connection can describe the statement, or if the snapshot is taken.
-    fn describe_before_snapshot(&self, statement: &str) -> Option<Described> {
-        let own = self.own.as_ref()?;
-        if !self.in_transaction() || own.borrowed.connection.link().holds_version() {
-            return None;
-        }
-        let described = self.describe_on_reader(statement).ok();
-        described.filter(|described| !described.needs_own_connection)
-    }
-
     /// Changes to the new store after a snapshot or a repair has replaced the old one.
     fn follow_replacement(&mut self) {
         if !self.database.store().is_retired() {
@@ -507,9 +455,9 @@ impl Session {
     ) -> Result<Next<S>, Failure> {
         // The statement must see what earlier statements of the same request changed.
         debts.settle(&self.member, self.database.store(), self.level).await?;
-        debts::check_level(&self.member, self.level).await?;
-        let reader = self.database.reader(&self.account)?;
-        let belongs = match reader.connection.describe(&work.sql) {
+        self.member.check_level(self.level).await?;
+        let (described, reader) = self.reader_for(&work.sql).await?;
+        let belongs = match described {
             Ok(described) if described.needs_own_connection => Some(Where::Own),
             Ok(described) if !described.readonly => Some(Where::Slot),
             Ok(_) => None,
@@ -535,7 +483,9 @@ impl Session {
         };
         let Some(ran) = quick else {
             let (query, cancel, sink) = work.into_query();
-            return self.read_on(reader, Some(query), &cancel, sink).await.map(Next::Answer);
+            return Box::pin(self.read_on(reader, Some(query), &cancel, sink))
+                .await
+                .map(Next::Answer);
         };
         let notes = reader.connection.notes();
         self.busy_timeout = notes.busy_timeout.unwrap_or(self.busy_timeout);
@@ -569,7 +519,7 @@ impl Session {
         self.busy_timeout = reader.connection.notes().busy_timeout.unwrap_or(self.busy_timeout);
         match read {
             Ok(None) => {
-                self.reading = Some(Reading::Pooled(Box::new(reader)));
+                self.reading = Some(Reading::Pooled(reader));
                 Ok(Answer::More(sink))
             }
             Ok(Some(ran)) => {
@@ -650,7 +600,7 @@ impl Session {
             };
             let Some(ran) = quick else {
                 let (query, cancel, sink) = work.into_query();
-                return self.read_own(own, Some(query), &cancel, sink).await;
+                return Box::pin(self.read_own(own, Some(query), &cancel, sink)).await;
             };
             self.own = Some(own);
             self.after_own(&work.sql, None, ran.as_ref().err(), debts);
@@ -734,6 +684,10 @@ impl Session {
         self.begins_with_slot |= overtaken;
         self.believed.follow(sql, self.in_transaction(), error);
         if !self.in_transaction() {
+            if error.is_none() && Verb::of(sql) == Verb::Commit {
+                // The next writer can use the connection while this answer waits for the quorum.
+                self.give_back();
+            }
             self.give_back_slot();
             // The next BEGIN of the same script begins another transaction.
             (self.once, self.is_long, self.is_exempt) = (None, false, false);
@@ -746,49 +700,49 @@ impl Session {
     /// Gives the session its own connection. If the statement will write, also waits for room and
     /// the write slot. Returns true if the statement will write.
     async fn prepare_own<S>(&mut self, work: &Work<S>, debts: &mut Debts) -> Result<bool, Failure> {
+        if self.own.is_none() && work.verb == Verb::Begin && begins_writing(&work.sql) {
+            self.begins_with_slot = false;
+            return self.take_slot(work.verb, &work.cancel, debts).await.map(|()| true);
+        }
         self.pin()?;
+        let writes = self.will_write(work).await?;
         let Some(own) = &self.own else { return Err(Failure::NotLeader) };
-        let connection = &own.borrowed.connection;
-        let writes = begins_writing(&work.sql)
-            || match work.kind {
-                Kind::Write => true,
-                Kind::Own | Kind::Rollback => false,
-                // A statement that does not prepare fails when it runs. One with a request id may
-                // be a repeat, so it counts as a write.
-                Kind::ProbablyRead => {
-                    let before = (!sql::is_read_only(&work.sql))
-                        .then(|| self.describe_before_snapshot(&work.sql));
-                    let described =
-                        before.flatten().map_or_else(|| connection.describe(&work.sql), Ok);
-                    described.map_or(work.request.is_some(), |described| {
-                        !described.readonly && !described.explain
-                    })
-                }
-            };
         let after_refusal = work.verb == Verb::Begin && std::mem::take(&mut self.begins_with_slot);
         // A transaction that may only read can begin even if the disks are full.
         let takes_slot = writes || after_refusal && self.member.check_room().is_ok();
         // SQLite refuses writes on an older version, so waiting for the slot would be useless.
-        if takes_slot && own.slot.is_none() && !connection.link().is_overtaken() {
-            self.room(&work.cancel).await?;
-            let slot = self.database.slot().take(self.number, self.busy_timeout, &work.cancel);
-            // The quorum round runs during the wait for the slot, so it delays no other session.
-            let checked = async {
-                if work.verb == Verb::Begin {
-                    debts.check_level(&self.member, self.level).await
-                } else {
-                    Ok(())
-                }
-            };
-            let (slot, checked) = tokio::join!(slot, checked);
-            let slot = slot?;
-            checked?;
-            if let Some(own) = &mut self.own {
-                own.borrowed.connection.link().allow_write(true);
-                own.slot = Some(slot);
-            }
+        if takes_slot && own.slot.is_none() && !own.borrowed.connection.link().is_overtaken() {
+            self.take_slot(work.verb, &work.cancel, debts).await?;
         }
         Ok(writes)
+    }
+
+    /// Waits for room and the write slot. A session without a connection takes one only afterwards.
+    /// So it gets the connection of the last writer, with a cache that is up to date.
+    async fn take_slot(
+        &mut self,
+        verb: Verb,
+        cancel: &Cancel,
+        debts: &mut Debts,
+    ) -> Result<(), Failure> {
+        self.room(cancel).await?;
+        let slot = self.database.slot().take(self.number, self.busy_timeout, cancel);
+        // The quorum round runs during the wait for the slot, so it delays no other session.
+        let checked = async {
+            match verb {
+                Verb::Begin => debts.check_level(&self.member, self.level).await,
+                _ => Ok(()),
+            }
+        };
+        let (slot, checked) = tokio::join!(slot, checked);
+        let slot = slot?;
+        checked?;
+        self.pin()?;
+        if let Some(own) = &mut self.own {
+            own.borrowed.connection.link().allow_write(true);
+            own.slot = Some(slot);
+        }
+        Ok(())
     }
 
     fn pin(&mut self) -> Result<(), Failure> {
@@ -796,7 +750,6 @@ impl Session {
             return Ok(());
         }
         self.member.leading_term()?;
-        self.follow_replacement();
         let borrowed = self.database.own(&self.account)?;
         borrowed.connection.seed(&self.counters);
         borrowed.connection.set_busy_timeout(self.busy_timeout)?;
@@ -811,12 +764,14 @@ impl Session {
         }
     }
 
+    /// Returns the connection, unless it has state of the client, and then the slot.
     fn give_back(&mut self) {
-        self.give_back_slot();
-        if !self.keeps
-            && let Some(own) = self.own.take()
-        {
-            self.database.return_own(own.borrowed);
+        match self.own.take_if(|_| !self.keeps) {
+            Some(Own { borrowed, slot }) => {
+                self.database.return_own(borrowed);
+                drop(slot);
+            }
+            None => self.give_back_slot(),
         }
     }
 
@@ -877,7 +832,8 @@ impl Session {
         &mut self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Failure> {
-        let done = self.member.env().executor.blocking(work).await;
+        // Without the box, the future of every short statement would be larger.
+        let done = Box::pin(self.member.env().executor.blocking(work)).await;
         // The node is stopping, or the statement panicked.
         done.ok_or(Failure::LeadershipLost)
     }

@@ -26,7 +26,7 @@ use quire_store::pages::Store;
 use super::Failure;
 
 /// Opens the connection for autocommit statements. Each epoch needs a new one.
-pub type Connect = Box<dyn Fn() -> Option<Connection> + Send + Sync>;
+pub type Connect = Box<dyn Fn() -> Option<Box<Connection>> + Send + Sync>;
 
 /// Session that holds the slot or waits for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ struct Line {
     waiting: VecDeque<Ticket>,
     tickets: u64,
     /// Unused connection for autocommit statements, with its epoch.
-    warm: Option<(u64, Connection)>,
+    warm: Option<(u64, Box<Connection>)>,
     /// Time that other sessions waited for this holder before `since`.
     waited: Duration,
     /// Time since which the queue has not been empty.
@@ -134,7 +134,7 @@ impl Shared {
 impl SlotGuard {
     /// Takes the connection for autocommit statements, or `None` if none can be opened.
     /// [`SlotGuard::keep_warm`] puts the connection back. `account` pays for its memory until then.
-    pub fn connection(&self, account: &Arc<Account>) -> Option<(u64, Connection)> {
+    pub fn connection(&self, account: &Arc<Account>) -> Option<(u64, Box<Connection>)> {
         let epoch = self.shared.store.epoch();
         let warm = self.shared.line.lock().warm.take();
         // A connection of an earlier epoch may have seen versions that were dropped.
@@ -148,7 +148,7 @@ impl SlotGuard {
         Some((of, connection))
     }
 
-    pub fn keep_warm(&self, epoch: u64, connection: Connection) {
+    pub fn keep_warm(&self, epoch: u64, connection: Box<Connection>) {
         connection.roll_back();
         connection.link().allow_write(false);
         connection.put_aside();

@@ -14,6 +14,7 @@ mod calls;
 mod checkpoints;
 pub mod config;
 mod ended;
+mod error;
 mod founding;
 mod gate;
 mod identity;
@@ -57,9 +58,10 @@ use quire_client::{Client, Dial, Options};
 use quire_disk::{Disk, RealDisk};
 use quire_schema::Gate;
 use quire_store::log::{Log, LogId};
-use quire_store::pages::{Catalog, PagesError};
+use quire_store::pages::Catalog;
 
 use calls::Hooks;
+use error::{REJOIN_ADVICE, cannot_open, failed};
 use founding::Founding;
 use gate::{NodeGate, Parts, Program};
 use identity::StoredIdentity;
@@ -67,6 +69,7 @@ use in_process::InProcess;
 use registration::Belonging;
 
 pub use config::{Config, ConfigError};
+pub use error::NodeError;
 pub use founding::on_this_machine;
 pub use gate::{EXTENSIONS, MODULE, read_extensions};
 
@@ -75,40 +78,6 @@ const LEAVE_MAX: Duration = Duration::from_secs(3);
 
 /// Interval at which a start checks that another node of this process has ended.
 const RELEASE_LOOK: Duration = Duration::from_millis(5);
-
-#[derive(Debug, thiserror::Error)]
-pub enum NodeError {
-    /// The operator has to fix the configuration, the environment or the data directory.
-    #[error("{0}")]
-    Configuration(String),
-    #[error("{0}")]
-    Failed(String),
-}
-
-impl NodeError {
-    /// True when the operator has to fix the configuration.
-    pub fn is_configuration(&self) -> bool {
-        matches!(self, NodeError::Configuration(_))
-    }
-}
-
-/// Advice for a data directory that cannot be repaired.
-const REJOIN_ADVICE: &str = "remove this member from the cluster, empty its data directory, and \
-                             join the cluster again with another id";
-
-/// Explains why the databases of a data directory cannot be opened, and what to do.
-fn cannot_open(error: PagesError) -> NodeError {
-    match error {
-        PagesError::Damaged { .. } | PagesError::Directory(_) => {
-            NodeError::Configuration(format!("{error}: {REJOIN_ADVICE}"))
-        }
-        error => NodeError::Failed(error.to_string()),
-    }
-}
-
-fn failed(what: &str) -> impl Fn(std::io::Error) -> NodeError {
-    move |error| NodeError::Failed(format!("{what}: {error}"))
-}
 
 /// Parts of the machine that a node uses. Tests and applications may pass their own.
 pub struct Surroundings {

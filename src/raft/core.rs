@@ -227,6 +227,12 @@ impl Core {
         self.server.changed().await.is_ok()
     }
 
+    /// Term in which this node leads, if it does.
+    pub fn leads_in(&self) -> Option<u64> {
+        let server = self.server.borrow_watched();
+        leads(&server).then_some(server.vote.leader_id.term)
+    }
+
     pub fn view(&self) -> CoreView {
         let (applied, fatal) = {
             let metrics = self.metrics.borrow_watched();

@@ -341,8 +341,10 @@ async fn answer_requests(
             if socket.ended {
                 return Ok(Ended::ByClient);
             }
-            if client.holds_write_slot() {
-                polling.poll(socket.stream.stream());
+            if client.holds_write_slot()
+                && polling.poll(socket.stream.stream(), &mut socket.decoder)
+            {
+                continue;
             }
             tokio::select! {
                 biased;

@@ -491,7 +491,7 @@ impl Client {
                 Err(Failure::NotLeader | Failure::LeadershipLost) => return self.open_elsewhere(),
                 Err(failure) => return Err(failure.into()),
             },
-            None => self.member.find_database(&name).ok_or_else(|| {
+            None => self.member.find_on_follower(&name, self.level).await?.ok_or_else(|| {
                 Refusal::new(code::CANTOPEN, &format!("no database {name} on this member"))
             })?,
         };

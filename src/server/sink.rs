@@ -19,6 +19,9 @@ const HELD_BYTES_MAX: usize = 64 << 20;
 /// Step in which memory for rows is charged to the client's account.
 const STEP_BYTES: usize = 64 << 10;
 
+/// First size of the buffer, enough for a usual row.
+const FIRST_BYTES: usize = 256;
+
 pub struct RowsSink {
     /// Memory of the messages in `out`.
     held: Held,
@@ -41,7 +44,7 @@ impl RowsSink {
             held: account.hold_nothing(),
             encoder: RowsEncoder::new([]),
             declared: Vec::new(),
-            out: BytesMut::new(),
+            out: BytesMut::with_capacity(FIRST_BYTES),
             begun: false,
             full: false,
             delivery: Delivery::Hold,

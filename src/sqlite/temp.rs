@@ -122,6 +122,10 @@ impl TempFile {
         }
         self.move_to_disk_if_large()?;
         match &mut self.content {
+            Content::Heap(bytes) if offset == bytes.len() as u64 => {
+                bytes.extend_from_slice(data);
+                Ok(())
+            }
             Content::Heap(bytes) => {
                 // The sizes are small: a larger file would be on disk.
                 let (start, end) = (offset as usize, end as usize);

@@ -613,3 +613,18 @@ async fn a_copy_with_another_history_is_found_and_repaired() {
     assert!(store.damage().unwrap().contains("it differs from the leader's copy"));
     trio.stop_all().await;
 }
+
+/// Past bug: a client created a database and read it on a follower at once. The follower had not
+/// applied the entry yet, and answered the linearizable read with "no database".
+#[tokio::test(start_paused = true)]
+async fn a_follower_knows_a_database_that_was_just_created() {
+    let trio = Trio::start().await;
+    let client = trio.client();
+    for (id, node) in &trio.nodes {
+        let name = format!("new{id}");
+        client.database(&name).execute("CREATE TABLE t(x)", ()).await.unwrap();
+        let there = client.at(node.address()).unwrap().database(&name);
+        there.query("SELECT * FROM t", ()).await.unwrap();
+    }
+    trio.stop_all().await;
+}

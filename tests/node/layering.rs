@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use regex::{Captures, Regex};
+
 /// The node's modules. Each uses only modules before it.
 const ORDER: [&str; 6] = ["sqlite", "raft", "member", "server", "node", "cli"];
 
@@ -136,39 +138,75 @@ fn module_of(path: &str) -> &str {
     path.trim_end_matches(".rs").trim_end_matches("/mod").trim_end_matches("/lib")
 }
 
-/// Returns the modules that a file names by `super::` or `crate::`. The modules around the file do
-/// not count: the file is a part of them.
-fn imports<'a>(source: &Source, modules: &BTreeSet<&'a str>) -> BTreeSet<&'a str> {
-    let own = module_of(&source.path);
-    let code = source.text.split("#[cfg(test)]\nmod tests {").next().unwrap();
-    let code: String = code.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
-    let (parent, root) =
-        (own.rsplit_once('/').unwrap_or_default().0, &own[..own.find("src").unwrap() + 3]);
-    let mut found = BTreeSet::new();
-    for (keyword, from) in [("super::", parent), ("crate::", root)] {
-        for rest in code.split(keyword).skip(1) {
-            let list = rest.strip_prefix('{').map(|list| list.split('}').next().unwrap());
-            for path in list.map_or(vec![rest], |list| list.split(',').collect()) {
-                let path = path.trim().split(|c: char| !c.is_alphanumeric() && !"_:".contains(c));
-                let path = format!("{from}/{}", { path }.next().unwrap().replace("::", "/"));
-                found.extend(
-                    Path::new(&path)
-                        .ancestors()
-                        .find_map(|path| modules.get(path.to_str()?.trim_end_matches('/'))),
-                );
-            }
-        }
+/// Expands the braces of a `use`: `a::{b, c}` gives `a::b` and `a::c`.
+fn expand(tree: &str) -> Vec<String> {
+    let innermost = Regex::new(r"([\w:]*)\{([^{}]*)\}").unwrap();
+    let mut tree = tree.to_owned();
+    while innermost.is_match(&tree) {
+        let spread = |found: &Captures<'_>| {
+            let names = found[2].split(',').map(str::trim).filter(|name| !name.is_empty());
+            names.map(|name| format!("{}{name}", &found[1])).collect::<Vec<_>>().join(",")
+        };
+        tree = innermost.replace_all(&tree, spread).into_owned();
     }
-    found.retain(|module: &&str| !Path::new(own).starts_with(module));
-    found
+    tree.split(',').filter_map(|path| path.split_whitespace().next()).map(str::to_owned).collect()
+}
+
+/// Code of each module without tests and comments, and the paths that it imports.
+struct Modules<'a>(BTreeMap<&'a str, (String, Vec<String>)>);
+
+impl<'a> Modules<'a> {
+    fn of(sources: &'a [Source]) -> Modules<'a> {
+        let skipped = Regex::new(r"//.*|(?s)#\[cfg\(test\)\]\nmod \w+ \{.*").unwrap();
+        let imports = Regex::new(r"\buse ([\w:{},*\s]+);|\b((?:super|crate)(?:::\w+)+)").unwrap();
+        let module = |source: &'a Source| {
+            let code = skipped.replace_all(&source.text, "").into_owned();
+            let trees = imports.captures_iter(&code).map(|found| found.extract::<1>().1[0]);
+            let paths = expand(&trees.collect::<Vec<_>>().join(","));
+            (module_of(&source.path), (code, paths))
+        };
+        Modules(sources.iter().filter(|file| !file.path.contains("/tests")).map(module).collect())
+    }
+
+    /// Returns the module that defines `path`, as written in `from`. `None` for another crate.
+    fn resolve(&self, from: &'a str, path: &str) -> Option<&'a str> {
+        let mut at = from;
+        for name in path.split("::") {
+            at = match (name, self.0.get_key_value(&*format!("{at}/{name}"))) {
+                ("crate", _) => &from[..from.find("src")? + 3],
+                ("super", _) => at.rsplit_once('/')?.0,
+                (_, Some((child, _))) => child,
+                _ if at == from => return None,
+                ("self", _) => at,
+                _ => match self.0[at].1.iter().find(|path| path.ends_with(&format!("::{name}"))) {
+                    Some(imported) => return self.resolve(at, imported),
+                    None => break,
+                },
+            };
+        }
+        Some(at)
+    }
+
+    /// Returns the modules that `module` uses. A name that it only exports again does not count.
+    fn used_by(&self, module: &'a str) -> BTreeSet<&'a str> {
+        let (code, paths) = &self.0[module];
+        let is_used = |path: &&String| {
+            let words = code.split(|c: char| !c.is_alphanumeric() && c != '_');
+            let count = words.filter(|word| Some(*word) == path.rsplit("::").next()).count();
+            count > 1 || path.starts_with("super") || path.starts_with("crate")
+        };
+        paths.iter().filter(is_used).filter_map(|path| self.resolve(module, path)).collect()
+    }
 }
 
 #[test]
 fn no_circle_of_imports_has_more_than_four_files() {
     let sources = sources();
-    let modules: BTreeSet<&str> = sources.iter().map(|source| module_of(&source.path)).collect();
+    let all = Modules::of(&sources);
+    let modules: BTreeSet<&str> = all.0.keys().copied().collect();
     let mut reaches: BTreeMap<&str, BTreeSet<&str>> =
-        sources.iter().map(|source| (module_of(&source.path), imports(source, &modules))).collect();
+        modules.iter().map(|module| (*module, all.used_by(module))).collect();
+    assert!(reaches["src/member/lead"].contains("src/member"));
     assert!(reaches["src/server/gateway"].contains("src/server/request"));
     for via in &modules {
         let further = reaches[via].clone();

@@ -67,6 +67,10 @@ async fn spread_reads_see_what_was_acknowledged() -> Result<()> {
         Ok((client.metrics().refreshes > 0).then_some(()))
     })
     .await?;
+    // A local read may be older than the table. After this, every member has the table.
+    for address in cluster.addresses() {
+        client.at(&address)?.database("spread").query("SELECT v FROM r", ()).await?;
+    }
     let anywhere = db.clone().read_from(ReadFrom::Any).timeout(PATIENCE);
     let local = anywhere.clone().read_level(ReadLevel::Local);
     let leader = cluster.wait_for_leader().await?;

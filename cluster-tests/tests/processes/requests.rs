@@ -526,3 +526,28 @@ async fn a_transaction_that_is_sent_ahead_is_kept_whole_or_not_at_all() -> Resul
     }
     Ok(())
 }
+
+/// Past bug: statements were prepared on the threads that serve sockets, without a limit. A few
+/// clients of a view that takes long to compile stopped all other clients.
+#[tokio::test]
+async fn a_view_that_takes_long_to_compile_stops_no_other_client() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let joins: String = (1..60).map(|n| format!(" JOIN t t{n} ON t{n}.a = t{}.b", n - 1)).collect();
+    let view = vec![format!("SELECT 1 FROM t t0{joins}"); 400].join(" UNION ALL ");
+    let create = format!("CREATE TABLE t(a PRIMARY KEY, b); CREATE VIEW v AS {view}");
+    cluster.raw("views").await?.run(&create).await?;
+    let (mut other, mut slow) = (cluster.raw("other").await?, tokio::task::JoinSet::new());
+    let mut clients = Vec::new();
+    for _ in 0..std::thread::available_parallelism()?.get().min(4) + 2 {
+        clients.push(cluster.raw("views").await?);
+    }
+    for mut raw in clients {
+        raw.send(&[prepare("SELECT * FROM v", false)]).await?;
+        slow.spawn(async move { raw.answer().await });
+    }
+    for _ in 0..20 {
+        other.integer("SELECT 1").await?;
+    }
+    ensure!(slow.try_join_next().is_none(), "the other client waited for a compilation");
+    Ok(())
+}

@@ -11,19 +11,27 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
-use super::Inner;
 use super::attempt::{AttemptError, Effect, Fault, classify_failure, classify_fault, unexpected};
 use super::background::callers_runtime;
 use super::connection::Connection;
 use super::error::{DriverError, Outcome};
 use super::leader::{Backoff, Leaders};
+use super::metrics::Counters;
 use super::op::Op;
-use super::pool::{Lent, Wanted};
+use super::options::{Options, ReadFrom};
+use super::pool::{Lent, Pool, Wanted};
 use super::request_id::{RequestId, Sending};
 use super::rows::{Collector, Rows};
-use super::spread::ReadFrom;
 use crate::wire::{EXTENSION_VERSION_ONCE, Response, Text};
 use quire_base::Freshness;
+
+/// State that the clones of a client share.
+pub(super) struct Inner {
+    pub(super) options: Arc<Options>,
+    pub(super) target: Target,
+    pub(super) pool: Arc<Pool>,
+    pub(super) counters: Arc<Counters>,
+}
 
 pub(super) enum Target {
     Leader(Arc<Leaders>),

@@ -314,8 +314,8 @@ impl Connection {
                 Ok(None) => {}
                 Err(error) => return Err(Fault::Lost(error.to_string())),
             }
-            if self.in_transaction {
-                self.polling.poll(&*self.stream);
+            if self.in_transaction && self.polling.poll(&*self.stream, &mut self.decoder) {
+                continue;
             }
             let read = pin!(self.stream.read_buf(self.decoder.space()));
             let read = if self.runtime == Some(runtime) {

@@ -27,6 +27,7 @@
 //! | `op`, `call` | a request, and a call with its retries |
 //! | `attempt` | the rule of what may be repeated |
 //! | `polling` | short waits within a transaction, without sleeping |
+//! | `options` | settings of a client |
 //! | `spread` | reads served by other members |
 //! | `database`, `batch` | databases, statements, and batches of statements |
 //! | `session`, `transaction`, `closure` | transactions by hand, with savepoints, as closures |
@@ -77,6 +78,7 @@ mod members;
 mod metrics;
 mod once;
 mod op;
+mod options;
 mod params;
 mod polling;
 mod pool;
@@ -106,6 +108,7 @@ pub use dump::Dump;
 pub use error::{Attempt, DriverError, Outcome};
 pub use metrics::Metrics;
 pub use once::BeginOnce;
+pub use options::{Options, ReadFrom};
 #[cfg(feature = "serde_json")]
 pub use params::from_json;
 pub use params::{IntoParams, NamedParams};
@@ -115,7 +118,6 @@ pub use quire_base::sql;
 pub use request_id::RequestId;
 pub use rows::{ExecResult, RowStream, Rows};
 pub use session::Session;
-pub use spread::ReadFrom;
 #[cfg(feature = "sqlite")]
 pub use store::SqliteStore;
 #[cfg(feature = "yaml")]
@@ -131,75 +133,12 @@ pub use quire_base::ReadLevel;
 use crate::wire::{Request, Response};
 use attempt::{Effect, unexpected};
 use background::Background;
-use call::{Call, Target};
+use call::{Call, Inner, Target};
 use leader::Leaders;
 use metrics::Counters;
 use op::Op;
 use pool::Pool;
-use quire_base::{Freshness, Randomness, SplitMix};
-
-/// Settings of a client.
-#[derive(Clone)]
-pub struct Options {
-    /// Time limit of a call with all its retries. [`Database::timeout`] overrides this.
-    pub call_timeout: Duration,
-    /// Time limit for connecting to one address.
-    pub dial_timeout: Duration,
-    /// Time limit for one connected address to name the leader.
-    pub probe_timeout: Duration,
-    /// Maximum number of connections.
-    pub connections_max: usize,
-    /// Maximum number of calls that wait for a connection. Further calls fail at once.
-    pub waiters_max: usize,
-    /// Time limit for the end of an interrupted statement. Then its connection is closed.
-    pub cancel_timeout: Duration,
-    /// Age of the list of members at which the client asks the leader for a new one.
-    pub refresh_every: Duration,
-    /// Members that serve reads. [`Database::read_from`] overrides this.
-    pub read_from: ReadFrom,
-    /// Maximum size of a collected result in bytes. A stream has no limit.
-    pub result_bytes_max: usize,
-    /// The connector to servers: plain sockets, or for example TLS.
-    pub dial: Arc<dyn Dial>,
-    /// Gives each single-statement write of a [`Database`] a [`RequestId`]. Then the write is
-    /// retried after any failure. Off by default: an id costs a row in a table, and old servers do
-    /// not support ids.
-    pub request_ids: bool,
-    /// Source of jitter and ids.
-    pub random: Arc<dyn Randomness>,
-}
-
-debug_fields!(Options {
-    call_timeout,
-    dial_timeout,
-    probe_timeout,
-    connections_max,
-    waiters_max,
-    cancel_timeout,
-    refresh_every,
-    read_from,
-    result_bytes_max,
-    request_ids
-});
-
-impl Default for Options {
-    fn default() -> Options {
-        Options {
-            call_timeout: Duration::from_secs(15),
-            dial_timeout: Duration::from_secs(3),
-            probe_timeout: Duration::from_secs(2),
-            connections_max: 16,
-            waiters_max: 1024,
-            cancel_timeout: Duration::from_secs(1),
-            refresh_every: Duration::from_secs(30),
-            read_from: ReadFrom::Leader,
-            result_bytes_max: 256 << 20,
-            dial: Arc::new(PlainDial),
-            request_ids: false,
-            random: Arc::new(SplitMix::from_system()),
-        }
-    }
-}
+use quire_base::Freshness;
 
 /// A client of a cluster: the leader answers. A client of one member ([`Client::at`]) asks only
 /// that node. Clones share its connections. Several tokio runtimes may use it, in turn or at once.
@@ -209,13 +148,6 @@ pub struct Client {
 }
 
 debug_fields!(Client {});
-
-struct Inner {
-    options: Arc<Options>,
-    target: Target,
-    pool: Arc<Pool>,
-    counters: Arc<Counters>,
-}
 
 /// The leader of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]

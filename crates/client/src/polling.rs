@@ -9,7 +9,7 @@
 //! often.
 
 use std::any::Any;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind, Read as _};
 use std::mem::MaybeUninit;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
@@ -18,12 +18,19 @@ use socket2::SockRef;
 use tokio::sync::Semaphore;
 
 use super::address::Stream;
+use super::wire::FrameDecoder;
 
 /// Longest time of polling for one message.
 const POLL_MAX: Duration = Duration::from_micros(150);
 
 /// Largest number of waits between two attempts to poll.
 const SKIPS_MAX: u32 = 256;
+
+/// Reads in a row that bypass tokio. After them, the other tasks of the thread get their turn.
+const READS_MAX: u32 = 3;
+
+/// Size of such a read. The rest of a longer message is read as usual.
+const READ_BYTES_MAX: usize = 1024;
 
 /// Right to poll. With one core, polling would only delay the other side.
 static POLLER: LazyLock<Semaphore> = LazyLock::new(|| {
@@ -38,18 +45,32 @@ pub struct Polling {
     skips: u32,
     /// Waits to skip after the next attempt, if that fails.
     penalty: u32,
+    /// Reads that have bypassed tokio since the last usual one.
+    reads: u32,
 }
 
 impl Polling {
-    /// Returns when `stream` has something to read, or after a moment. The caller then reads as
-    /// usual. A stream that is no socket of the system is not polled.
-    pub fn poll(&mut self, stream: &dyn Stream) {
-        let Some(socket) = socket_of(stream) else { return };
+    /// Waits a moment for bytes from `stream`. Returns true if it has given some to `decoder`.
+    /// Otherwise the caller reads as usual, and also learns of errors that way. A stream that is no
+    /// socket of the system is not polled.
+    pub fn poll(&mut self, stream: &dyn Stream, decoder: &mut FrameDecoder) -> bool {
+        let Some(socket) = socket_of(stream) else { return false };
+        let is_empty = |result: &io::Result<usize>| {
+            result.as_ref().is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+        };
+        if self.reads == READS_MAX || decoder.buffered_bytes() > 0 {
+            self.reads = 0;
+            self.poll_while(|| is_empty(&socket.peek(&mut [MaybeUninit::uninit()])));
+            return false;
+        }
+        self.reads += 1;
+        let (mut buffer, mut read) = ([0; READ_BYTES_MAX], Ok(0));
         self.poll_while(|| {
-            socket
-                .peek(&mut [MaybeUninit::uninit()])
-                .is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+            read = (&*socket).read(&mut buffer);
+            is_empty(&read)
         });
+        decoder.push(&buffer[..read.unwrap_or(0)]);
+        decoder.buffered_bytes() > 0
     }
 
     fn poll_while(&mut self, mut is_empty: impl FnMut() -> bool) {

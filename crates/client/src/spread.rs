@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Inner;
 use super::attempt::{AttemptError, Effect};
-use super::call::{Answer, Call, Target};
+use super::call::{Answer, Call, Inner, Target};
 use super::error::DriverError;
 use super::op::Op;
+use super::options::ReadFrom;
 use crate::wire::code;
 use quire_base::ReadLevel;
 
@@ -23,17 +23,6 @@ const TRIES: usize = 2;
 
 /// Time limit for one of these members, if the call has more time left.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Choice of the members that serve the reads of a database.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ReadFrom {
-    /// Only the leader.
-    #[default]
-    Leader,
-    /// All members in turn. Linearizable reads go to voters and stand-bys, local ones also to
-    /// spares. Lease reads and all writes go to the leader.
-    Any,
-}
 
 /// Returns true when another member may succeed.
 fn elsewhere(failure: &AttemptError) -> bool {

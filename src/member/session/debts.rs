@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::sqlite::{Connection, Published, Seen};
+use quire_base::Freshness;
 use quire_base::planted::{Bug, planted};
 use quire_base::wake_pipe::woken_by_pipe;
-use quire_base::{Freshness, ReadLevel};
 use quire_store::pages::{Resolution, Store, Waiting};
 
 use super::super::{Failure, Member};
@@ -64,7 +64,7 @@ impl Debts {
         member: &Arc<Member>,
         level: Freshness,
     ) -> Result<(), Failure> {
-        check_level(member, level).await?;
+        member.check_level(level).await?;
         self.level_checked = true;
         Ok(())
     }
@@ -107,7 +107,7 @@ impl Debts {
         }
         if any_seen && !any && !self.level_checked {
             // Without an append, nothing else detects that another node leads now.
-            check_level(member, level).await?;
+            member.check_level(level).await?;
         }
         Ok(())
     }
@@ -144,21 +144,6 @@ async fn resolve(store: &Store, waiting: Waiting, limit: Duration) -> Option<Res
             Ok(resolution) => return Some(resolution),
             Err(_) if store.progress() != progress => {}
             Err(_) => return None,
-        }
-    }
-}
-
-/// Checks what the read level requires of this node now.
-pub async fn check_level(member: &Arc<Member>, level: Freshness) -> Result<(), Failure> {
-    match level.level {
-        ReadLevel::Local => member.confirm_local(level.staleness_max).await,
-        ReadLevel::Lease if member.lease_holds() => Ok(()),
-        ReadLevel::Lease | ReadLevel::Linearizable => {
-            if member.leading_term().is_ok() {
-                member.confirm_by_quorum().await.map(|_| ())
-            } else {
-                member.confirm_by_leader().await
-            }
         }
     }
 }

@@ -77,8 +77,15 @@ async fn a_long_select_does_not_stop_the_application() {
 }
 
 /// Past bug: an internal error of a node ended the application's process, without a log message.
+#[test]
+fn a_bug_ends_the_node_and_not_the_application() {
+    let said = run_alone("in_memory::embedded::a_node_finds_a_bug", &[]);
+    assert!(said.contains("this node has ended") && said.contains("a test found a bug"), "{said}");
+}
+
 #[tokio::test]
-async fn a_bug_ends_the_node_and_not_the_application() {
+#[ignore = "a_bug_ends_the_node_and_not_the_application runs it"]
+async fn a_node_finds_a_bug() {
     let dir = tempfile::tempdir().unwrap();
     let [address] = free_addresses();
     let config = founder(dir.path(), &address);
@@ -125,20 +132,72 @@ fn used() -> (usize, usize) {
 /// held log, databases and lock. A dropped or cancelled member left its threads running.
 #[test]
 fn a_member_that_comes_and_goes_leaves_nothing() {
-    run_alone("in_memory::embedded::a_member_comes_and_goes");
+    run_alone("in_memory::embedded::a_member_comes_and_goes", &[]);
 }
 
 /// The same for a leader with two clients: an endless read and an open transaction.
 #[test]
 fn a_leader_that_comes_and_goes_leaves_nothing() {
-    run_alone("in_memory::embedded::a_leader_comes_and_goes");
+    run_alone("in_memory::embedded::a_leader_comes_and_goes", &[]);
 }
 
 /// Gives the test its own process, where no other test changes the threads and descriptors.
-fn run_alone(test: &str) {
-    let program = std::env::current_exe().unwrap();
-    let arguments = ["--exact", test, "--ignored", "--nocapture"];
-    assert!(Command::new(program).args(arguments).status().unwrap().success());
+/// Returns its standard error.
+fn run_alone(test: &str, environment: &[(&str, &str)]) -> String {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.args(["--exact", test, "--ignored", "--nocapture", "--test-threads=1"]);
+    let output = command.envs(environment.iter().copied()).output().unwrap();
+    let has_run = String::from_utf8_lossy(&output.stdout).contains(" 1 passed");
+    assert!(output.status.success() && has_run, "{output:?}");
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+/// Past bug: a node that could start no thread aborted the application's process.
+#[test]
+fn a_node_without_threads_returns_an_error() {
+    // No system grants a stack of this size.
+    let stack = ("RUST_MIN_STACK", "1000000000000000000");
+    run_alone("in_memory::embedded::a_node_gets_no_thread", &[stack]);
+}
+
+#[tokio::test]
+#[ignore = "a_node_without_threads_returns_an_error runs it"]
+async fn a_node_gets_no_thread() {
+    let dir = tempfile::tempdir().unwrap();
+    let [address] = free_addresses();
+    let error = Node::start(founder(dir.path(), &address)).await.err().unwrap().to_string();
+    assert!(error.contains("the threads of the node"), "{error}");
+}
+
+/// Past bug: each database had threads of its own.
+#[test]
+fn ten_thousand_databases_need_no_more_threads_than_one() {
+    run_alone("in_memory::embedded::a_node_gets_many_databases", &[]);
+}
+
+#[tokio::test]
+#[ignore = "ten_thousand_databases_need_no_more_threads_than_one runs it"]
+async fn a_node_gets_many_databases() {
+    let dir = tempfile::tempdir_in("/dev/shm").unwrap();
+    let [address] = free_addresses();
+    let mut config = founder(dir.path(), &address);
+    config.limits.databases = 10_000;
+    let node = Node::start(config).await.unwrap();
+    let client = node.client(Options::default());
+    client.database("db0").execute("CREATE TABLE first(x)", ()).await.unwrap();
+    let (threads, _) = used();
+    for number in 1..10_000 {
+        let name = DatabaseName::new(&format!("db{number}")).unwrap();
+        node.member().open_database(&name).await.unwrap();
+    }
+    let mut open = Vec::new();
+    for number in (0..10_000).step_by(100) {
+        let database = node.client(Options::default()).database(&format!("db{number}"));
+        database.execute("CREATE TABLE t AS SELECT 1", ()).await.unwrap();
+        open.push(database);
+    }
+    until("the threads of one database", || used().0 <= threads).await;
+    node.stop().await;
 }
 
 /// Waits until this process uses at most `more` threads and descriptors above `before`.

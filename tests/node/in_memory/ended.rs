@@ -215,3 +215,24 @@ async fn what_follows_not_leader_is_refused_until_the_database_is_opened_again()
     assert_eq!(integers(&client, "SELECT id FROM t").await, [3]);
     trio.stop_all().await;
 }
+
+/// Past bug: a rewind dropped a session's temp triggers and pragmas without an error. Its next
+/// writes were acknowledged, but ran without them.
+#[tokio::test(start_paused = true)]
+async fn a_session_that_lost_its_temp_trigger_writes_nothing() {
+    let trio = Trio::start().await;
+    let client = trio.client();
+    for database in ["shop", "third"] {
+        client.database(database).execute("CREATE TABLE t(id)", ()).await.unwrap();
+    }
+    let member = trio.member(trio.leader().await).clone();
+    let mut guarded = session(&member);
+    let trigger = "CREATE TEMP TRIGGER no BEFORE INSERT ON t BEGIN SELECT RAISE(ABORT, 'no'); END";
+    exec(&mut guarded, trigger).await.unwrap();
+    rewind_in_term(&trio, &member).await;
+    for _ in 0..2 {
+        exec(&mut guarded, "INSERT INTO t VALUES(1)").await.unwrap_err();
+    }
+    assert_eq!(integers(&client, "SELECT count(*) FROM t").await, [0]);
+    trio.stop_all().await;
+}

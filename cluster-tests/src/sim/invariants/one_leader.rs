@@ -18,9 +18,8 @@ impl Invariant for OneLeader {
 
     fn look(&mut self, look: &Look<'_>) -> Result<(), Violation> {
         for member in &look.running {
-            let view = member.core().view();
-            if view.leads {
-                self.leads(view.term, member.id())?;
+            if let Some(term) = member.core().leads_in() {
+                self.leads(term, member.id())?;
             }
         }
         Ok(())

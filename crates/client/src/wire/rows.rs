@@ -57,7 +57,7 @@ pub enum Batch {
 #[derive(Clone, Debug)]
 pub struct RowsEncoder {
     /// Encoded column count and names.
-    head: Vec<u8>,
+    head: BytesMut,
     columns: usize,
     batch_bytes: usize,
     message_bytes_max: usize,
@@ -72,7 +72,7 @@ impl RowsEncoder {
 
     /// Creates an encoder for a result with these columns.
     pub fn new<'a>(names: impl IntoIterator<Item = &'a [u8]>) -> RowsEncoder {
-        let mut head = BytesMut::new();
+        let mut head = BytesMut::with_capacity(8 * WORD);
         head.put_u64_le(0);
         let mut columns = 0;
         for name in names {
@@ -83,7 +83,7 @@ impl RowsEncoder {
             *count = len_u64(columns).to_le_bytes();
         }
         RowsEncoder {
-            head: head.to_vec(),
+            head,
             columns,
             batch_bytes: RowsEncoder::BATCH_BYTES,
             message_bytes_max: quire_base::limits::FRAME_BYTES_MAX,

@@ -1,0 +1,81 @@
+//! Settings of a client, and their defaults.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::address::{Dial, PlainDial};
+use quire_base::{Randomness, SplitMix};
+
+/// Settings of a client.
+#[derive(Clone)]
+pub struct Options {
+    /// Time limit of a call with all its retries. `Database::timeout` overrides this.
+    pub call_timeout: Duration,
+    /// Time limit for connecting to one address.
+    pub dial_timeout: Duration,
+    /// Time limit for one connected address to name the leader.
+    pub probe_timeout: Duration,
+    /// Maximum number of connections.
+    pub connections_max: usize,
+    /// Maximum number of calls that wait for a connection. Further calls fail at once.
+    pub waiters_max: usize,
+    /// Time limit for the end of an interrupted statement. Then its connection is closed.
+    pub cancel_timeout: Duration,
+    /// Age of the list of members at which the client asks the leader for a new one.
+    pub refresh_every: Duration,
+    /// Members that serve reads. `Database::read_from` overrides this.
+    pub read_from: ReadFrom,
+    /// Maximum size of a collected result in bytes. A stream has no limit.
+    pub result_bytes_max: usize,
+    /// The connector to servers: plain sockets, or for example TLS.
+    pub dial: Arc<dyn Dial>,
+    /// Gives each single-statement write of a `Database` a `RequestId`. Then the write is
+    /// retried after any failure. Off by default: an id costs a row in a table, and old servers do
+    /// not support ids.
+    pub request_ids: bool,
+    /// Source of jitter and ids.
+    pub random: Arc<dyn Randomness>,
+}
+
+debug_fields!(Options {
+    call_timeout,
+    dial_timeout,
+    probe_timeout,
+    connections_max,
+    waiters_max,
+    cancel_timeout,
+    refresh_every,
+    read_from,
+    result_bytes_max,
+    request_ids
+});
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            call_timeout: Duration::from_secs(15),
+            dial_timeout: Duration::from_secs(3),
+            probe_timeout: Duration::from_secs(2),
+            connections_max: 16,
+            waiters_max: 1024,
+            cancel_timeout: Duration::from_secs(1),
+            refresh_every: Duration::from_secs(30),
+            read_from: ReadFrom::Leader,
+            result_bytes_max: 256 << 20,
+            dial: Arc::new(PlainDial),
+            request_ids: false,
+            random: Arc::new(SplitMix::from_system()),
+        }
+    }
+}
+
+/// Choice of the members that serve the reads of a database.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ReadFrom {
+    /// Only the leader.
+    #[default]
+    Leader,
+    /// All members in turn. Linearizable reads go to voters and stand-bys, local ones also to
+    /// spares. Lease reads and all writes go to the leader.
+    Any,
+}

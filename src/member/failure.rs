@@ -1,0 +1,95 @@
+//! Reasons why a request fails, and what its client may do then.
+
+use crate::sqlite::SqlError;
+use quire_base::Fate;
+use quire_store::pages::PagesError;
+
+#[derive(Debug, thiserror::Error)]
+pub enum Failure {
+    #[error("{0}")]
+    Sql(SqlError),
+    /// This node does not lead. The request was not executed.
+    #[error("not leader")]
+    NotLeader,
+    /// This node lost leadership meanwhile. The request may have been executed.
+    #[error(
+        "leadership was lost while the request ran: it may have been executed or not; check that \
+         before you repeat it"
+    )]
+    LeadershipLost,
+    /// The node has ended the client's transaction. The text says why.
+    #[error("{0}")]
+    TransactionEnded(String),
+    /// The session waited longer than the busy timeout for the write slot or run-ahead window.
+    #[error("database is locked")]
+    Busy,
+    /// The cluster has this number of databases already, which is the limit.
+    #[error(
+        "there are {0} databases, as many as limits.databases allows: raise it on every node, or \
+         use a database that exists"
+    )]
+    TooManyDatabases(usize),
+    /// The request has more parameters than its statements take.
+    #[error("bind parameters")]
+    BindParameters,
+    #[error("rows yielded when none expected for EXEC request")]
+    RowsYielded,
+    #[error("nonempty statement tail")]
+    NonemptyTail,
+    #[error("empty statement")]
+    EmptyStatement,
+    /// The client or an operator cancelled the request.
+    #[error("interrupted")]
+    Interrupted,
+    /// The request id cannot be used here. The text says why.
+    #[error("{0}")]
+    Once(&'static str),
+    /// Answer to BEGIN: a transaction with this request id was committed before.
+    #[error("the transaction of this request id was executed before")]
+    AlreadyExecuted {
+        last_insert_rowid: i64,
+        changes: u64,
+        /// Bytes that the client stored for a repeat ([`super::Session::set_outcome`]).
+        outcome: Vec<u8>,
+    },
+    /// This member's copy of the database is damaged, so it answers nothing from that copy.
+    #[error("{0}; it is being repaired: retry later, or ask another member")]
+    Damaged(String),
+    /// The node is stopping or broken.
+    #[error("{0}")]
+    Stopped(String),
+}
+
+impl Failure {
+    pub fn fate(&self) -> Fate {
+        match self {
+            Failure::NotLeader => Fate::RetryElsewhere,
+            Failure::LeadershipLost => Fate::OutcomeUnknown,
+            Failure::Busy => Fate::RetryHere,
+            Failure::Damaged(_) | Failure::Stopped(_) => Fate::RetryElsewhere,
+            _ => Fate::Reject,
+        }
+    }
+}
+
+impl From<SqlError> for Failure {
+    fn from(error: SqlError) -> Failure {
+        match error.cause.as_deref() {
+            Some(PagesError::NotLeader | PagesError::Rewound) => Failure::NotLeader,
+            Some(damaged @ PagesError::Damaged { .. }) => Failure::Damaged(damaged.to_string()),
+            Some(PagesError::Ended) => Failure::LeadershipLost,
+            _ if error.is_interrupted() => Failure::Interrupted,
+            _ => Failure::Sql(error),
+        }
+    }
+}
+
+impl From<PagesError> for Failure {
+    fn from(error: PagesError) -> Failure {
+        match error {
+            PagesError::NotLeader | PagesError::Rewound => Failure::NotLeader,
+            PagesError::Damaged { .. } => Failure::Damaged(error.to_string()),
+            other => Failure::Stopped(other.to_string()),
+        }
+    }
+}

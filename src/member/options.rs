@@ -1,0 +1,40 @@
+//! Settings of a member. The node fills them in from its configuration.
+
+use std::time::Duration;
+
+use super::roles::Targets;
+
+#[derive(Clone, Debug)]
+pub struct MemberOptions {
+    /// Longest wait for the write slot.
+    pub busy_timeout: Duration,
+    /// Time that other writers wait for an idle transaction. Then the node rolls it back.
+    pub idle_writer_max: Duration,
+    /// Total time that other writers wait for any transaction before the node rolls it back.
+    pub transaction_max: Duration,
+    pub statement_max: Option<Duration>,
+    pub databases_max: usize,
+    /// Limit of the pending transactions of a database.
+    pub run_ahead_transactions_max: usize,
+    /// Limit of the bytes of a database's pending transactions.
+    pub run_ahead_bytes_max: usize,
+    pub transaction_bytes_max: u64,
+    /// Length of the leader's lease after a quorum's last answer, less the clock drift.
+    pub lease: Duration,
+    /// Time limit of a commit or a quorum round. After it the outcome is unknown.
+    pub commit_timeout: Duration,
+    pub roles: RoleOptions,
+    /// Number of the failure domain. Nodes with the same number can fail together.
+    pub failure_domain: u64,
+    /// Weight for the choice of voters. Lower weights are preferred.
+    pub weight: u64,
+}
+
+#[derive(Clone, Debug)]
+pub struct RoleOptions {
+    /// True if the keeper changes roles.
+    pub automatic: bool,
+    pub targets: Targets,
+    /// Silence after which a member counts as offline.
+    pub offline_after: Duration,
+}

@@ -1,0 +1,118 @@
+//! Prepares statements without running them, to learn their parameters and whether they write.
+//!
+//! *Invariant*: preparing can take seconds. So it needs a place or a thread for SQL, as running does.
+
+use std::sync::Arc;
+
+use crate::sqlite::SqlError;
+use crate::sqlite::connection::Described;
+use quire_base::sql;
+
+use super::super::Failure;
+use super::super::database::Borrowed;
+use super::Session;
+use super::debts::Debts;
+use super::route::{Kind, begins_writing};
+use super::work::Work;
+
+/// SQLite's description of a statement, or its reason to refuse the statement.
+type Description = Result<Described, SqlError>;
+
+impl Session {
+    /// Prepares the first statement of `sql`. Returns its description and its length in bytes.
+    pub async fn describe(&mut self, sql: &str) -> Result<(Described, usize), Failure> {
+        let first = sql::pieces(sql).next().ok_or(Failure::EmptyStatement)?;
+        let (statement, bytes) = (&Arc::from(first.text), first.start + first.text.len());
+        self.leave_old_epoch()?;
+        if self.own.is_none() {
+            self.follow_replacement();
+            let described = match self.describe_on_reader(statement).await {
+                // This node may have an old schema, because it lost leadership without knowing it.
+                Err(_) => {
+                    self.member.check_level(self.level).await?;
+                    self.describe_on_reader(statement).await?
+                }
+                Ok(described) => described,
+            };
+            if !described.needs_own_connection {
+                return Ok((described, bytes));
+            }
+        }
+        if let Some(described) = self.describe_before_snapshot(statement).await {
+            return Ok((described, bytes));
+        }
+        self.pin()?;
+        let described = self.describe_on_own(statement).await?;
+        let borrowed = &self.own.as_ref().ok_or(Failure::NotLeader)?.borrowed;
+        self.keeps |= borrowed.connection.notes().keeps_connection;
+        let mut debts = Debts::of_description(&borrowed.connection);
+        let settled = debts.settle(&self.member, self.database.store(), self.level).await;
+        self.abandon_unsettled(&settled);
+        self.follow_transaction(settled.is_err() || described.is_err());
+        settled?;
+        Ok((described?, bytes))
+    }
+
+    async fn describe_on_reader(&mut self, statement: &Arc<str>) -> Result<Described, Failure> {
+        let (described, reader) = self.reader_for(statement).await?;
+        self.database.return_reader(reader);
+        Ok(described?)
+    }
+
+    /// Describes a statement on a pooled reader while the open transaction has no snapshot yet.
+    /// Preparing the statement on the transaction's connection would take the snapshot. But a
+    /// transaction that writes must take the write slot first. Returns `None` if only the
+    /// transaction's connection can describe the statement, or if the snapshot is taken.
+    async fn describe_before_snapshot(&mut self, statement: &Arc<str>) -> Option<Described> {
+        let own = self.own.as_ref()?;
+        if !self.in_transaction() || own.borrowed.connection.link().holds_version() {
+            return None;
+        }
+        let described = self.describe_on_reader(statement).await.ok();
+        described.filter(|described| !described.needs_own_connection)
+    }
+
+    /// Returns true if the statement will write on the session's own connection.
+    pub(super) async fn will_write<S>(&mut self, work: &Work<S>) -> Result<bool, Failure> {
+        if work.kind != Kind::ProbablyRead {
+            return Ok(work.kind == Kind::Write || begins_writing(&work.sql));
+        }
+        let described = if !sql::is_read_only(&work.sql)
+            && let Some(described) = self.describe_before_snapshot(&work.sql).await
+        {
+            Ok(described)
+        } else {
+            self.describe_on_own(&work.sql).await?
+        };
+        // A statement that does not prepare fails when it runs. One with a request id may be a
+        // repeat, so it counts as a write.
+        Ok(described.map_or(work.request.is_some(), |it| !it.readonly && !it.explain))
+    }
+
+    async fn describe_on_own(&mut self, statement: &Arc<str>) -> Result<Description, Failure> {
+        let (own, statement) = (self.own.take().ok_or(Failure::NotLeader)?, statement.clone());
+        let describe = move || (own.borrowed.connection.describe(&statement), own);
+        let (described, own) = self.here_or_aside(describe).await?;
+        self.own = Some(own);
+        Ok(described)
+    }
+
+    /// Borrows a reader and prepares the statement on it. The caller returns the reader.
+    pub(super) async fn reader_for(
+        &mut self,
+        statement: &Arc<str>,
+    ) -> Result<(Description, Borrowed), Failure> {
+        let (reader, statement) = (self.database.reader(&self.account)?, statement.clone());
+        self.here_or_aside(move || (reader.connection.describe(&statement), reader)).await
+    }
+
+    async fn here_or_aside<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Failure> {
+        match self.member.place() {
+            Some(_place) => Ok(work()),
+            None => self.aside(work).await,
+        }
+    }
+}
