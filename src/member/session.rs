@@ -210,6 +210,13 @@ impl Session {
         }
     }
 
+    /// Returns true if other sessions have waited for the open transaction beyond its total limit.
+    pub fn is_overdue(&self) -> bool {
+        self.holds_write_slot()
+            && !self.is_exempt
+            && self.waited() >= self.member.options().transaction_max
+    }
+
     /// Returns the time that other sessions have waited for this transaction.
     pub fn waited(&self) -> Duration {
         let slot = self.own.as_ref().and_then(|own| own.slot.as_ref());
@@ -368,16 +375,10 @@ impl Session {
             // A statement that was only prepared can leave debts, too.
             debts.add(Debts::of(&own.borrowed.connection));
         }
-        let any_published = debts.any_published();
         let settled = debts.settle(&self.member, self.database.store(), self.level).await;
         self.abandon_unsettled(&settled);
         self.follow_transaction(result.is_err());
-        settled?;
-        match result {
-            // `NotLeader` would say that nothing was executed.
-            Err(Failure::NotLeader) if any_published => Err(Failure::LeadershipLost),
-            result => result,
-        }
+        settled.and(result).map_err(|failure| debts.for_client(failure))
     }
 
     /// Ends a transaction if its debts could not be settled. Otherwise its later answers would have

@@ -331,6 +331,10 @@ async fn answer_requests(
                 return Ok(Ended::ByOperator);
             }
         }
+        // A client that sends its requests ahead never reaches the wait below.
+        if client.is_overdue() {
+            client.expire();
+        }
         socket.take_frames()?;
         if let (Some(max), Some(next)) = (light_max, socket.ahead.front())
             && (answered == max || !is_light(next))

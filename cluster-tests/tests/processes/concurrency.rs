@@ -789,3 +789,24 @@ async fn a_program_that_reads_a_file_holds_up_that_database_alone() -> Result<()
     drop(reader);
     wait_for("the checkpoint", async || Ok((rows("read")? == 1).then_some(()))).await
 }
+
+/// Past bug: the node checked `timeouts.transaction` only while it waited for a request. A client
+/// that always had requests ahead kept the write slot without end.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_that_is_never_idle_has_a_time_limit_too() -> Result<()> {
+    let cluster = HASTY.get().await?;
+    let (mut eager, mut other) = (cluster.raw("eager").await?, cluster.raw("eager").await?);
+    eager.run("CREATE TABLE t AS SELECT 0 AS a").await?;
+    let update = exec_sql("UPDATE t SET a = (SELECT count(*) FROM generate_series(1, 100000))");
+    eager.run("BEGIN IMMEDIATE").await?;
+    eager.send(&vec![update.clone(); 200]).await?;
+    let keep_busy = async {
+        while eager.answer().await?.failure().is_none() {
+            eager.send(std::slice::from_ref(&update)).await?;
+        }
+        anyhow::Ok(())
+    };
+    tokio::try_join!(other.run("INSERT INTO t VALUES(1)"), keep_busy)?;
+    assert_eq!(other.integer("SELECT sum(a) FROM t").await?, 1);
+    Ok(())
+}

@@ -21,13 +21,15 @@ pub struct Debts {
     seen: Vec<Seen>,
     /// Set after the read level was checked for this request.
     level_checked: bool,
+    /// Set after a delta of this request was applied.
+    has_applied: bool,
 }
 
 impl Debts {
     /// Takes the versions that `connection` has published and seen since the last call.
     pub fn of(connection: &Connection) -> Debts {
         let seen = connection.take_seen().into_iter().collect();
-        Debts { published: connection.take_published(), seen, level_checked: false }
+        Debts { published: connection.take_published(), seen, ..Debts::default() }
     }
 
     /// Like [`Debts::of`], for a statement that was only prepared. SQLite describes it from a
@@ -58,6 +60,15 @@ impl Debts {
         !self.published.is_empty()
     }
 
+    /// Returns the failure for the client. `NotLeader` says that nothing was executed, so it is
+    /// wrong once any statement of the request has been applied.
+    pub fn for_client(&self, failure: Failure) -> Failure {
+        match failure {
+            Failure::NotLeader if self.has_applied => Failure::LeadershipLost,
+            other => other,
+        }
+    }
+
     /// Checks the read level now, before the statement reads anything.
     pub async fn check_level(
         &mut self,
@@ -83,27 +94,24 @@ impl Debts {
         self.seen.clear();
         let published = std::mem::take(&mut self.published);
         let any = !published.is_empty();
-        let mut any_applied = false;
+        let last_epoch = published.last().map(|delta| delta.epoch);
         for delta in published {
             match resolve(store, delta.waiting, limit).await {
-                Some(Resolution::Applied) => any_applied = true,
-                // `NotLeader` would say that nothing of the request was executed.
-                Some(Resolution::Dropped { proposed: false }) if !any_applied => {
+                Some(Resolution::Applied) => self.has_applied = true,
+                // The later deltas were dropped with it, unless they are of a later epoch.
+                Some(Resolution::Dropped { proposed: false })
+                    if Some(delta.epoch) == last_epoch =>
+                {
                     return Err(Failure::NotLeader);
                 }
-                Some(Resolution::Dropped { proposed: false }) => {
-                    return Err(Failure::LeadershipLost);
-                }
-                Some(Resolution::Dropped { proposed: true }) | None => {
+                Some(Resolution::Dropped { .. }) | None => {
                     return Err(Failure::LeadershipLost);
                 }
             }
         }
         let any_seen = !seen.is_empty();
         for seen in seen {
-            let waited = wait_version(store, seen, limit).await;
-            // `NotLeader` would say that nothing of the request was executed.
-            waited.map_err(|lost| if any { Failure::LeadershipLost } else { lost })?;
+            wait_version(store, seen, limit).await?;
         }
         if any_seen && !any && !self.level_checked {
             // Without an append, nothing else detects that another node leads now.
@@ -129,7 +137,6 @@ async fn wait_version(store: &Arc<Store>, seen: Seen, limit: Duration) -> Result
     let waiting = store.wait_applied(seen.version, seen.epoch);
     match resolve(store, waiting, limit).await {
         Some(Resolution::Applied) => Ok(()),
-        // The request changed nothing, so it can be repeated on another node.
         Some(Resolution::Dropped { .. }) | None => Err(Failure::NotLeader),
     }
 }

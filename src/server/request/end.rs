@@ -18,6 +18,10 @@ impl Client {
         }
     }
 
+    pub fn is_overdue(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.session.is_overdue())
+    }
+
     /// Rolls back the open transaction, because other sessions have waited too long for it.
     pub fn expire(&mut self) {
         if let Some(open) = &mut self.open {
@@ -41,9 +45,9 @@ impl Client {
         }
     }
 
-    /// Writes why a request failed. After "not leader", the client opens its database on the
-    /// leader. So this node closes the database. Requests that were sent ahead are refused: they
-    /// may belong to a transaction.
+    /// Writes why a request failed. "Not leader" also closes the database, unless the client reads
+    /// on followers. The client may have sent more requests already. These then fail too, because
+    /// they may belong to the same transaction.
     pub(super) fn refuse(&mut self, refusal: &Refusal, out: &mut BytesMut) -> Said {
         if refusal.code == code::NOT_LEADER {
             self.open = self.open.take().filter(|open| open.term.is_none());

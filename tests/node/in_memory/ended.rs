@@ -236,3 +236,22 @@ async fn a_session_that_lost_its_temp_trigger_writes_nothing() {
     assert_eq!(integers(&client, "SELECT count(*) FROM t").await, [0]);
     trio.stop_all().await;
 }
+
+/// Past bug: a script committed a row, and the leader lost its quorum before the script's next
+/// read. The answer was "not leader", so the client sent the script again and wrote the row twice.
+#[tokio::test(start_paused = true)]
+async fn a_script_that_has_committed_is_never_called_not_executed() {
+    let trio = Trio::start().await;
+    let client = trio.client();
+    client.database("shop").execute("CREATE TABLE t(id)", ()).await.unwrap();
+    let member = trio.member(trio.leader().await).clone();
+    let mut session = session(&member);
+    let mut script = Box::pin(exec(&mut session, "INSERT INTO t VALUES(1); SELECT 1 WHERE 0"));
+    assert!(futures::poll!(&mut script).is_pending());
+    while integers(&client, "SELECT count(*) FROM t").await != [1] {}
+    trio.without_a_lease(member.id()).await;
+    let told = script.await;
+    assert!(matches!(told, Err(Failure::LeadershipLost)), "{told:?}");
+    trio.net.heal();
+    trio.stop_all().await;
+}
