@@ -2,7 +2,8 @@
 //!
 //! The leader makes the changes. Each member describes itself.
 //!
-//! *Invariant*: success means that the leader has committed the change.
+//! *Invariant*: a change of the membership succeeds only after the leader has committed it.
+//! `recover` is the exception: it works without a leader.
 
 use std::time::{Duration, Instant};
 

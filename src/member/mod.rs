@@ -61,7 +61,8 @@ pub use options::{MemberOptions, RoleOptions};
 use places::Places;
 pub use session::Session;
 
-/// Waits until everything appended so far is durable: an empty append completes last.
+/// Waits until everything appended so far is durable. Appends complete in order, so it is enough to
+/// wait for an empty one.
 fn wait_durable(log: &Log) -> std::io::Result<()> {
     let (sender, receiver) = std::sync::mpsc::sync_channel(1);
     let told = move |result| {
@@ -95,7 +96,7 @@ pub struct Member {
     published: Arc<Notify>,
     proposer_looks: AtomicU64,
     leadership: watch::Sender<Leadership>,
-    /// Wakes the task that follows the core.
+    /// Wakes the task in `lead`, which then checks leadership again.
     reconfirmation: Arc<Notify>,
     /// Runs applies and changes of the write slots, one after the other.
     apply: Worker,

@@ -28,6 +28,9 @@ const CROWD_MIN: usize = 12;
 /// Longest wait of a round for more reads.
 const GATHER_MAX: Duration = Duration::from_millis(1);
 
+/// Time limit of [`Member::try_to_catch_up`].
+const CATCH_UP_MAX: Duration = Duration::from_secs(1);
+
 type Reader = oneshot::Sender<Result<u64, Failure>>;
 
 #[derive(Default)]
@@ -189,6 +192,12 @@ impl Member {
             ReadLevel::Lease if self.lease_holds() => Ok(()),
             ReadLevel::Lease | ReadLevel::Linearizable => self.confirm().await,
         }
+    }
+
+    /// On a follower: waits a moment until all acknowledged writes are applied here. It never
+    /// fails, because an operator also needs a member that has no leader.
+    pub async fn try_to_catch_up(&self) {
+        let _ = Box::pin(tokio::time::timeout(CATCH_UP_MAX, self.confirm_by_leader())).await;
     }
 
     async fn confirm(&self) -> Result<(), Failure> {

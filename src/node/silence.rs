@@ -54,8 +54,9 @@ pub fn accept_loss(
     stored.store(disk).map_err(super::failed("node.toml"))
 }
 
-/// Makes the node silent, because its promises are lost for the reason `why`. Fails if no other
-/// member can remove its vote. With `--accept-loss` it also fails if only this node voted.
+/// Makes the node silent, because its promises are lost for the reason `why`. Fails if it knows no
+/// other node that could remove its vote. Also fails if it was the only voter and `--accept-loss`
+/// is set. The caller then decides if the node starts without the lost entries.
 pub fn fall_silent(
     disk: &dyn Disk,
     stored: &mut StoredIdentity,

@@ -32,7 +32,7 @@ const COMMIT_MAX: Duration = Duration::from_secs(30);
 /// Longest wait for the previous change.
 const TURN_MAX: Duration = Duration::from_secs(30);
 
-/// The leader stops catching up a member that does not answer for this long.
+/// The wait for a member to catch up fails if the member does not answer for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
 /// A member has caught up when one round of catching up takes less than this time.
@@ -240,7 +240,8 @@ impl Core {
         self.in_turn(Turn::Now, |_| async { Ok(()) }).await
     }
 
-    /// Number of entries that each other member lacks. Contains only members that have answered.
+    /// Number of entries that each member lacks, the leader included. Contains only members that
+    /// have acknowledged an entry. Empty if this node does not lead.
     pub fn lags(&self) -> BTreeMap<NodeId, u64> {
         let metrics = self.metrics.borrow_watched();
         let last = metrics.last_log_index.map_or(0, |index| index + 1);
@@ -253,6 +254,7 @@ impl Core {
     }
 
     /// Waits until member `id` has all entries of this leader, or until this node does not lead.
+    /// Returns at once if the member has acknowledged no entry yet.
     pub async fn wait_level(&self, id: NodeId) {
         let mut metrics = self.metrics.clone();
         while self.lags().get(&id).is_some_and(|lag| *lag > 0) && metrics.changed().await.is_ok() {}
@@ -457,5 +459,20 @@ fn failure_of(error: &RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Ch
         }
         ClientWriteError::ChangeMembershipError(error) => ChangeFailure::Refused(error.to_string()),
         _ => ChangeFailure::LeadershipLost,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Past bug: a node recognised the leader's refusal by its text. When a newer build changed the
+    /// text, "try again" became "refused".
+    #[test]
+    fn a_refusal_is_recognised_by_its_code() {
+        let reworded = Refusal { reason: "other words".to_owned(), fate: Fate::RetryHere };
+        assert!(matches!(ChangeFailure::told(reworded), ChangeFailure::InProgress));
+        let same_words = Refusal::new(ChangeFailure::InProgress);
+        assert!(matches!(ChangeFailure::told(same_words), ChangeFailure::Refused(_)));
     }
 }

@@ -3,8 +3,8 @@
 //!
 //! An application or a test can also pass in streams.
 //!
-//! *Invariant*: each connection has a place from accept to close ([`Sockets`]). Clients leave file
-//! descriptors to the rest of the node.
+//! *Invariant*: [`Sockets`] counts each connection from accept to close. Clients cannot use up the
+//! file descriptors: some are reserved for the rest of the node.
 
 use std::convert::Infallible;
 use std::io;
@@ -266,7 +266,8 @@ async fn identify(
     let mut word = first_word(&mut stream, context).await?;
     let mut origin = Origin::Client;
     if word == PREAMBLE {
-        // Only members append and send snapshots. Other nodes also send requests.
+        // Connections for log entries and snapshots are never closed to make room. Only members
+        // open those. Other channels may come from nodes that are not members.
         let admitted = |channel| {
             place.state().keep(matches!(channel, Channel::Append | Channel::Snapshot));
         };

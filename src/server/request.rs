@@ -85,9 +85,9 @@ impl Open {
 /// Kind of the connection's other side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// A client. It is let in only while the member lets clients in.
+    /// A client. It cannot open or dump a database while this node refuses clients.
     Client,
-    /// A member, for its own requests. It is always let in.
+    /// A member that uses the client protocol. It is served even while clients are refused.
     Member,
 }
 
@@ -253,7 +253,10 @@ impl Client {
             | Request::Transfer { .. } => {
                 change(&self.member, request).await.map(|()| Response::Empty)?
             }
-            Request::Dump { name } => return self.dump(&name, out),
+            Request::Dump { name } => {
+                self.member.try_to_catch_up().await;
+                return self.dump(&name, out);
+            }
             Request::Cluster { format } => self.cluster(format),
             Request::Describe { format } => self.describe(format),
             Request::Weight { weight } => {
@@ -665,6 +668,9 @@ impl Client {
     }
 
     async fn digest(&mut self, database: &Text, flags: u64) -> Result<Response, Refusal> {
+        if self.known_store(database).is_err() {
+            self.member.try_to_catch_up().await;
+        }
         let store = self.known_store(database)?;
         if flags & DIGEST_DEEP != 0 {
             let deep = store.clone();
@@ -690,6 +696,7 @@ impl Client {
 
     /// Makes a checkpoint of all databases. Fails if `database` does not exist or was left out.
     async fn checkpoint(&mut self, database: &Text) -> Result<Response, Refusal> {
+        self.member.try_to_catch_up().await;
         let store = self.known_store(database)?;
         match self.member.checkpoint().await {
             Ok(_) if store.is_checkpoint_blocked() => {

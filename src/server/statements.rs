@@ -1,4 +1,5 @@
-//! Texts of a connection's prepared statements, by id. SQLite prepares a text again where it runs.
+//! Texts of a client's prepared statements, by id. Only the text is kept here. The SQLite
+//! connection that runs a statement prepares it.
 //!
 //! *Invariant*: the number and bytes of the texts are bounded. The next id is the lowest free one.
 

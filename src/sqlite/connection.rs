@@ -4,8 +4,9 @@
 //! One thread at a time uses a connection. A connection is not a session: `member` decides which
 //! connection a session uses.
 //!
-//! *Invariant*: before a call returns, its statement is stepped to its end or reset. So a lock
-//! outlives a call only while a transaction is open.
+//! *Invariant*: before a call returns, its statement is stepped to its end or reset. The exception
+//! is a query from [`Connection::open_query`]. So a lock outlives a call only while a transaction
+//! or such a query is open.
 
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
@@ -149,8 +150,8 @@ pub trait RowSink {
     /// Receives one row. An error ends the statement and undoes its changes.
     fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError>;
 
-    /// Begins a statement, or begins it again, with this delivery. Returns false when that is
-    /// impossible because rows were already sent.
+    /// Tells the sink that a statement starts or restarts, and how its rows will be sent. Returns
+    /// false if a restart is impossible because rows were already sent.
     fn begin(&mut self, delivery: Delivery) -> bool {
         let _ = delivery;
         true

@@ -625,6 +625,10 @@ async fn a_follower_knows_a_database_that_was_just_created() {
         client.database(&name).execute("CREATE TABLE t(x)", ()).await.unwrap();
         let there = client.at(node.address()).unwrap().database(&name);
         there.query("SELECT * FROM t", ()).await.unwrap();
+        // A dump has the last acknowledged write, too.
+        client.database(&name).execute("CREATE TABLE u(x)", ()).await.unwrap();
+        let dump = client.at(node.address()).unwrap().dump(&name).await.unwrap();
+        assert_eq!(dump.bytes(), 3 * 4096);
     }
     trio.stop_all().await;
 }

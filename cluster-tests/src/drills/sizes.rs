@@ -27,8 +27,11 @@ async fn fill(drill: &Drill, megabytes: u64) -> Result<Raw> {
 
 /// Writes or overwrites the `part`-th 2 MB, in one transaction.
 async fn write_part(raw: &mut Raw, part: u64) -> Result<()> {
-    let rows =
-        format!("SELECT {part} * 1000 + value, randomblob(2000) FROM generate_series(0, 999)");
+    // Without `generate_series`, so that the drills also run on Quire 0.1.
+    let rows = format!(
+        "WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n LIMIT 1000) \
+         SELECT {part} * 1000 + i, randomblob(2000) FROM n"
+    );
     raw.run(&format!("REPLACE INTO b {rows}")).await.map(drop)
 }
 

@@ -1,9 +1,9 @@
 //! The servers that a client knows, in the order of asking, and the last result of each.
 //!
-//! They come from the store, from the leader's list of members, and from nodes that name a leader.
-//! The leader's list replaces the store's. The client keeps its initial list, and asks these
-//! addresses when no known member leads. That list may hold a DNS name that always resolves to
-//! current members.
+//! Addresses come from the client's saved list (the *store*), from the leader's list of members,
+//! and from nodes that name a leader. The leader's list replaces the saved one. The client also
+//! keeps its initial list, and asks these addresses when no known member leads. That list may hold
+//! a DNS name that always resolves to current members.
 //!
 //! *Invariant*: at most [`SERVERS_MAX`] known servers, as many initial addresses, and [`HINTS_MAX`]
 //! addresses that nodes named.

@@ -51,8 +51,8 @@ pub struct Polling {
 
 impl Polling {
     /// Waits a moment for bytes from `stream`. Returns true if it has given some to `decoder`.
-    /// Otherwise the caller reads as usual, and also learns of errors that way. A stream that is no
-    /// socket of the system is not polled.
+    /// Otherwise the caller reads as usual, and finds a broken connection closed. A stream that is
+    /// no socket of the system is not polled.
     pub fn poll(&mut self, stream: &dyn Stream, decoder: &mut FrameDecoder) -> bool {
         let Some(socket) = socket_of(stream) else { return false };
         let is_empty = |result: &io::Result<usize>| {

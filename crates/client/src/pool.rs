@@ -1,7 +1,7 @@
 //! A bounded pool of connections. Each connection serves one database for its whole life. The pool
 //! lends the idle connection that fits best: first by database and read level, then by database.
-//! Next comes a connection without a database. If none fits, the oldest idle connection closes to
-//! make room.
+//! Next comes a connection without a database. If none fits and the pool is full, the oldest idle
+//! connection closes to make room.
 //!
 //! A connection belongs to the runtime that dialled it. Only callers of that runtime can borrow it.
 //!

@@ -1,6 +1,7 @@
 //! Names of the gate's tables, and the view `nodes`.
 //!
-//! *Invariant*: an application may use every name without the prefix `quire_`, also `nodes`.
+//! *Invariant*: the gate reserves only names that begin with `quire_`. An application may use the
+//! name `nodes`.
 
 use super::database::Tx;
 use super::error::Error;

@@ -1,6 +1,6 @@
 //! Output of the figures as a table or JSON, and the minimum ratios for `--check`.
 //!
-//! *Invariant*: a minimum without measured cases counts as missed.
+//! *Invariant*: `--check` fails if a case that it needs was not measured.
 
 use comfy_table::{Cell, CellAlignment, Table, presets};
 use serde::Serialize;

@@ -244,8 +244,8 @@ pub(super) fn chain_after(bytes: &[u8], chain: u64) -> u64 {
     xxh3_64_with_seed(&bytes[28..end], chain)
 }
 
-/// Finds the first valid record after byte `from` with a group later than `group`. `bytes` are a
-/// whole segment. Tries every aligned position.
+/// Finds the first valid record at or after byte `from` with a group later than `group`. `bytes`
+/// are a whole segment. Tries every aligned position.
 pub(super) fn find_later(
     bytes: &[u8],
     segment: u64,

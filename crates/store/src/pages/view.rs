@@ -1,8 +1,8 @@
 //! A view: databases pinned at one place in the log, so that another member can copy them. Clients
 //! do not read through views.
 //!
-//! *Invariant*: all databases of a view are at the same applied entry. A view returns the same
-//! bytes for the same page as long as it exists.
+//! *Invariant*: all databases of a view are at the same applied entry. Each successful read of a
+//! page returns the same bytes. A read fails if the version is no longer kept.
 
 use std::sync::Arc;
 
@@ -57,9 +57,10 @@ pub struct View {
 }
 
 impl View {
-    /// Returns the entry after which the receiver follows the log, and its membership. This is the
-    /// last entry in the view. While a large delta is incomplete, a view of all databases returns
-    /// the entry before the first part. Each database skips the entries that it already contains.
+    /// Returns a log entry and the membership at that entry. The receiver replays the log after it.
+    /// Usually it is the last applied entry. If only some parts of a large delta are applied, a
+    /// view of all databases returns the entry before the first part. During the replay, each
+    /// database skips the entries that it already contains.
     pub fn applied(&self) -> &Applied {
         &self.applied
     }
@@ -117,8 +118,8 @@ impl Store {
         Ok(base.remake_hashes(folded.point.page_count, folded.point.digest)?)
     }
 
-    /// Reads a page into `out` (one page long) if its content has the hash `wanted`. Works for
-    /// every version of the page, and also if other pages of this copy are damaged.
+    /// Reads a page into `out` (one page long) if its content has the hash `wanted`. Tries the
+    /// applied version, then the base. Works even if other pages of this copy are damaged.
     pub fn page_with_hash(
         &self,
         page: PageNo,

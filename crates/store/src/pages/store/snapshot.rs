@@ -45,8 +45,9 @@ impl Store {
         epoch == self.epoch() || self.state.lock().survives(epoch, version)
     }
 
-    /// Reads a page at `version` into `out` (one page long) and returns its hash. For a dropped
-    /// version, the base may have other content. A mismatch is damage only if `stands` succeeds.
+    /// Reads a page at `version` into `out` (one page long) and returns its hash. A wrong hash in
+    /// the base counts as damage only if `stands` says that the version is still valid. The base
+    /// need not hold the pages of a dropped version.
     pub(in crate::pages) fn read_page(
         &self,
         page: PageNo,
@@ -74,7 +75,7 @@ impl Store {
         }
     }
 
-    /// Reads a page from the base, for readers below a fold that is about to overwrite the page.
+    /// Reads a page from the base before a fold overwrites it. Readers of older versions need it.
     pub(in crate::pages) fn read_base(
         &self,
         page: PageNo,
@@ -138,7 +139,8 @@ impl Store {
     }
 }
 
-/// Reader of one version. The version's pages stay readable until the reader is dropped.
+/// Reader of one version. Its pages stay readable until it is dropped, unless a rewind drops the
+/// version or the version becomes too old. See [`Snapshot::check`].
 pub struct Snapshot {
     pub(super) store: Arc<Store>,
     pub(super) point: Point,
