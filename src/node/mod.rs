@@ -53,7 +53,7 @@ use crate::server::listen::ConnectionContext;
 use crate::server::{self, Listener, Sockets};
 use crate::sqlite::TempSpace;
 use quire_base::threads::{self, Threads, enter_consensus};
-use quire_base::{Env, Executor, Memory, NodeEnd, limits};
+use quire_base::{Env, Executor, Memory, limits};
 use quire_client::{Client, Dial, Options};
 use quire_disk::{Disk, RealDisk};
 use quire_schema::Gate;
@@ -142,9 +142,9 @@ impl Node {
     pub async fn start(config: Config) -> Result<Node, NodeError> {
         let wrong = |error: ConfigError| NodeError::Configuration(error.to_string());
         config.validate().map_err(wrong)?;
-        let config = at_own_address(config).await?;
-        config.validate().map_err(wrong)?;
         on_own_threads(|clients| async move {
+            let config = at_own_address(config).await?;
+            config.validate().map_err(wrong)?;
             Program::read(&config)?;
             let (listener, disk) = claim(&config).await?;
             let on = Surroundings { listener, dialer: Arc::new(NodeDial), disk, env: Env::real() };
@@ -411,7 +411,6 @@ where
     let started = threads.run(async move {
         let node = starting.await?;
         enter_consensus();
-        tokio::spawn(tell_failure(node.member.catalog().node_end().clone()));
         Ok(node)
     });
     let panicked = || Err(NodeError::Failed("the start panicked: this is a bug".to_owned()));
@@ -424,14 +423,6 @@ where
             threads.end(|| ()).await;
             Err(error)
         }
-    }
-}
-
-/// Prints on standard error why the node has ended, if the application keeps no log.
-async fn tell_failure(end: NodeEnd) {
-    let why = end.failure().await;
-    if !tracing::dispatcher::has_been_set() {
-        eprintln!("quire: this node has ended: {why}");
     }
 }
 

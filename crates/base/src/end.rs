@@ -34,6 +34,10 @@ impl NodeEnd {
         });
         if first {
             tracing::error!(why, "this node has failed and serves nothing");
+            if !tracing::dispatcher::has_been_set() {
+                // The application keeps no log.
+                eprintln!("quire: this node has ended: {why}");
+            }
         }
     }
 

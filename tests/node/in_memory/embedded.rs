@@ -169,6 +169,15 @@ async fn a_node_gets_no_thread() {
     assert!(error.contains("the threads of the node"), "{error}");
 }
 
+/// The pool for files grows and shrinks within its fixed limit, with any number of databases.
+fn threads_outside_the_file_pool() -> usize {
+    let threads = std::fs::read_dir("/proc/self/task").unwrap().flatten();
+    let names = threads.filter_map(|task| std::fs::read_to_string(task.path().join("comm")).ok());
+    let (pool, others): (Vec<_>, Vec<_>) = names.partition(|name| name.trim() == "quire-files");
+    assert!(pool.len() <= quire_base::limits::FILES_THREADS_MAX);
+    others.len()
+}
+
 /// Past bug: each database had threads of its own.
 #[test]
 fn ten_thousand_databases_need_no_more_threads_than_one() {
@@ -183,20 +192,18 @@ async fn a_node_gets_many_databases() {
     let mut config = founder(dir.path(), &address);
     config.limits.databases = 10_000;
     let node = Node::start(config).await.unwrap();
-    let client = node.client(Options::default());
+    let client = node.client(Options { connections_max: 101, ..Options::default() });
     client.database("db0").execute("CREATE TABLE first(x)", ()).await.unwrap();
-    let (threads, _) = used();
+    let threads = threads_outside_the_file_pool();
     for number in 1..10_000 {
         let name = DatabaseName::new(&format!("db{number}")).unwrap();
         node.member().open_database(&name).await.unwrap();
     }
-    let mut open = Vec::new();
     for number in (0..10_000).step_by(100) {
-        let database = node.client(Options::default()).database(&format!("db{number}"));
+        let database = client.database(&format!("db{number}"));
         database.execute("CREATE TABLE t AS SELECT 1", ()).await.unwrap();
-        open.push(database);
     }
-    until("the threads of one database", || used().0 <= threads).await;
+    until("the threads of one database", || threads_outside_the_file_pool() <= threads).await;
     node.stop().await;
 }
 
