@@ -191,6 +191,8 @@ impl Node {
         }
         let catalog = Arc::new(Catalog::open(disk.clone()).map_err(cannot_open)?);
         finish_install(&log, &catalog)?;
+        // A full disk must be known before the first entries arrive.
+        catalog.measure_free_space().map_err(failed("the free space of the disk"))?;
         if let Some(covered) = covered_beyond_log(&log, &catalog) {
             let why =
                 format!("the log ends before entry {}, which the checkpoint covers", covered.index);

@@ -314,8 +314,11 @@ struct Appends {
 }
 
 impl Appends {
-    fn has_room(&self) -> bool {
+    /// True if another request may be read. A disk without `free_bytes` takes one at a time: the
+    /// log must notice that it cannot grow before it has accepted more than it can write.
+    fn has_room(&self, free_bytes: u64) -> bool {
         self.slots.len() < limits::PEER_APPENDS_IN_FLIGHT_MAX
+            && self.bytes as u64 <= free_bytes
             && self.bytes < limits::PEER_APPEND_BYTES_IN_FLIGHT_MAX
     }
 
@@ -358,7 +361,7 @@ async fn serve_appends(
 ) -> io::Result<()> {
     let mut appends = Appends::default();
     loop {
-        let room = appends.has_room();
+        let room = appends.has_room(handler.hooks.room_bytes());
         // Answers come first, then requests, then writes. So several answers share a system call.
         tokio::select! {
             biased;

@@ -88,6 +88,7 @@ type Incoming = Arc<Mutex<HashMap<(DatabaseId, u32), Vec<u8>>>>;
 
 #[derive(Default)]
 struct Hooks {
+    is_full: AtomicBool,
     incoming: Incoming,
     received: Arc<AtomicU64>,
 }
@@ -119,7 +120,7 @@ impl PeerHooks for Hooks {
     }
 
     fn room_bytes(&self) -> u64 {
-        4321
+        if self.is_full.load(Ordering::SeqCst) { 0 } else { 4_321_000 }
     }
 }
 
@@ -240,7 +241,21 @@ async fn appends_flow_without_waiting_and_answers_come_in_order() {
     }
     assert!(answers.next().await.is_none());
     assert_eq!(*door.handed.lock(), (1..=200).collect::<Vec<u64>>());
-    assert_eq!(room.load(Ordering::SeqCst), 4321);
+    assert_eq!(room.load(Ordering::SeqCst), 4_321_000);
+}
+
+/// Past bug: a follower with a full disk restarted far behind, and accepted 32 MiB at once. That
+/// used up the space that its next start needed.
+#[tokio::test(start_paused = true)]
+async fn a_full_disk_takes_one_append_at_a_time() {
+    let (handler, door, hooks) = handler(2, CLUSTER, true);
+    hooks.is_full.store(true, Ordering::SeqCst);
+    *door.held.lock() = Some(Vec::new());
+    let (mut client, _) = client(&Pipes::to(&handler));
+    let input = stream::iter((1..=5).map(|index| append_of(index, 10)));
+    let mut answers = Box::pin(client.session(input).await.unwrap());
+    assert!(tokio::time::timeout(Duration::from_secs(1), answers.next()).await.is_err());
+    assert_eq!(*door.handed.lock(), [1]);
 }
 
 /// A newer member sent an unknown command. The command entered the log, could not be applied, and

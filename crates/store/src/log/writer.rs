@@ -111,6 +111,7 @@ pub(super) fn start(
     }
     let (segment, offset) = begin_fresh(&*disk, options, &mut recovered)?;
     end::note(&*disk, segment.number, segment.bytes);
+    metrics.lacks_spare.store(segment.bytes < options.segment_bytes, Ordering::Relaxed);
     for number in &recovered.superseded {
         disk.remove(&segment_path(*number))?;
     }

@@ -376,3 +376,13 @@ fn a_cut_under_a_threaded_log_loses_nothing_acknowledged() {
         assert_eq!(super::all(&log), expected, "seed {seed}");
     }
 }
+
+/// Past bug: a log that opened with a small segment on a full disk did not say so. Its node accepted
+/// entries, could not write them, and ended.
+#[test]
+fn a_log_that_opens_on_a_full_disk_says_that_it_cannot_grow() {
+    let disk = FakeDisk::new();
+    wait(|done| open(&disk).append(entries(1, 0..2), done)).unwrap();
+    disk.set_budget(Some(4096 + 100));
+    assert!(open(&disk).metrics().lacks_spare.load(std::sync::atomic::Ordering::Relaxed));
+}
