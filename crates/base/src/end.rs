@@ -34,7 +34,7 @@ impl NodeEnd {
         });
         if first {
             tracing::error!(why, "this node has failed and serves nothing");
-            if !tracing::dispatcher::has_been_set() {
+            if !tracing::enabled!(tracing::Level::ERROR) {
                 // The application keeps no log.
                 eprintln!("quire: this node has ended: {why}");
             }
