@@ -1,5 +1,6 @@
 //! Rung R9: plants known bugs one at a time. The listed rung and seeds must find each. For bugs
-//! that no test here finds, see docs/reliability.md. Each bug has its own process.
+//! that no test here finds, see docs/reliability.md. Each bug has its own process. The tests
+//! `storage` and `sim` run the same rungs without a bug.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -37,9 +38,7 @@ const SEEDS: u64 = 6;
 fn portion(bug: &str, rung: Rung, seed: u64, count: u64) -> Result<(bool, String)> {
     let mut command = Command::new(Path::new(env!("CARGO_BIN_EXE_cluster-tests")));
     command.args(Portion { rung, seed, count }.words());
-    if !bug.is_empty() {
-        command.args(["--bug", bug]);
-    }
+    command.args(["--bug", bug]);
     let output = command.stdin(Stdio::null()).env("RUST_BACKTRACE", "0").output()?;
     let streams = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     Ok((output.status.success(), streams.concat()))
@@ -83,18 +82,5 @@ fn each_planted_bug_is_found() -> Result<()> {
     let names: BTreeSet<&str> = FOUND.iter().map(|(bug, ..)| *bug).collect();
     ensure!(names.len() == FOUND.len() && names.len() >= 12);
     ensure!(names.iter().all(|name| Bug::named(name).is_some()));
-    Ok(())
-}
-
-/// The same runs without a bug must find nothing.
-#[test]
-fn nothing_is_found_where_nothing_is_planted() -> Result<()> {
-    // The simulation's own test runs its seeds.
-    let others = FOUND.iter().filter(|(_, rung, ..)| *rung != Rung::Simulation);
-    let portions: BTreeSet<_> = others.map(|(_, rung, seed, count)| (rung, seed, count)).collect();
-    for (rung, seed, count) in portions {
-        let (good, said) = portion("", *rung, *seed, *count)?;
-        ensure!(good, "{rung:?}, seed {seed}, count {count}: {said}");
-    }
     Ok(())
 }

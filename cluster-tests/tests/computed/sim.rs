@@ -1,5 +1,6 @@
 //! The part of the simulation that CI has time for: see `cluster_tests::sim`.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -22,11 +23,12 @@ fn what_must_hold_holds_in_every_simulation() {
     let long = std::env::var("QUIRE_LONG").is_ok();
     let (seeds, began) = (if long { SEEDS_LONG } else { SEEDS }, Instant::now());
     let (mut done, mut acknowledged, mut simulated) = (0, 0, 0.0);
-    let mut violations = Vec::new();
+    let (mut violations, mut traces) = (Vec::new(), BTreeMap::new());
     many(None).run(1..=seeds, |ended| {
         match ended.report {
             Ok(report) => {
                 done += 1;
+                traces.insert(ended.seed, report.trace);
                 acknowledged += report.operations.0;
                 simulated += report.simulated.as_secs_f64();
             }
@@ -40,14 +42,9 @@ fn what_must_hold_holds_in_every_simulation() {
     assert!(violations.is_empty(), "{}", violations.join("\n"));
     // An idle cluster would violate nothing.
     assert!(acknowledged > done * 100);
-}
-
-/// Without this, a found bug could not be repeated.
-#[test]
-fn a_seed_is_repeated_to_the_byte() {
-    let trace = |seed| many(None).one(seed).report.map(|report| report.trace);
-    // The last three begin with nodes of an older schema, which wait for each other.
+    // A seed is repeated to the byte. Without this, a found bug could not be repeated. The last
+    // three begin with nodes of an older schema, which wait for each other.
     for seed in [1, 2, 3, 13, 16, 17] {
-        assert_eq!(trace(seed), trace(seed));
+        assert_eq!(many(None).one(seed).report.map(|report| report.trace), Ok(traces[&seed]));
     }
 }
