@@ -386,7 +386,7 @@ impl Receiver<'_> {
             sink.begin(&offer)?;
             Ok(sink)
         });
-        self.sink = Some(sink.await?);
+        self.sink = Some(alive(self.connection, sink).await?);
         loop {
             match next(self.connection).await? {
                 (kind::HASHES, reader) => self.hashes(reader).await?,
@@ -465,11 +465,11 @@ impl Receiver<'_> {
         work: impl FnOnce(&mut dyn SnapshotSink) -> io::Result<T> + Send + 'static,
     ) -> Result<T, TransferError> {
         let Some(mut sink) = self.sink.take() else { return Err(invalid("frame after the end")) };
-        let (sink, result) = local(self.executor, move || {
+        let working = local(self.executor, move || {
             let result = work(&mut *sink);
             Ok((sink, result))
-        })
-        .await?;
+        });
+        let (sink, result) = alive(self.connection, working).await?;
         self.sink = Some(sink);
         result.map_err(TransferError::Local)
     }
@@ -481,12 +481,11 @@ async fn alive<T>(
     work: impl Future<Output = Result<T, TransferError>>,
 ) -> Result<T, TransferError> {
     let mut work = std::pin::pin!(work);
-    let mut signs = tokio::time::interval(limits::SNAPSHOT_SILENCE_MAX / 10);
     loop {
         tokio::select! {
             biased;
             result = work.as_mut() => return result,
-            _ = signs.tick() => {
+            () = tokio::time::sleep(limits::SNAPSHOT_SILENCE_MAX / 10) => {
                 put(connection, FrameBuilder::new(kind::ALIVE, 0).finish()).await?;
             }
         }

@@ -237,9 +237,9 @@ pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// acceptable fsync, but short enough for a waiting user.
 pub const PEER_SILENCE_MAX: Duration = Duration::from_secs(3);
 
-/// A snapshot transfer fails when one side sends nothing for this long. At the end, the receiver
-/// may need time to verify and sync a large database.
-pub const SNAPSHOT_SILENCE_MAX: Duration = Duration::from_secs(60);
+/// A snapshot transfer fails when one side sends nothing for this long. A busy receiver says that
+/// it is alive. The next attempt continues with the missing pages.
+pub const SNAPSHOT_SILENCE_MAX: Duration = Duration::from_secs(15);
 
 /// Largest chunk of a snapshot's pages, before compression.
 pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 1 << 20;

@@ -710,3 +710,14 @@ async fn a_receiver_that_refuses_says_why() {
     let error = transfer(&Pipes::to(&handler), &source(b"refuse me")).await.unwrap_err();
     assert!(error.contains("this disk is too small"), "{error}");
 }
+
+/// Past bug (seed 30664): the receiver's last answer was lost, and the leader waited a minute for
+/// it. The quorum needed that member, so all writes waited too.
+#[tokio::test(start_paused = true)]
+async fn a_silent_receiver_of_a_snapshot_is_given_up_soon() {
+    let (near, _silent) = tokio::io::duplex(1 << 20);
+    let mut connection = Connection::new(Box::new(near));
+    let (vote, meta) = (append_of(1, 0).vote, SnapshotMeta::default());
+    let sent = transfer::send(&mut connection, 1, &vote, meta, source(b""), Executor::Inline);
+    assert!(matches!(tokio::time::timeout(Duration::from_secs(20), sent).await, Ok(Err(_))));
+}
