@@ -63,30 +63,42 @@ async fn every_member_gives_the_same_file_and_sqlite_opens_it() -> Result<()> {
 }
 
 /// Past bug: `digest --deep` read all pages again for each comparison. With a large database and
-/// constant writes it never finished. This database is small, so it also passed before.
+/// constant writes it never finished. This database is small, so the test counts the bytes read.
 #[tokio::test(flavor = "multi_thread")]
 async fn pages_are_compared_while_others_write() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = Cluster::start(3).await?;
     let mut raw = cluster.raw("written").await?;
     raw.run("CREATE TABLE t(a)").await?;
     let many = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 50000)
                 INSERT INTO t SELECT randomblob(1000) FROM n";
     raw.run(many).await?;
+    cluster.checkpoint("written").await?;
+    let counts = format!("/proc/{}/io", cluster.pid(1).context("node 1")?);
+    let bytes_read = || -> Result<u64> {
+        let counts = std::fs::read_to_string(&counts)?;
+        Ok(counts
+            .lines()
+            .find_map(|line| line.strip_prefix("rchar: "))
+            .context("rchar")?
+            .parse()?)
+    };
     let (stop, mut stopped) = tokio::sync::oneshot::channel::<()>();
     let writing = tokio::spawn(async move {
-        let mut rows = 0;
         while stopped.try_recv().is_err() {
             raw.run("INSERT INTO t VALUES(1)").await?;
-            rows += 1;
         }
-        anyhow::Ok(rows)
+        anyhow::Ok(())
     });
-    let output = cluster.quire(&["digest", "--deep", "written", "--timeout", "10"])?;
-    // The task may have ended with an error, which the next lines report.
+    for _ in 0..8 {
+        let before = bytes_read()?;
+        let output = cluster.quire(&["digest", "--deep", "written"])?;
+        ensure!(output.status.success(), "{output:?}");
+        let read = bytes_read()? - before;
+        ensure!(read < 100_000_000, "{read} bytes were read, of a database of 51 MB");
+    }
+    // The task may have ended with an error, which the next line reports.
     let _ = stop.send(());
-    let rows = writing.await??;
-    ensure!(output.status.success(), "beside {rows} inserts: {output:?}");
-    Ok(())
+    writing.await?
 }
 
 /// dqlite's answer has two files. The second is the log, which is empty here.

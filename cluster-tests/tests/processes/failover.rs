@@ -7,8 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::Cluster;
+use cluster_tests::chaos::relay::{Link, Relay};
 use cluster_tests::chaos::{Chance, failover};
+use cluster_tests::{Cluster, Options};
 use quire_client::wire::Request;
 use tokio::task::{JoinSet, block_in_place};
 
@@ -101,7 +102,9 @@ async fn followers_that_stand_still_for_a_moment_cost_a_delay_and_no_error() -> 
 /// second, another node took over, and the answer was "done".
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_goes_only_to_members_with_the_whole_log() -> Result<()> {
-    let mut cluster = Cluster::start(3).await?;
+    let relay = Arc::new(Relay::new(1));
+    let mut cluster =
+        Cluster::start_with(Options { relay: Some(relay.clone()), ..Options::new(3) }).await?;
     let leader = cluster.wait_for_leader().await?;
     let late = cluster.all().find(|id| *id != leader).context("a follower")?;
     let mut raw = cluster.raw("shop").await?;
@@ -112,7 +115,7 @@ async fn leadership_goes_only_to_members_with_the_whole_log() -> Result<()> {
         let mut raw = cluster.raw("shop").await?;
         writers.spawn(async move {
             for _ in 0..100 {
-                raw.run("INSERT INTO t VALUES(zeroblob(3000))").await?;
+                raw.run("INSERT INTO t VALUES(randomblob(6000))").await?;
             }
             anyhow::Ok(())
         });
@@ -123,8 +126,9 @@ async fn leadership_goes_only_to_members_with_the_whole_log() -> Result<()> {
     let transfer = Request::Transfer { id: late as u64 };
     let (_, why) = raw.ask(&transfer).await?.failure().context("the handover did not fail")?;
     ensure!(why.contains("answers: leadership stays here"), "{why}");
+    // Over this link, the voter needs more than a second to catch up.
+    relay.set(leader, late, Link { latency: Duration::from_millis(80), ..Link::QUICK });
     cluster.restart(late)?;
-    // The voter catches up meanwhile.
     loop {
         let refused = raw.ask(&transfer).await?.failure();
         let leads = cluster.wait_for_leader().await?;
