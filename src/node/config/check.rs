@@ -125,7 +125,7 @@ impl Config {
                 return wrong(format!("timeouts.{key}: it must be at least 1ms"));
             }
         }
-        if t.election_min < t.heartbeat * 2 {
+        if t.election_min / 2 < t.heartbeat {
             return wrong(
                 "timeouts.election_min: it must be at least twice timeouts.heartbeat, else one \
                  late heartbeat starts an election",
@@ -158,7 +158,7 @@ impl Config {
                 r.voters.saturating_sub(1).max(1)
             ));
         }
-        if r.offline_after < self.timeouts.election_max * 2 {
+        if r.offline_after / 2 < self.timeouts.election_max {
             return wrong(
                 "roles.offline_after: it must be at least twice timeouts.election_max, else \
                  every election moves roles",
