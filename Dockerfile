@@ -1,4 +1,4 @@
-# Two stages: a compiler, then a small image with the one binary.
+# Two stages: a compiler, then an image with one static binary.
 #
 #   docker build -t quire .
 #   docker run --hostname quire-1 --volume quire-1:/data quire \
@@ -13,13 +13,14 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
-RUN cargo build --release --locked --package quire-db --bin quire
+RUN cargo rustc --release --locked --bin quire -- -C target-feature=+crt-static -C strip=symbols \
+    && install -D target/release/quire /image/usr/local/bin/quire \
+    && install --directory --owner 10001 --group 10001 --mode 0700 /image/data \
+    && install --directory --mode 1777 /image/tmp
 
-FROM debian:bookworm-slim
-RUN groupadd --gid 10001 quire \
-    && useradd --uid 10001 --gid 10001 --no-create-home --shell /usr/sbin/nologin quire \
-    && install --directory --owner quire --group quire --mode 0750 /data
-COPY --from=build /src/target/release/quire /usr/local/bin/quire
+FROM scratch
+COPY --from=build /image /
+ENV PATH=/usr/local/bin
 USER 10001:10001
 VOLUME /data
 ENV QUIRE_DATA_DIR=/data

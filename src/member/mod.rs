@@ -121,7 +121,7 @@ pub struct Member {
     tasks: Mutex<Vec<JoinHandle<()>>>,
     /// Free places for short statements on the threads that serve clients.
     places: Places,
-    /// Limits the queries that read a slice at the same time.
+    /// Limits how many queries read the next part of their result at the same time.
     reading: Semaphore,
 }
 

@@ -19,7 +19,8 @@ use super::{Failure, Member};
 use crate::raft::config::without_drift;
 use crate::raft::messages::Question;
 use quire_base::planted::{Bug, planted};
-use quire_base::wake_pipe::woken_by_pipe;
+use quire_base::threads::expect_requests;
+use quire_base::wake_pipe::{wake_together, woken_by_pipe};
 use quire_base::{DatabaseName, Freshness, ReadLevel};
 
 /// Number of concurrent reads from which a round waits for more of them.
@@ -80,6 +81,8 @@ impl Rounds {
         if waiting.readers.len() == waiting.wanted {
             drop(waiting);
             self.wake.notify_one();
+        } else if waiting.readers.len() < waiting.wanted {
+            expect_requests();
         }
     }
 
@@ -118,10 +121,9 @@ pub fn spawn_rounds(member: &Arc<Member>) -> JoinHandle<()> {
                 Ok(Ok(index)) => Some(index),
                 Ok(Err(_)) | Err(_) => None,
             };
-            for reader in waiting {
-                // An error means that the reader has gone.
-                let _ = reader.send(index.ok_or(Failure::NotLeader));
-            }
+            wake_together(
+                waiting.into_iter().map(|reader| (reader, index.ok_or(Failure::NotLeader))),
+            );
         }
     })
 }

@@ -18,7 +18,7 @@ use super::config::Limits;
 /// Interval at which the need for a checkpoint is checked.
 const LOOK: Duration = Duration::from_millis(500);
 
-/// Time without writes after which a checkpoint folds the page images.
+/// Time without writes after which a checkpoint is due.
 const IDLE: Duration = Duration::from_secs(3);
 
 /// Makes checkpoints and purges the log. A checkpoint is due after many writes, after a pause,
@@ -40,14 +40,16 @@ pub async fn keep(
             _ = stopping.wait_for(|stop| *stop) => return,
             () = tokio::time::sleep(LOOK) => {}
         }
-        // Clients leave memory in the allocator, even if they wrote nothing.
+        // The allocator keeps memory that sessions have freed, also after reads. Returns that
+        // memory to the operating system when usage has fallen far below its peak.
         let clients_bytes = member.memory().used_bytes();
         clients_peak_bytes = clients_bytes.max(clients_peak_bytes);
         if clients_peak_bytes - clients_bytes > limits::CLIENTS_MEMORY_LEFT_BYTES {
             member.env().executor.blocking(give_back_memory).await;
             clients_peak_bytes = clients_bytes;
         }
-        // On another thread, because apply may hold these locks while it reads pages.
+        // Runs on a blocking thread, because the check takes the catalog's locks. The apply thread
+        // may hold these locks while it reads pages.
         let (of, bytes, max) = (member.clone(), log.clone(), limits.clone());
         let look = move || (of.catalog().applied().last, is_due(&of, &bytes, &max));
         let Some((applied, due)) = member.env().executor.blocking(look).await else { return };

@@ -206,9 +206,9 @@ pub enum LogFormat {
     Json,
 }
 
-/// Error in the configuration, in one line.
+/// Error in the configuration, in one line. A line break in a quoted value is shown as `\n`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
+#[error("{}", .0.replace('\n', "\\n"))]
 pub struct ConfigError(pub(crate) String);
 
 impl ConfigError {

@@ -48,7 +48,7 @@ pub async fn open_log(
     env: &Env,
 ) -> Result<Log, NodeError> {
     let failed = |error: LogError| NodeError::Failed(error.to_string());
-    // An unreadable checkpoint record is refused later, with advice.
+    // Ignores an unreadable checkpoint record. A later step of the start reports that error.
     let covered = Catalog::recorded_on(&**disk).ok().and_then(|(applied, _)| applied.last);
     silence::accept_loss(&**disk, stored, config)?;
     for _ in 0..DAMAGES_MAX {
@@ -104,7 +104,7 @@ pub async fn open_log(
                 // Until the vote is removed, this log may have the only copy of an entry.
                 let giving_up = give_vote_up(&**disk, config, stored, dialer);
                 lending(listener, disk, stored, env, giving_up).await?;
-                // Without the log, no other file has the members' addresses.
+                // Saves the members' addresses first, because the log may have their only copy.
                 stored.others = peers(&**disk, config, stored)?.into_keys().collect();
                 stored.store(&**disk).map_err(super::failed("node.toml"))?;
                 repair::set_aside(&**disk).map_err(super::failed("the Raft log"))?;

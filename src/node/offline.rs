@@ -3,8 +3,8 @@
 //! so that old members are not admitted. The log keeps entries that may not be committed: some may
 //! be acknowledged writes.
 //!
-//! *Invariant*: [`Offline::open`] changes nothing. `take_over` first makes a durable copy of
-//! everything that it changes. After a power cut it can be called again.
+//! *Invariant*: [`Offline::open`] changes no data. `take_over` first makes a durable copy of the
+//! log, `node.toml` and the checkpoint record. After a power cut `take_over` can be called again.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -14,6 +14,10 @@
 //! *lingers*: it waits for a moment. Under load the next entry reports the commit too, and half of
 //! all requests need not be sent.
 //!
+//! A peer that is behind the commit holds up no write. After a small request to such a peer, the
+//! client *pauses*. So the next entries share one request and one sync. Only one client of a
+//! leader pauses at a time, so that the others can still form a quorum.
+//!
 //! *Invariant*: only the session that sent a request gets the answer, in the order of the requests.
 
 use std::collections::VecDeque;
@@ -26,6 +30,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt};
 use openraft::raft::StreamAppendResult;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, Sleep};
 
@@ -46,6 +51,12 @@ const PROGRESS_BYTES_MIN: usize = 64 << 10;
 
 /// Time that a request without entries waits for a request with entries.
 const LINGER: Duration = Duration::from_millis(5);
+
+/// Length of a pause. A write waits that much longer if the quorum suddenly needs this peer.
+const PAUSE: Duration = Duration::from_millis(2);
+
+/// Unanswered bytes from which there is no pause, so that a peer catches up at full speed.
+const PAUSE_BYTES_MAX: usize = 32 << 10;
 
 /// Answer to one append, as openraft expects it.
 pub type Answer = StreamAppendResult<TypeConfig>;
@@ -75,6 +86,8 @@ struct AppendLink {
     linger: Pin<Box<Sleep>>,
     /// Time from which a request with entries reports the commit again.
     next_commit_at: Instant,
+    pause: Option<(Pin<Box<Sleep>>, OwnedSemaphorePermit)>,
+    right_to_pause: Arc<Semaphore>,
     room_bytes: Arc<AtomicU64>,
     identity: Arc<Identity>,
     target: NodeId,
@@ -101,6 +114,8 @@ impl AppendLink {
             alarm: Box::pin(tokio::time::sleep(limits::PEER_SILENCE_MAX)),
             lingering: None,
             next_commit_at: now,
+            pause: None,
+            right_to_pause: client.right_to_pause.clone(),
             linger: Box::pin(tokio::time::sleep(LINGER)),
             room_bytes: client.room_bytes.clone(),
             identity: client.identity.clone(),
@@ -151,6 +166,18 @@ impl AppendLink {
         // The timer is set once for many requests, because each setting costs system calls.
         if self.linger.is_elapsed() {
             self.linger.as_mut().reset(until);
+        }
+    }
+
+    /// Begins a pause if the quorum has reached `committed` without this peer.
+    fn pause_if_behind(&mut self, committed: Option<RaftLogId>) {
+        if let Some(Waiting { range: Some((acknowledged, _)), .. }) = self.waiting.front()
+            && *acknowledged < committed
+            && self.waiting_bytes < PAUSE_BYTES_MAX
+            && let Some(newest) = self.waiting.back()
+            && let Ok(right) = self.right_to_pause.clone().try_acquire_owned()
+        {
+            self.pause = Some((Box::pin(tokio::time::sleep_until(newest.sent + PAUSE)), right));
         }
     }
 
@@ -219,7 +246,11 @@ impl AppendLink {
                     (*input, self.lingering) = (None, None);
                     self.push(request);
                 }
-                Event::Request(Some(request)) => self.take(request),
+                Event::Request(Some(request)) => {
+                    let committed = request.leader_commit;
+                    self.take(request);
+                    self.pause_if_behind(committed);
+                }
                 Event::Request(None) => {
                     *input = None;
                     if let Some((request, _)) = self.lingering.take() {
@@ -258,6 +289,10 @@ impl AppendLink {
             && self.waiting_bytes < limits::PEER_APPEND_BYTES_IN_FLIGHT_MAX
             && queued < limits::PEER_QUEUE_BYTES_MAX;
         let next_request = async {
+            if let Some((pause, _)) = &mut self.pause {
+                pause.await;
+                self.pause = None;
+            }
             match input {
                 Some(input) if room => input.next().await,
                 _ => std::future::pending().await,
@@ -311,6 +346,8 @@ pub struct AppendClient {
     target: NodeId,
     address: PeerAddress,
     room_bytes: Arc<AtomicU64>,
+    /// One permit for all clients of this node.
+    right_to_pause: Arc<Semaphore>,
     state: State,
 }
 
@@ -322,9 +359,10 @@ impl AppendClient {
         target: u64,
         address: impl Into<PeerAddress>,
         room_bytes: Arc<AtomicU64>,
+        right_to_pause: Arc<Semaphore>,
     ) -> AppendClient {
-        let address = address.into();
-        AppendClient { dialer, identity, target, address, room_bytes, state: State::Closed }
+        let (address, state) = (address.into(), State::Closed);
+        AppendClient { dialer, identity, target, address, room_bytes, right_to_pause, state }
     }
 
     /// Opens a session. Its stream ends with the input, or after the first error or refused append.

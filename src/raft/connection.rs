@@ -415,9 +415,10 @@ pub fn connect(
 
 const WRONG_CLUSTER: &str = "wrong cluster: this node belongs to another one";
 
-/// Temporary refusal, until the membership is known. Sent by a node that has no cluster and is
-/// missing from the connecting member's membership. Also sent by a node that founds a cluster and
-/// has not begun its log.
+/// Reason for a temporary refusal. This node sends the refusal in two cases:
+///
+/// - This node has no cluster yet, and the connecting peer does not list it as a member.
+/// - This node is creating a cluster and has not begun its log.
 pub const NOT_LISTED: &str =
     "this node belongs to no cluster yet, or is not listed as a member yet";
 

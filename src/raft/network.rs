@@ -24,6 +24,7 @@ use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, v2::RaftNetworkV
 use openraft::raft::SnapshotResponse;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
 
 use super::append::{Answer, AppendClient, AppendError};
 use super::calls::{CallClient, CallError};
@@ -62,6 +63,7 @@ struct Shared {
     /// Runtime of all connections to peers.
     runtime: Handle,
     peers: Mutex<BTreeMap<NodeId, Known>>,
+    right_to_pause: Arc<Semaphore>,
 }
 
 /// State of a peer that remains when openraft replaces its client.
@@ -84,7 +86,9 @@ impl Network {
         executor: Executor,
     ) -> Network {
         let (runtime, peers) = (Handle::current(), Mutex::new(BTreeMap::new()));
-        Network { shared: Arc::new(Shared { dialer, identity, lease, executor, runtime, peers }) }
+        let right_to_pause = Arc::new(Semaphore::new(1));
+        let shared = Shared { dialer, identity, lease, executor, runtime, peers, right_to_pause };
+        Network { shared: Arc::new(shared) }
     }
 
     /// Sends a request of a higher layer to the peer `target`.
@@ -197,6 +201,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             target,
             known.address.clone(),
             known.room_bytes.clone(),
+            self.shared.right_to_pause.clone(),
         );
         PeerClient { shared: self.shared.clone(), target, known, append, failures: 0 }
     }

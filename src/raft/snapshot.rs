@@ -5,8 +5,8 @@
 //! call. The sender reads the view through a [`SnapshotSource`]. The receiver stores it through a
 //! [`SnapshotSink`]:
 //!
-//! - The sink reads the offer and reports the pages that it lacks. It skips pages with the same
-//!   hash in its own base or from a broken transfer.
+//! - The sink reads the offer and reports the pages that it lacks. If the hashes match, the sink
+//!   reuses pages from its own base or from an interrupted transfer.
 //! - It receives pages in chunks.
 //! - At the end it verifies and syncs everything, and returns a [`ReadySnapshot`].
 //!

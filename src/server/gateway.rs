@@ -331,7 +331,7 @@ async fn answer_requests(
                 return Ok(Ended::ByOperator);
             }
         }
-        // A client that sends its requests ahead never reaches the wait below.
+        // Checks the time limit here too, because pipelined requests skip the `select!` below.
         if client.is_overdue() {
             client.expire();
         }

@@ -77,9 +77,10 @@ pub fn is_reserved(name: &str) -> bool {
     head.is_some_and(|head| head.eq_ignore_ascii_case(RESERVED_PREFIX.as_bytes()))
 }
 
-/// True when `sql` begins with CREATE or ALTER and has a name, or a text, with the reserved prefix.
-/// Such a statement could create a reserved table, rename a table to one, or attach a key or
-/// trigger. SQL can quote a name but not escape it, so comparing the letters is enough.
+/// True when `sql` begins with CREATE or ALTER and any word in it has the reserved prefix. Words in
+/// string literals count too. Such a statement could give a table a reserved name, or use a
+/// reserved table in a foreign key or trigger. A text search is enough, because SQL has no escape
+/// sequence that could hide the prefix.
 pub fn defines_reserved(sql: &str) -> bool {
     if !matches!(Verb::of(sql), Verb::Create | Verb::Alter) {
         return false;
@@ -92,7 +93,8 @@ pub fn defines_reserved(sql: &str) -> bool {
     })
 }
 
-/// True when the action writes to a table of the node itself. VACUUM writes elsewhere.
+/// True when the action writes to a reserved table in the database `main`. Other databases do not
+/// count, because VACUUM copies the reserved tables into a temporary database.
 fn writes_reserved(action: &AuthAction<'_>, database: Option<&str>) -> bool {
     let name = match action {
         AuthAction::Insert { table_name }

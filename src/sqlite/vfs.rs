@@ -646,7 +646,7 @@ unsafe extern "C" fn x_access(
     _: c_int,
     out: *mut c_int,
 ) -> c_int {
-    // A database never has a journal or a WAL file.
+    // Reports that the file does not exist. Journals are temporary files, and WAL is not used.
     // SAFETY: SQLite's pointer is valid.
     unsafe { *out = 0 };
     ffi::SQLITE_OK
@@ -696,7 +696,8 @@ unsafe extern "C" fn x_current_time_int64(
 
 /// Registers the VFS. Its randomness comes from SQLite's own VFS.
 fn register() -> bool {
-    // This must come before SQLite's first use. A node also works without the allocator.
+    // Our allocator must be installed before SQLite's first use. If that fails, the node still
+    // works with SQLite's default allocator.
     let _ = heap::ensure_installed();
     // SAFETY: sqlite3_vfs_find returns null or a VFS that is valid until the process ends. The
     // registered structure is leaked, so it stays valid, too.

@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use quire_client::params;
@@ -209,6 +209,7 @@ struct Ordinary {
     acknowledged: AtomicI64,
     failed: Mutex<Vec<String>>,
     write_us: Mutex<Histogram<u64>>,
+    read_us: Mutex<Histogram<u64>>,
 }
 
 impl Ordinary {
@@ -227,7 +228,9 @@ impl Ordinary {
                 }
                 Err(error) => self.failed.lock().push(error.to_string()),
             }
+            let began = Instant::now();
             let read = self.database.query("SELECT max(id) FROM sold", vec![]).await;
+            self.read_us.lock().saturating_record(u64::try_from(began.elapsed().as_micros())?);
             if let Err(error) = read {
                 self.failed.lock().push(error.to_string());
             }
@@ -235,14 +238,15 @@ impl Ordinary {
         Ok(())
     }
 
-    /// Runs all ordinary clients. Returns the 99th percentile of their writes, in microseconds.
-    async fn measure(self: &Arc<Ordinary>, lasting: Duration) -> Result<u64> {
-        self.write_us.lock().reset();
+    /// Runs all ordinary clients. Returns the p99 of their writes and reads, in microseconds.
+    async fn measure(self: &Arc<Ordinary>, lasting: Duration) -> Result<[u64; 2]> {
+        let times = [&self.write_us, &self.read_us];
+        times.iter().for_each(|times| times.lock().reset());
         let all = (0..ORDINARY).map(|_| tokio::spawn(self.clone().work(lasting)));
         for done in join_all(all).await {
             done??;
         }
-        Ok(self.write_us.lock().value_at_quantile(0.99))
+        Ok(times.map(|times| times.lock().value_at_quantile(0.99)))
     }
 }
 
@@ -294,16 +298,18 @@ pub async fn run(plan: Plan) -> Result<Counts> {
         acknowledged: AtomicI64::new(0),
         failed: Mutex::default(),
         write_us: Mutex::new(Histogram::new_with_bounds(1, 120_000_000, 3)?),
+        read_us: Mutex::new(Histogram::new_with_bounds(1, 120_000_000, 3)?),
     });
     let mut counts = Counts::new();
     ordinary.measure(Duration::from_secs(1)).await?;
     if plan.compare {
         let _spinners = Spinners::start(plan.long_steps)?;
-        let p99 = ordinary.measure(plan.lasting).await?;
-        counts.insert("p99 of writes beside spinning processes, us", p99);
+        let [writes, reads] = ordinary.measure(plan.lasting).await?;
+        counts.insert("p99 of writes beside spinning processes, us", writes);
+        counts.insert("p99 of reads beside spinning processes, us", reads);
     }
     let sql = long_step(cluster.address(leader)).await?;
-    let before = footprint(&cluster, leader)?;
+    let before = [1, 2, 3].map(|id| (id, footprint(&cluster, id)));
 
     let mob = Arc::new(Mob {
         leader: cluster.address(leader).to_owned(),
@@ -325,9 +331,11 @@ pub async fn run(plan: Plan) -> Result<Counts> {
     all.spawn(mob.clone().hold(1));
 
     let watched = watch(&cluster, leader, plan.lasting);
-    let (p99, (most, longest)) = tokio::try_join!(ordinary.measure(plan.lasting), watched)?;
+    let ([writes, reads], (most, longest)) =
+        tokio::try_join!(ordinary.measure(plan.lasting), watched)?;
     counts.insert("slowest `health` or `cluster list`, us", u64::try_from(longest.as_micros())?);
-    counts.insert("p99 of writes beside hostile clients, us", p99);
+    counts.insert("p99 of writes beside hostile clients, us", writes);
+    counts.insert("p99 of reads beside hostile clients, us", reads);
     counts.insert("resident bytes at most", most);
     mob.stop.store(true, Ordering::Release);
     while let Some(done) = all.join_next().await {
@@ -351,7 +359,7 @@ pub async fn run(plan: Plan) -> Result<Counts> {
     let acknowledged = ordinary.acknowledged.load(Ordering::Relaxed);
     ensure!(rows == [acknowledged], "{acknowledged} rows were acknowledged, {rows:?} are there");
     ensure!(most < MEMORY.1 + MEMORY_BEYOND_BYTES, "a node had {most} bytes in memory");
-    released(&cluster, leader, before).await?;
+    try_join_all(before.map(async |(id, before)| released(&cluster, id, before?).await)).await?;
     // A node logs it when consensus waits for SQL or a file, or when a closed account is not empty.
     for id in 1..=3 {
         let log = cluster.log(id);
@@ -387,18 +395,18 @@ async fn watch(cluster: &Cluster, leader: usize, lasting: Duration) -> Result<(u
             longest = longest.max(tokio::task::spawn_blocking(run).await??);
         }
         for id in cluster.running() {
-            most = most.max(footprint(cluster, id)?.resident_bytes);
+            most = most.max(cluster.memory_bytes(id, "VmHWM")?);
         }
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
     Ok((most, longest))
 }
 
-/// Waits until the leader has freed what the hostile clients used.
-async fn released(cluster: &Cluster, leader: usize, before: Footprint) -> Result<()> {
+/// Waits until node `id` has freed what the hostile clients used.
+async fn released(cluster: &Cluster, id: usize, before: Footprint) -> Result<()> {
     let (mut now, client) = (before, cluster.client()?);
-    let given_back = wait_for("the leader to give back what it used", async || {
-        now = footprint(cluster, leader)?;
+    let given_back = wait_for("a node to give back what it used", async || {
+        now = footprint(cluster, id)?;
         let sessions = client.sessions().await?.sessions;
         let with_database =
             sessions.iter().filter(|session| !session.database.as_bytes().is_empty());
@@ -408,5 +416,5 @@ async fn released(cluster: &Cluster, leader: usize, before: Footprint) -> Result
             && now.resident_bytes <= before.resident_bytes + LEFT_BYTES_MAX;
         Ok(back.then_some(()))
     });
-    given_back.await.with_context(|| format!("before: {before:?}, now: {now:?}"))
+    given_back.await.with_context(|| format!("node {id} before: {before:?}, now: {now:?}"))
 }

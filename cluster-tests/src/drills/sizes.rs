@@ -99,10 +99,11 @@ pub async fn long_reader(size: Size) -> Result<()> {
 }
 
 /// Runs a statement on `big`, while clients read that database and write to another one.
-async fn run_long(drill: &Drill, sql: &str) -> Result<()> {
+async fn run_long(drill: &Drill, size: Size, sql: &str) -> Result<()> {
     let (mut writer, mut reader) =
         (drill.cluster.raw("shop").await?, drill.cluster.raw("big").await?);
     writer.run("CREATE TABLE IF NOT EXISTS u(x)").await?;
+    reader.run("CREATE TABLE IF NOT EXISTS r AS SELECT 1 AS x").await?;
     let big = drill.cluster.client()?.database("big").timeout(Duration::from_secs(1200));
     let text = sql.to_owned();
     let long = tokio::spawn(async move { big.query(&text, ()).await });
@@ -110,13 +111,16 @@ async fn run_long(drill: &Drill, sql: &str) -> Result<()> {
     while !long.is_finished() {
         let sent = Instant::now();
         writer.run("INSERT INTO u VALUES(1)").await?;
-        reader.integer("SELECT count(*) FROM sqlite_schema").await?;
+        reader.integer("SELECT x FROM r").await?;
         (turns, slowest) = (turns + 1, slowest.max(sent.elapsed()));
     }
     long.await??;
     let took = begun.elapsed();
     println!("{sql}: {took:.1?}; {turns} other writes and reads, the slowest pair {slowest:.0?}");
     ensure!(took < Duration::from_millis(250) || turns >= 5, "{sql} kept the others waiting");
+    // All members share one disk. In CI other tests share it, too.
+    let wait_max = Duration::from_secs(size.pick(30, 2));
+    ensure!(slowest < wait_max, "{sql} stopped the others for {slowest:.1?}");
     Ok(())
 }
 
@@ -132,12 +136,12 @@ pub async fn long_statements(size: Size) -> Result<()> {
     }
     // With the row's header, this is the longest possible row.
     let largest = limits::VALUE_BYTES_MAX - 100;
-    run_long(&drill, &format!("INSERT INTO b VALUES(-1, randomblob({largest}))")).await?;
+    run_long(&drill, size, &format!("INSERT INTO b VALUES(-1, randomblob({largest}))")).await?;
     let read =
         drill.cluster.client()?.database("big").query("SELECT x FROM b WHERE id = -1", ()).await?;
     ensure!(matches!(&read.rows[0][0], Value::Blob(x) if x.len() == largest as usize));
     for sql in ["SELECT count(*) FROM b", "CREATE INDEX n_i ON n(i)", "DROP TABLE b"] {
-        run_long(&drill, sql).await?;
+        run_long(&drill, size, sql).await?;
     }
     drill.finish().await?;
     ensure!(drill.term(leader).await? == term, "there was an election");
@@ -152,7 +156,7 @@ pub async fn vacuum(size: Size) -> Result<()> {
     let leader = drill.cluster.wait_for_leader().await?;
     let term = drill.term(leader).await?;
     raw.run(&format!("DELETE FROM b WHERE id < {}", megabytes * 250)).await?;
-    run_long(&drill, "VACUUM").await?;
+    run_long(&drill, size, "VACUUM").await?;
     drill.finish().await?;
     ensure!(drill.term(leader).await? == term, "there was an election");
     Ok(())

@@ -5,3 +5,7 @@ mod check;
 mod planted;
 mod sim;
 mod storage;
+
+/// The node's allocator. These tests are a tenth faster with it.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

@@ -15,7 +15,7 @@ use quire_base::planted::Bug;
 /// test also tries the following ones.
 const FOUND: &[(&str, Rung, u64, u64)] = &[
     ("ack-before-sync", Rung::Cuts, 1, 1_000),
-    ("vote-not-synced", Rung::Cuts, 1, 1_000),
+    ("vote-not-synced", Rung::Cuts, 4, 1_000),
     ("rename-not-synced", Rung::Cuts, 1, 1_000),
     ("checkpoint-file-unsynced", Rung::Cuts, 1, 1_000),
     ("applied-twice", Rung::Cuts, 1, 1_000),
@@ -23,17 +23,18 @@ const FOUND: &[(&str, Rung, u64, u64)] = &[
     ("damage-as-torn-tail", Rung::Damage, 1, 400),
     ("page-hash-ignored", Rung::Damage, 4, 400),
     ("sync-error-ignored", Rung::Calls, 4, 60),
-    ("fold-of-head", Rung::Simulation, 2, 45),
-    ("answer-before-debt", Rung::Simulation, 1, 30),
-    ("head-served", Rung::Simulation, 1, 30),
-    ("speculation-kept", Rung::Simulation, 1, 30),
-    ("request-forgotten", Rung::Simulation, 1, 30),
-    ("stale-read", Rung::Simulation, 1, 30),
-    ("gate-alone", Rung::Simulation, 1, 30),
+    ("fold-of-head", Rung::Simulation, 4, 1),
+    ("answer-before-debt", Rung::Simulation, 1, 1),
+    ("head-served", Rung::Simulation, 2, 1),
+    ("speculation-kept", Rung::Simulation, 2, 1),
+    ("request-forgotten", Rung::Simulation, 12, 1),
+    ("stale-read", Rung::Simulation, 2, 1),
+    ("gate-alone", Rung::Simulation, 13, 1),
 ];
 
 /// Number of seeds for one bug.
 const SEEDS: u64 = 6;
+const SEEDS_OF_SIMULATION: u64 = 180;
 
 fn portion(bug: &str, rung: Rung, seed: u64, count: u64) -> Result<(bool, String)> {
     let mut command = Command::new(Path::new(env!("CARGO_BIN_EXE_cluster-tests")));
@@ -47,7 +48,8 @@ fn portion(bug: &str, rung: Rung, seed: u64, count: u64) -> Result<(bool, String
 /// Fails when the rung does not find `bug`, or finds something else.
 fn find(bug: &str, rung: Rung, seed: u64, count: u64) -> Result<()> {
     let mut found = None;
-    for seed in seed..seed + SEEDS {
+    let seeds = if rung == Rung::Simulation { SEEDS_OF_SIMULATION } else { SEEDS };
+    for seed in seed..seed + seeds {
         let (good, said) = portion(bug, rung, seed, count)?;
         if !good {
             found = Some((seed, said));
@@ -55,7 +57,7 @@ fn find(bug: &str, rung: Rung, seed: u64, count: u64) -> Result<()> {
         }
     }
     let (seed, said) = found.with_context(|| {
-        format!("{bug} was not found by {rung:?}, {SEEDS} seeds from {seed}, count {count}")
+        format!("{bug} was not found by {rung:?}, {seeds} seeds from {seed}, count {count}")
     })?;
     let repeats = ["R3 ", "R4 ", "R5 ", "seed "].iter().any(|rung| said.contains(rung));
     ensure!(repeats, "{bug}: {said}");

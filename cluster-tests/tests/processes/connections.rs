@@ -75,7 +75,7 @@ async fn hostile_clients_do_not_harm_others() -> Result<()> {
     raise_file_limit()?;
     let plan = hostile::Plan {
         // For a thousand of them run `cluster-tests soak --rung hostile`.
-        slow_readers: 250,
+        slow_readers: 520,
         long_steps: 12,
         unfinished_frames: 5,
         lasting: Duration::from_secs(15),

@@ -267,7 +267,7 @@ impl Hasty {
         let (one, two) = ((INSERT, params![key]), (INSERT, params![key + 1]));
         let pair = [one.clone(), two.clone()];
         let id = self.client.request_id();
-        let kind = self.random.next_u64() % 5;
+        let kind = self.random.next_u64() % 7;
         let answer = match kind {
             0 => self.call(async |db| db.execute(INSERT, one.1).await).await,
             1 => self.call(async |db| db.batch(pair).await).await,
@@ -284,13 +284,24 @@ impl Hasty {
                 let patient = self.db.clone().timeout(PATIENCE);
                 Some(Ok(patient.execute_once(&id, INSERT, one.1).await?))
             }
+            4 => self.call(async |db| db.session().execute(INSERT, one.1).await).await,
+            5 => {
+                let work = |mut tx: Transaction| async move {
+                    tx.execute(INSERT, params![key]).await.map(|_| key.to_le_bytes().to_vec())
+                };
+                self.call(async |db| db.transaction_once(&id, work).await).await;
+                let kept = self.db.clone().timeout(PATIENCE).transaction_once(&id, work).await?;
+                ensure!(kept == key.to_le_bytes(), "{key} was answered {kept:?}");
+                self.written.push((vec![key], Told::Kept));
+                return Ok(());
+            }
             _ => {
                 self.call(async |db| db.batch_once(&id, pair.clone()).await).await;
                 let patient = self.db.clone().timeout(PATIENCE);
                 Some(Ok(patient.batch_once(&id, pair).await?))
             }
         };
-        let keys = if let 0 | 3 = kind { vec![key] } else { vec![key, key + 1] };
+        let keys = if let 0 | 3 | 4 = kind { vec![key] } else { vec![key, key + 1] };
         if let Some(Ok(result)) = &answer {
             ensure!(Some(&result.last_insert_id) == keys.last(), "{keys:?}: {result:?}");
         }
@@ -303,11 +314,11 @@ impl Hasty {
 }
 
 /// Past bug: the next caller of the pool got the answer to an abandoned call. So reads and
-/// acknowledgements were wrong. Here most of 10,000 calls are abandoned.
+/// acknowledgements were wrong. Here 10,000 calls meet a deadline or are cancelled.
 #[tokio::test]
 async fn no_caller_gets_the_answer_of_an_abandoned_call() -> Result<()> {
     const CALLERS: i64 = 16;
-    const ROUNDS: i64 = 185;
+    const ROUNDS: i64 = 320;
     const CONNECTIONS: usize = 6;
     let cluster = Cluster::start(1).await?;
     let client = |request_ids| {

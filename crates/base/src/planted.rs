@@ -64,8 +64,8 @@ bugs! {
     // Apply, rewind.
     /// A delta is applied once, on the version that it was made on.
     AppliedTwice = "applied-twice",
-    /// `applied` moves only over the committed delta, compared by id and digest. Pending versions
-    /// are dropped when another term begins. (The bug compares only the version number.)
+    /// A pending version becomes applied only if its delta id and digest match the committed delta.
+    /// Pending versions are dropped when another term begins. The bug breaks both rules.
     AppliedByVersion = "applied-by-version",
     /// No image of a dropped version is left.
     SpeculationKept = "speculation-kept",

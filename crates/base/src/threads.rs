@@ -36,6 +36,8 @@ use super::wake_pipe::WakePipe;
 thread_local! {
     static IS_CONSENSUS: Cell<bool> = const { Cell::new(false) };
     static HAS_LOW_PRIORITY: Cell<bool> = const { Cell::new(false) };
+    static HAS_BATCH_POLICY: Cell<bool> = const { Cell::new(false) };
+    static EXPECTS_REQUESTS: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Increase of the `nice` value of threads for long work.
@@ -76,6 +78,34 @@ pub fn lower_priority() {
     if !HAS_LOW_PRIORITY.replace(true) {
         // When the system refuses, all threads have the same priority.
         let _ = rustix::process::nice(NICENESS);
+    }
+}
+
+/// Makes this client thread wake from its next sleep without interrupting another thread. A program
+/// on the same core can then send many requests in a row, and this thread reads them together.
+pub fn expect_requests() {
+    EXPECTS_REQUESTS.set(true);
+}
+
+fn before_sleep() {
+    let expects = EXPECTS_REQUESTS.take();
+    if HAS_BATCH_POLICY.replace(expects) != expects {
+        #[cfg(all(target_os = "linux", target_env = "gnu"))]
+        set_batch_policy(expects);
+    }
+}
+
+/// Switches this thread to Linux's `SCHED_BATCH`, or back. Keeps a policy that the operator chose.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn set_batch_policy(is_batch: bool) {
+    use scheduler::{Policy, get_self_policy, set_self_policy};
+    // The library panics on a policy that it does not know.
+    static IS_DEFAULT: std::sync::LazyLock<bool> = std::sync::LazyLock::new(|| {
+        matches!(std::panic::catch_unwind(get_self_policy), Ok(Ok(Policy::Other)))
+    });
+    if *IS_DEFAULT {
+        // A refusal only costs speed.
+        let _ = set_self_policy(if is_batch { Policy::Batch } else { Policy::Other }, 0);
     }
 }
 
@@ -223,6 +253,7 @@ fn clients_runtime() -> io::Result<Runtime> {
         .worker_threads(cores + 1)
         .max_blocking_threads(limits::SQL_THREADS_MAX)
         .on_thread_start(move || here.assign_thread())
+        .on_thread_park(before_sleep)
         .build()?;
     pipe.serve(reader, clients.handle())?;
     // A new timer that is due first costs a system call and wakes a thread. This short timer is

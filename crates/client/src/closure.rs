@@ -1,10 +1,10 @@
 //! Transactions as closures. `Ok` commits. `Err` rolls back, and so does dropping the future. If
-//! the caller allows it, a closure runs again after a failure that kept nothing.
+//! the caller allows it, a closure runs again after a temporary failure.
 //!
-//! A closure owns its [`Transaction`]. So its future can be spawned, and can hold anything. When
-//! the closure drops the transaction, this module gets it back and ends it.
+//! A closure owns its [`Transaction`], so its future borrows nothing from this module and can be
+//! spawned. When the closure drops the transaction, this module gets it back and ends it.
 //!
-//! *Invariant*: a closure runs again only if nothing of its transaction was kept. It never runs
+//! *Invariant*: a closure runs again only if its transaction was not committed. It never runs
 //! again after [`DriverError::OutcomeUnknown`].
 
 use parking_lot::Mutex;

@@ -66,7 +66,7 @@ pub struct Transaction {
     depth: usize,
     /// Outermost dropped savepoint. The transaction undoes it before its next statement.
     undo: Option<usize>,
-    /// True when the last statement failed and a new run of the whole transaction may succeed.
+    /// True when the last recorded error allows a retry of the whole transaction.
     worth_repeating: bool,
     /// Place where a closure's transaction is put when it is dropped.
     home: Option<Arc<Mutex<ClosureTransaction>>>,
@@ -140,7 +140,7 @@ impl Transaction {
         }
     }
 
-    /// Returns true when nothing was kept and another run may succeed.
+    /// Returns true when a retry of the whole transaction may succeed. The caller rolls back first.
     pub(super) fn is_worth_repeating(&self) -> bool {
         self.worth_repeating
     }

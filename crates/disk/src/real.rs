@@ -6,8 +6,8 @@
 //! SQLite's lock bytes are taken as open-file-description locks. They conflict with the POSIX locks
 //! of a stock SQLite. They survive when another descriptor of the same file is closed.
 //!
-//! Tests of real processes can set a byte budget. A call that would exceed the budget fails with
-//! `StorageFull`, as on a full disk.
+//! The setting `limits.disk_budget` limits the bytes in the directory. A call that would exceed the
+//! budget fails with `StorageFull`, as on a full disk.
 //!
 //! *Invariant*: no path leaves the root (`..` and absolute paths are refused).
 

@@ -9,6 +9,8 @@ const BLOCK_BYTES: usize = 4096;
 
 type Block = [u8; BLOCK_BYTES];
 
+static ZEROS: Block = [0; BLOCK_BYTES];
+
 #[derive(Clone, Default)]
 pub(super) struct Content {
     len: usize,
@@ -50,9 +52,9 @@ impl Content {
             let n = (BLOCK_BYTES - within).min(data.len() - done);
             let from = &data[done..done + n];
             match &mut self.blocks[block] {
-                None if from.iter().all(|byte| *byte == 0) => {}
+                None if *from == ZEROS[..n] => {}
                 bytes => {
-                    let bytes = bytes.get_or_insert_with(|| Arc::new([0; BLOCK_BYTES]));
+                    let bytes = bytes.get_or_insert_with(|| Arc::new(ZEROS));
                     Arc::make_mut(bytes)[within..within + n].copy_from_slice(from);
                 }
             }

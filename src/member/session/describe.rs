@@ -85,8 +85,8 @@ impl Session {
         } else {
             self.describe_on_own(&work.sql).await?
         };
-        // A statement that does not prepare fails when it runs. One with a request id may be a
-        // repeat, so it counts as a write.
+        // If preparing fails, running the statement reports the error. But a statement with a
+        // request id may be the retry of a committed write, so it counts as a write.
         Ok(described.map_or(work.request.is_some(), |it| !it.readonly && !it.explain))
     }
 

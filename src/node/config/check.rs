@@ -235,12 +235,12 @@ fn check_address(key: &str, address: &str) -> Check {
 mod tests {
     use std::time::Duration;
 
-    use super::{Config, ConfigError};
+    use super::Config;
 
     fn error(change: impl FnOnce(&mut Config)) -> String {
         let mut config = Config::default();
         change(&mut config);
-        let ConfigError(line) = config.validate().unwrap_err();
+        let line = config.validate().unwrap_err().to_string();
         assert!(!line.contains('\n'), "{line}");
         line
     }
@@ -318,6 +318,13 @@ mod tests {
             error(|c| c.join = vec!["::1:9001".into()]),
             "join: \"::1:9001\" is not clear: put an IPv6 address in brackets, as in [::1]:9001"
         );
+    }
+
+    /// Past bug: a line break in a value split the error into two lines.
+    #[test]
+    fn an_error_has_one_line() {
+        let line = error(|c| c.address = "a\nb".into());
+        assert!(line.starts_with(r#"address: "a\nb" is not an address"#), "{line}");
     }
 
     #[test]

@@ -14,7 +14,7 @@ use openraft::network::RPCOption;
 use openraft::network::v2::RaftNetworkV2;
 use parking_lot::Mutex;
 use tokio::io::AsyncReadExt;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 
 use super::super::append::AppendClient;
 use super::super::calls::{CallClient, CallError};
@@ -207,7 +207,17 @@ fn client(pipes: &Arc<Pipes>) -> (AppendClient, Arc<AtomicU64>) {
     let room = Arc::new(AtomicU64::new(0));
     let identity = Identity::new(1, CLUSTER);
     let address = "pipe".to_owned();
-    (AppendClient::new(pipes.clone(), identity, 2, address, room.clone()), room)
+    (
+        AppendClient::new(
+            pipes.clone(),
+            identity,
+            2,
+            address,
+            room.clone(),
+            Arc::new(Semaphore::new(1)),
+        ),
+        room,
+    )
 }
 
 #[tokio::test]
@@ -309,6 +319,21 @@ async fn a_connection_that_broke_idle_is_opened_again() {
         let answers: Vec<_> = client.session(input).await.unwrap().collect().await;
         assert!(matches!(&answers[..], [Ok(Ok(_))]), "{answers:?}");
         tokio::time::sleep(Duration::from_millis(60)).await;
+    }
+}
+
+/// A pause must delay neither a peer that the quorum needs, nor one that has much to catch up.
+#[tokio::test(start_paused = true)]
+async fn only_small_requests_to_a_peer_behind_the_commit_cause_a_pause() {
+    for (index, bytes, pauses) in [(4, 10, false), (5, 10, true), (5, 100_000, false)] {
+        let (handler, ..) = handler(2, CLUSTER, true);
+        let (mut client, _) = client(&Pipes::to(&handler));
+        let leader_commit = Some(raft_log_id(LogId { term: 1, index }));
+        let requests = [5, 6].map(|at| AppendRequest { leader_commit, ..append_of(at, bytes) });
+        let answers = client.session(stream::iter(requests)).await.unwrap();
+        let begun = tokio::time::Instant::now();
+        assert_eq!(answers.count().await, 2);
+        assert_eq!(!begun.elapsed().is_zero(), pauses, "committed {index}, {bytes} bytes");
     }
 }
 

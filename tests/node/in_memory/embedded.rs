@@ -331,7 +331,10 @@ async fn a_leader_comes_and_goes() {
             let disturbing = tokio::spawn(disturb(client));
             sleep(moment).await;
             match round % 4 {
-                0 => node.stop().await,
+                0 => {
+                    node.stop().await;
+                    drop(TcpListener::bind(&address).expect("the port is free at once"));
+                }
                 1 => drop(node),
                 _ => drop(timeout(moment, node.stop()).await),
             }

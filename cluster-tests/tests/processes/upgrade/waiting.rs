@@ -247,3 +247,26 @@ async fn a_slow_update_runs_once() -> Result<()> {
     fleet.database()?.execute("INSERT INTO words(word) VALUES ('second')", vec![]).await?;
     fleet.check_migrated(&[2, 3]).await
 }
+
+/// Past bug: the SQL dump of a database with a gate and request ids was refused in its second line.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dump_with_a_gate_and_request_ids_loads_again() -> Result<()> {
+    let fleet = Fleet::old().await?;
+    let (cluster, client) = (&fleet.cluster, fleet.cluster.client()?);
+    let create = "CREATE TABLE kept AS SELECT 7 AS x";
+    fleet.database()?.execute_once(&client.request_id(), create, ()).await?;
+    let dir = tempfile::tempdir()?;
+    let [file, script] = ["db", "sql"].map(|name| format!("{}/{name}", dir.path().display()));
+    ensure!(cluster.quire(&["dump", DATABASE, &file])?.status.success());
+    let Ok(dump) = std::process::Command::new("sqlite3").args([&file, ".dump"]).output() else {
+        eprintln!("SKIPPED: the program sqlite3 is not installed");
+        return Ok(());
+    };
+    let dump = String::from_utf8(dump.stdout)?;
+    ensure!(dump.contains("_quire_requests") && dump.contains("quire_nodes"), "{dump}");
+    std::fs::write(&script, dump)?;
+    let loaded = cluster.quire(&["sql", "copy", "--file", &script])?;
+    ensure!(loaded.status.success(), "{loaded:?}");
+    assert_eq!(client.database("copy").query_as::<i64>("SELECT x FROM kept", ()).await?, [7]);
+    Ok(())
+}

@@ -205,7 +205,8 @@ impl Front {
         }
     }
 
-    /// Last entry that is written and synced.
+    /// Last entry that is written and synced. While calls are still unwritten, only the cache is
+    /// searched. So the result can be `None` although older entries are durable.
     pub(super) fn durable_last(&self) -> Option<LogId> {
         if self.calls_written == self.calls {
             return self.state.last;

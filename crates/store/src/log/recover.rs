@@ -57,7 +57,7 @@ pub(super) struct Recovered {
     pub next_segment: u64,
     /// True when the log was empty before the oldest segment.
     pub from_the_start: bool,
-    /// Last entry that is not needed any more.
+    /// Last entry that the checkpoint covers. Entries up to this one are not needed.
     covered: Option<LogId>,
     /// Entry up to which the caller must purge. Set when lost entries are covered by a checkpoint.
     pub purge_covered_to: Option<LogId>,
@@ -65,7 +65,7 @@ pub(super) struct Recovered {
     pub unused: Vec<u64>,
     /// Segments that are not needed after the new one's header is durable.
     pub superseded: Vec<u64>,
-    /// Valid files, each with the number of bytes that stay needed.
+    /// Files of the valid segments, each with the length to which the caller may truncate it.
     pub needed: Vec<(Arc<dyn DiskFile>, u64)>,
     /// Number and length of the newest segment.
     pub newest: Option<(u64, u64)>,
