@@ -6,6 +6,7 @@
 //! *Invariant*: a linearizable read depends on no clock.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,7 +21,7 @@ use crate::raft::config::without_drift;
 use crate::raft::messages::Question;
 use quire_base::planted::{Bug, planted};
 use quire_base::threads::expect_requests;
-use quire_base::wake_pipe::{wake_together, woken_by_pipe};
+use quire_base::wake_pipe::woken_by_pipe;
 use quire_base::{DatabaseName, Freshness, ReadLevel};
 
 /// Number of concurrent reads from which a round waits for more of them.
@@ -45,6 +46,8 @@ struct Waiting {
 pub struct Rounds {
     waiting: Mutex<Waiting>,
     wake: Notify,
+    /// True while at least [`CROWD_MIN`] clients read.
+    is_crowded: AtomicBool,
     /// True once everything applied before the last stop is applied again.
     recovered: watch::Sender<bool>,
     /// Start of the last confirmation for a bounded local read, on the monotonic clock.
@@ -81,7 +84,11 @@ impl Rounds {
         if waiting.readers.len() == waiting.wanted {
             drop(waiting);
             self.wake.notify_one();
-        } else if waiting.readers.len() < waiting.wanted {
+        }
+    }
+
+    fn expect_the_crowd(&self) {
+        if self.is_crowded.load(Ordering::Relaxed) {
             expect_requests();
         }
     }
@@ -99,6 +106,7 @@ impl Rounds {
     /// moment for most of them.
     async fn gather(&self, last: usize) -> Vec<Reader> {
         let crowd = last + self.waiting.lock().readers.len();
+        self.is_crowded.store(crowd >= CROWD_MIN, Ordering::Relaxed);
         if crowd >= CROWD_MIN {
             // After the timeout, the round begins with fewer readers.
             let _ = tokio::time::timeout(GATHER_MAX, self.until_waiting(crowd * 7 / 8)).await;
@@ -121,9 +129,10 @@ pub fn spawn_rounds(member: &Arc<Member>) -> JoinHandle<()> {
                 Ok(Ok(index)) => Some(index),
                 Ok(Err(_)) | Err(_) => None,
             };
-            wake_together(
-                waiting.into_iter().map(|reader| (reader, index.ok_or(Failure::NotLeader))),
-            );
+            for reader in waiting {
+                // An error means that the reader has gone.
+                let _ = reader.send(index.ok_or(Failure::NotLeader));
+            }
         }
     })
 }
@@ -152,7 +161,11 @@ impl Member {
         }
         let (sender, receiver) = oneshot::channel();
         self.reads.join(sender);
-        woken_by_pipe(receiver).await.unwrap_or(Err(Failure::NotLeader))
+        self.reads.expect_the_crowd();
+        let confirmed = woken_by_pipe(receiver).await;
+        // The thread has slept meanwhile, or this is another thread.
+        self.reads.expect_the_crowd();
+        confirmed.unwrap_or(Err(Failure::NotLeader))
     }
 
     /// On a follower: asks the leader for a new quorum round, and waits until its index is applied.

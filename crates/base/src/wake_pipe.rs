@@ -12,7 +12,6 @@ use std::io::{self, PipeReader, PipeWriter, Write as _};
 use std::sync::Arc;
 use std::task::{Context, Wake, Waker};
 
-use futures::channel::oneshot;
 use parking_lot::Mutex;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::unix::pipe::Receiver;
@@ -20,8 +19,6 @@ use tokio::runtime::Handle;
 
 thread_local! {
     static PIPE: RefCell<Option<Arc<WakePipe>>> = const { RefCell::new(None) };
-    /// Pipes to write to at the end of [`wake_together`].
-    static DEFERRED: RefCell<Option<Vec<Arc<WakePipe>>>> = const { RefCell::new(None) };
 }
 
 pub struct WakePipe {
@@ -47,23 +44,14 @@ impl Wake for PipeWaker {
             due.push(self.task.clone());
             due.len() == 1
         };
-        if is_first {
-            DEFERRED.with_borrow_mut(|deferred| match deferred {
-                Some(pipes) => pipes.push(self.pipe.clone()),
-                None => self.pipe.write(),
-            });
+        // The pipe holds at most one byte, so this write never blocks.
+        if is_first && let Err(error) = (&self.pipe.writer).write_all(&[1]) {
+            tracing::error!(%error, "cannot wake the tasks of clients: this is a bug");
         }
     }
 }
 
 impl WakePipe {
-    /// Never blocks, because the pipe holds at most one byte.
-    fn write(&self) {
-        if let Err(error) = (&self.writer).write_all(&[1]) {
-            tracing::error!(%error, "cannot wake the tasks of clients: this is a bug");
-        }
-    }
-
     /// Creates a pipe, with the reading end for [`WakePipe::serve`].
     pub fn new() -> io::Result<(Arc<WakePipe>, PipeReader)> {
         let (reader, writer) = io::pipe()?;
@@ -90,17 +78,6 @@ impl WakePipe {
     }
 }
 
-/// Sends each message, and wakes all receivers afterwards. A thread that is woken earlier may take
-/// the sender's core, and then both threads take turns for each message.
-pub fn wake_together<T>(messages: impl Iterator<Item = (oneshot::Sender<T>, T)>) {
-    DEFERRED.set(Some(Vec::new()));
-    for (sender, message) in messages {
-        // An error means that the receiver has gone.
-        let _ = sender.send(message);
-    }
-    DEFERRED.take().iter().flatten().for_each(|pipe| pipe.write());
-}
-
 /// Waits for `future`, which another thread completes. Cheaper than `await` when there is a pipe.
 pub async fn woken_by_pipe<F: Future>(future: F) -> F::Output {
     let Some(pipe) = PIPE.with_borrow(Clone::clone) else { return future.await };
@@ -115,6 +92,8 @@ pub async fn woken_by_pipe<F: Future>(future: F) -> F::Output {
 
 #[cfg(test)]
 mod tests {
+    use futures::channel::oneshot;
+
     use super::*;
 
     #[test]
@@ -132,9 +111,7 @@ mod tests {
             let (tell, told): (Vec<_>, Vec<_>) = (0..20).map(|_| oneshot::channel::<u32>()).unzip();
             let waiting: Vec<_> =
                 told.into_iter().map(|told| runtime.spawn(woken_by_pipe(told))).collect();
-            let mut messages = tell.into_iter().zip(0..);
-            wake_together(messages.by_ref().take(10));
-            for (tell, number) in messages {
+            for (number, tell) in (0..).zip(tell) {
                 tell.send(number).unwrap();
             }
             for (number, waiting) in (0..).zip(waiting) {

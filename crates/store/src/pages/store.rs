@@ -25,7 +25,6 @@ use futures::channel::oneshot;
 use parking_lot::{Condvar, Mutex, RwLock};
 
 use quire_base::planted::{Bug, planted};
-use quire_base::wake_pipe::wake_together;
 use quire_base::{DatabaseId, DatabaseName, DeltaId, NodeEnd, limits};
 use quire_disk::Disk;
 
@@ -202,7 +201,10 @@ impl State {
 pub(super) type Waiters = BTreeMap<(u64, u64), oneshot::Sender<Resolution>>;
 
 pub(super) fn notify_applied(waiters: Waiters) {
-    wake_together(waiters.into_values().map(|waiter| (waiter, Resolution::Applied)));
+    for waiter in waiters.into_values() {
+        // The waiter may have been dropped.
+        let _ = waiter.send(Resolution::Applied);
+    }
 }
 
 /// Adds the images of a new version. Returns their page numbers.
