@@ -8,6 +8,7 @@
 
 #![warn(unreachable_pub)]
 
+mod closing;
 mod real;
 mod room;
 
@@ -26,7 +27,7 @@ pub trait Disk: Send + Sync + 'static {
     /// Opens an existing file for reading and writing. `NotFound` when there is none.
     fn open(&self, path: &str) -> io::Result<Arc<dyn DiskFile>>;
 
-    /// Creates a nameless file under `tmp/`. It disappears when dropped, and is never synced.
+    /// Creates a nameless file under `tmp/`. It disappears when dropped, and after a crash.
     fn temp(&self) -> io::Result<Arc<dyn DiskFile>>;
 
     /// Renames a file, replacing `to`. Durable after `sync_dir` of both directories.

@@ -24,6 +24,7 @@ use parking_lot::Mutex;
 use rustix::fs::FallocateFlags;
 use rustix::io::retry_on_intr;
 
+use super::closing::OpenFile;
 use super::{Disk, DiskFile, SqliteLock};
 use quire_base::threads::note_blocking;
 
@@ -128,18 +129,19 @@ impl RealDisk {
         }
     }
 
-    fn file(&self, file: File) -> Arc<dyn DiskFile> {
-        Arc::new(RealFile { file, budget: self.budget.clone(), unsynced_bytes: Some(0.into()) })
+    fn file(&self, file: File, synced_from: u64) -> Arc<dyn DiskFile> {
+        let (file, budget) = (file.into(), self.budget.clone());
+        Arc::new(RealFile { file, budget, synced_from, unsynced_bytes: 0.into() })
     }
 }
 
 impl Disk for RealDisk {
     fn create(&self, path: &str) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(self.file(new_file().open(self.at(path)?)?))
+        Ok(self.file(new_file().open(self.at(path)?)?, 0))
     }
 
     fn open(&self, path: &str) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(self.file(OpenOptions::new().read(true).write(true).open(self.at(path)?)?))
+        Ok(self.file(OpenOptions::new().read(true).write(true).open(self.at(path)?)?, 0))
     }
 
     fn temp(&self) -> io::Result<Arc<dyn DiskFile>> {
@@ -148,7 +150,7 @@ impl Disk for RealDisk {
         let path = dir.join(format!("{}", self.temp_count.fetch_add(1, Ordering::Relaxed)));
         let file = new_file().open(&path)?;
         std::fs::remove_file(&path)?;
-        Ok(Arc::new(RealFile { file, budget: self.budget.clone(), unsynced_bytes: None }))
+        Ok(self.file(file, TEMP_CACHED_BYTES))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -205,15 +207,20 @@ impl Disk for RealDisk {
     }
 }
 
-/// Written bytes after which a file is synced early. One sync of a whole checkpoint would occupy the
-/// disk for seconds, and the log's syncs would wait for it.
+/// Written bytes after which a file is synced early. One sync of a whole checkpoint would occupy
+/// the disk for seconds, and the log's syncs would wait for it.
 const UNSYNCED_BYTES_MAX: u64 = 8 << 20;
 
+/// A temporary file up to this size need not reach the disk. A larger one is synced early, too.
+/// Otherwise the kernel writes gigabytes of it at once.
+const TEMP_CACHED_BYTES: u64 = 128 << 20;
+
 struct RealFile {
-    file: File,
+    file: OpenFile,
     budget: Arc<Budget>,
-    /// `None` for a temporary file, which is never synced.
-    unsynced_bytes: Option<AtomicU64>,
+    /// Offset from which writes count in `unsynced_bytes`.
+    synced_from: u64,
+    unsynced_bytes: AtomicU64,
 }
 
 impl DiskFile for RealFile {
@@ -236,8 +243,9 @@ impl DiskFile for RealFile {
         self.budget.growing_to(&self.file, offset.saturating_add(data.len() as u64), || {
             self.file.write_all_at(data, offset)
         })?;
-        if let Some(unsynced) = &self.unsynced_bytes
-            && unsynced.fetch_add(data.len() as u64, Ordering::Relaxed) >= UNSYNCED_BYTES_MAX
+        if offset >= self.synced_from
+            && self.unsynced_bytes.fetch_add(data.len() as u64, Ordering::Relaxed)
+                >= UNSYNCED_BYTES_MAX
         {
             self.sync()?;
         }
@@ -246,10 +254,8 @@ impl DiskFile for RealFile {
 
     fn sync(&self) -> io::Result<()> {
         note_blocking();
-        if let Some(unsynced) = &self.unsynced_bytes {
-            unsynced.store(0, Ordering::Relaxed);
-        }
-        Ok(retry_on_intr(|| rustix::fs::fdatasync(&self.file))?)
+        self.unsynced_bytes.store(0, Ordering::Relaxed);
+        Ok(retry_on_intr(|| rustix::fs::fdatasync(&*self.file))?)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
@@ -294,11 +300,11 @@ impl RealFile {
             l_len: len,
             l_pid: 0,
         };
-        match fcntl(&self.file, FcntlArg::F_OFD_SETLK(&lock)) {
+        match fcntl(&*self.file, FcntlArg::F_OFD_SETLK(&lock)) {
             Ok(_) => Ok(()),
             Err(nix::errno::Errno::EACCES | nix::errno::Errno::EAGAIN) => {
                 let mut holder = lock;
-                let asked = fcntl(&self.file, FcntlArg::F_OFD_GETLK(&mut holder));
+                let asked = fcntl(&*self.file, FcntlArg::F_OFD_GETLK(&mut holder));
                 // The id of a process in another container is unknown here.
                 let who = match asked {
                     Ok(_) if holder.l_pid > 0 => format!("process {}", holder.l_pid),

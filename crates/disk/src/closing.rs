@@ -1,0 +1,103 @@
+//! Closes large removed files on a thread of their own.
+//!
+//! The file system frees a removed file in its last `close`. For the purged segments of a large
+//! transaction that takes seconds, and the log must not wait for it.
+//!
+//! *Invariant*: on a disk with little free space, a file is closed at once.
+
+use std::fs::File;
+use std::ops::Deref;
+use std::os::unix::fs::MetadataExt as _;
+
+use parking_lot::Mutex;
+
+/// Smaller files are closed at once.
+const LARGE_BYTES_MIN: u64 = 8 << 20;
+
+/// With less free space, the caller may need the space of the file for its next step.
+const FREE_BYTES_MIN: u64 = 1 << 30;
+
+/// Limit of waiting files. Further ones are closed at once.
+const WAITING_MAX: usize = 1024;
+
+/// Files that wait for the thread. `None` while there is no thread.
+static WAITING: Mutex<Option<Vec<File>>> = Mutex::new(None);
+
+/// A file that may stay open for a moment after it is dropped.
+pub(crate) struct OpenFile(Option<File>);
+
+impl From<File> for OpenFile {
+    fn from(file: File) -> OpenFile {
+        OpenFile(Some(file))
+    }
+}
+
+impl Deref for OpenFile {
+    type Target = File;
+
+    fn deref(&self) -> &File {
+        self.0.as_ref().expect("only `drop` takes the file")
+    }
+}
+
+impl Drop for OpenFile {
+    fn drop(&mut self) {
+        let Some(file) = self.0.take().filter(should_wait) else { return };
+        let mut waiting = WAITING.lock();
+        if waiting.is_none() {
+            let thread = std::thread::Builder::new().name("quire-close".to_owned());
+            *waiting = thread.spawn(close_all).ok().map(|_| Vec::new());
+        }
+        if let Some(files) = waiting.as_mut().filter(|files| files.len() < WAITING_MAX) {
+            files.push(file);
+        }
+    }
+}
+
+fn should_wait(file: &File) -> bool {
+    file.metadata().is_ok_and(|file| file.nlink() == 0 && file.len() >= LARGE_BYTES_MIN)
+        && rustix::fs::fstatvfs(file)
+            .is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) >= FREE_BYTES_MIN)
+}
+
+fn close_all() {
+    loop {
+        let mut waiting = WAITING.lock();
+        let Some(file) = waiting.as_mut().and_then(Vec::pop) else {
+            *waiting = None;
+            return;
+        };
+        drop(waiting);
+        drop(file);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, Instant};
+
+    use super::*;
+
+    /// A lock shows if a file is still open. The thread ends between the rounds.
+    #[test]
+    fn a_removed_file_is_closed_soon_and_any_other_at_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("segment");
+        for is_removed in [false, true, true] {
+            let file = OpenFile::from(File::create(&path).unwrap());
+            file.set_len(LARGE_BYTES_MIN).unwrap();
+            file.lock().unwrap();
+            let other = File::open(&path).unwrap();
+            assert!(!should_wait(&file));
+            if is_removed {
+                std::fs::remove_file(&path).unwrap();
+            }
+            drop(file);
+            let begun = Instant::now();
+            while other.try_lock().is_err() || WAITING.lock().is_some() {
+                assert!(begun.elapsed() < Duration::from_secs(60));
+                std::thread::yield_now();
+            }
+        }
+    }
+}
