@@ -159,6 +159,11 @@ impl Run {
             run.shared.recovered.get() == run.shared.workers.get()
         })?;
         let recovery = self.trace.now() - healed;
+        // The operator ends with the clients. A new node may still wait for a removal (seed 41305).
+        self.until(LAST_MAX, "every node to join", |run| {
+            let mut running = run.places.iter().filter_map(|place| place.member());
+            running.all(|member| member.core().applied_index().is_some())
+        })?;
         self.shared.stop.set(true);
         let mut ended = false;
         let deadline = self.trace.now() + LAST_MAX;
