@@ -341,11 +341,13 @@ impl Core {
         let began = Instant::now();
         loop {
             self.leading()?;
+            // Read before the silences. Otherwise a delay here would make an old answer look new.
+            let waited = began.elapsed();
             let silences = self.silences();
             // Counts only answers to messages sent after `began`: a voter may just have stopped.
             let answers = |member: &MemberInfo| {
                 let silence = silences.get(&member.id).copied().flatten();
-                let heard = silence.is_some_and(|silence| silence < began.elapsed());
+                let heard = silence.is_some_and(|silence| silence < waited);
                 self.is_self(member.id) || heard
             };
             let members = self.view().members;

@@ -247,7 +247,8 @@ async fn a_member_comes_and_goes() {
         let members = one.member().leadership().members;
         members.iter().filter(|member| member.votes()).count()
     };
-    until("all to vote", || voters() == 3).await;
+    // In the middle of the change from two voters to three, node 3 may still be needed.
+    until("all to vote", || voters() == 3 && !one.member().core().is_joint()).await;
     let written = Arc::new(AtomicU64::new(0));
     let writing = tokio::spawn(write(client.clone(), written.clone()));
     three.stop().await;
