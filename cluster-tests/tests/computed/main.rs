@@ -6,6 +6,6 @@ mod planted;
 mod sim;
 mod storage;
 
-/// The node's allocator. These tests are a tenth faster with it.
+/// The node's allocator. These tests allocate a lot.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
