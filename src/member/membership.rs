@@ -532,8 +532,8 @@ impl Member {
                 self.has_applied(id).await.then_some(Admission::Member { entries })
             }
             Err(ChangeFailure::AddressInUse) => Some(Admission::Refused(format!(
-                "another member has the address {address}, and node {id} does not answer there: \
-                 give node {id} another address, or remove that member first"
+                "another member has the address {address}: give node {id} another address, or \
+                 remove that member first"
             ))),
             Err(failure) => Some(Admission::Refused(failure.to_string())),
         }

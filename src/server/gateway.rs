@@ -21,8 +21,10 @@ use tokio::time::Instant;
 use crate::sqlite::Cancel;
 use quire_base::limits;
 use quire_base::memory::{Exhausted, Held};
+use quire_base::threads::note_blocking;
 use quire_client::wire::{Frame, FrameDecoder, Handshake, Header, Response, code, request};
 
+use super::cores::avoid_senders_core;
 use super::listen::{CLOSED_FOR_ANOTHER, ConnectionContext};
 use super::request::{Client, Origin, Said};
 use super::sessions::{self, SessionRecord};
@@ -320,10 +322,13 @@ async fn answer_requests(
 ) -> io::Result<Ended> {
     let place = socket.place.clone();
     let mut answered = 0;
-    let mut polling = Polling::default();
+    let (mut polling, mut was_polled) = (Polling::default(), false);
     // Set when the last request was stopped for an operator.
     let mut interrupted = false;
     loop {
+        if client.has_database() {
+            note_blocking();
+        }
         if record.is_asked_to_end() {
             let ended = client.end(std::mem::take(&mut interrupted));
             record.tell_ended(ended);
@@ -345,9 +350,12 @@ async fn answer_requests(
             if socket.ended {
                 return Ok(Ended::ByClient);
             }
-            if client.holds_write_slot()
-                && polling.poll(socket.stream.stream(), &mut socket.decoder)
-            {
+            let stream = socket.stream.stream();
+            if was_polled && client.holds_write_slot() {
+                avoid_senders_core(stream);
+            }
+            was_polled = client.holds_write_slot() && polling.poll(stream, &mut socket.decoder);
+            if was_polled {
                 continue;
             }
             tokio::select! {

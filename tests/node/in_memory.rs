@@ -273,6 +273,27 @@ async fn exec(session: &mut Session, sql: &str) -> Result<Ran, Failure> {
     session.exec(sql, vec![], &Cancel::default()).await
 }
 
+/// A BEGIN waits for the write slot of a leader that has just lost its quorum. It must fail,
+/// however the transaction before it ends.
+#[tokio::test(start_paused = true)]
+async fn a_waiting_transaction_begins_only_with_a_quorum() {
+    for end in ["COMMIT", "ROLLBACK"] {
+        let trio = Trio::start().await;
+        let (member, _) = ahead(&trio).await;
+        let (mut first, mut second) = (session(&member), session(&member));
+        for (has_quorum, end) in [(true, end), (false, end)] {
+            exec(&mut first, "BEGIN IMMEDIATE; INSERT INTO t DEFAULT VALUES").await.unwrap();
+            if !has_quorum {
+                trio.net.cut(&address(member.id()));
+            }
+            let waiting = exec(&mut second, "BEGIN IMMEDIATE; ROLLBACK");
+            let (begun, _) = tokio::join!(waiting, exec(&mut first, end));
+            assert_eq!(begun.is_ok(), has_quorum, "after {end}: {begun:?}");
+        }
+        trio.stop_all().await;
+    }
+}
+
 /// Another session creates a table that no quorum knows yet. Past bug: a prepare within a
 /// transaction returned the table's columns. A loss of leadership then dropped the table.
 #[tokio::test(start_paused = true)]

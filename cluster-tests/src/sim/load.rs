@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use quire_base::{NodeId, Randomness as _, SplitMix};
 use quire_client::params;
+use quire_client::wire::sessions::{SESSION_NO_TIME_LIMIT, SESSION_RUNNING};
 use quire_client::{Begin, Client, Database, DriverError, Options, ReadLevel, Role};
 use tokio::time::{Instant, sleep};
 
@@ -31,6 +32,9 @@ const CALL_MAX: Duration = Duration::from_secs(5);
 
 /// Longest pause of a worker between two operations.
 const REST_MS: u64 = 300;
+
+/// Time after which the operator ends a migration that sends nothing.
+pub const MIGRATION_SILENCE_MAX: Duration = Duration::from_secs(10);
 
 const ROLES: [Role; 3] = [Role::Voter, Role::Standby, Role::Spare];
 
@@ -78,6 +82,8 @@ pub enum Ask {
     /// Gives a member another role: 0 voter, 1 stand-by, 2 spare.
     Assign(NodeId, u64),
     Remove(NodeId),
+    /// Ends a migration that has sent nothing for [`MIGRATION_SILENCE_MAX`].
+    EndSilentMigration,
 }
 
 impl Ask {
@@ -87,6 +93,7 @@ impl Ask {
             Ask::Transfer(_) => "transfer",
             Ask::Assign(..) => "assignment",
             Ask::Remove(_) => "removal",
+            Ask::EndSilentMigration => "end of a migration",
         }
     }
 }
@@ -260,6 +267,7 @@ impl Worker {
                 Ask::Transfer(to) => self.cluster.transfer(Some(to)).await,
                 Ask::Assign(id, role) => self.cluster.assign(id, ROLES[role as usize]).await,
                 Ask::Remove(id) => self.cluster.remove(id).await,
+                Ask::EndSilentMigration => self.end_silent_migration().await,
             };
             self.load.trace.note(|| format!("{ask:?}: {done:?}"));
             match (ask, done) {
@@ -270,6 +278,22 @@ impl Worker {
                 _ => {}
             }
         }
+    }
+
+    async fn end_silent_migration(&self) -> Result<(), DriverError> {
+        for number in 1..=self.load.nodes {
+            let node = self.cluster.at(&address(number))?;
+            for session in node.sessions().await?.sessions {
+                if session.flags & (SESSION_NO_TIME_LIMIT | SESSION_RUNNING)
+                    == SESSION_NO_TIME_LIMIT
+                    && Duration::from_millis(session.since_ms) >= MIGRATION_SILENCE_MAX
+                {
+                    self.load.trace.note(|| format!("a migration is silent: {session:?}"));
+                    node.end_session(session.id).await?;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Records an operation. After an unknown outcome, the worker gets a new client number.

@@ -41,7 +41,7 @@ use turmoil::Sim;
 use crate::check::Violation;
 use faults::{Faults, LATENCY};
 use invariants::{Invariant, Look};
-use load::Shared;
+use load::{Ask, MIGRATION_SILENCE_MAX, Shared};
 use place::{Place, Program, Simulated, host};
 use trace::Trace;
 
@@ -156,6 +156,9 @@ impl Run {
         self.shared.healed.set(true);
         self.until(RECOVERY_MAX, "every client to have an answer", |run| {
             run.faults.start_all(&mut run.sim);
+            if run.trace.now() == healed + MIGRATION_SILENCE_MAX {
+                run.end_migrations();
+            }
             run.shared.recovered.get() == run.shared.workers.get()
         })?;
         let recovery = self.trace.now() - healed;
@@ -187,6 +190,13 @@ impl Run {
             simulated: self.trace.now(),
             trace: self.trace.digest(),
         })
+    }
+
+    /// A migration has no time limit: it relies on TCP to send lost bytes again or to end the
+    /// connection. The simulated network does neither, so the operator ends both sides (seed 40481).
+    fn end_migrations(&self) {
+        self.shared.asked.borrow_mut().push_back(Ask::EndSilentMigration);
+        self.places.iter().filter(|place| place.is_migrating()).for_each(|place| place.stop());
     }
 
     /// Runs one step and checks the invariants. Returns true when the clients have ended.

@@ -22,7 +22,8 @@ use quire_client::{Dial, Stream};
 use quire_disk::Disk as _;
 use quire_fake_disk::Cut;
 use quire_fake_disk::FakeDisk;
-use tokio::sync::{Notify, mpsc};
+use quire_schema::Gate;
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 use turmoil::net::{TcpListener, TcpStream};
 
@@ -71,6 +72,7 @@ pub struct Place {
     /// True when the founding node has lost data. The node then joins the others.
     joins: Cell<bool>,
     member: RefCell<Option<Arc<Member>>>,
+    gate: RefCell<Option<watch::Receiver<Gate>>>,
     stop: RefCell<Arc<Notify>>,
     /// True when the node was asked to stop since the last start.
     stopping: Cell<bool>,
@@ -108,6 +110,7 @@ impl Place {
             copy: RefCell::default(),
             joins: Cell::new(false),
             member: RefCell::default(),
+            gate: RefCell::default(),
             stop: RefCell::default(),
             stopping: Cell::new(false),
             starts: Cell::new(0),
@@ -139,6 +142,10 @@ impl Place {
     /// Returns the schema version of the running program, or `None` without a schema gate.
     pub fn schema(&self) -> Option<u64> {
         self.program.as_ref().map(|_| self.runs.get() as u64 + 1)
+    }
+
+    pub fn is_migrating(&self) -> bool {
+        self.gate.borrow().as_ref().is_some_and(|gate| matches!(*gate.borrow(), Gate::Migrating(_)))
     }
 
     /// Returns true when the next start would use another program.
@@ -304,6 +311,7 @@ impl Place {
             }
         };
         self.trace.note(|| format!("node {} runs", self.node.get()));
+        self.gate.replace(node.gate());
         self.set_member(Some(node.member().clone()));
         let ended = tokio::select! {
             biased;

@@ -12,8 +12,8 @@
 //! threads of both pools have a [lower priority](lower_priority).
 //!
 //! Consensus must never wait for SQLite or a file, because the node would lose its leadership.
-//! SQLite and the real disk call [`note_blocking`], and [`consensus_blocked`] counts such calls on
-//! a consensus thread.
+//! SQLite, the real disk and the sockets of clients with an open database call [`note_blocking`].
+//! [`consensus_blocked`] counts such calls on a consensus thread.
 //!
 //! *Invariant*: when [`Threads::end`] returns, no task of the node is left.
 
@@ -48,12 +48,12 @@ static BLOCKED: AtomicU64 = AtomicU64::new(0);
 /// Number of ending nodes in this process that still release files and ports.
 static ENDING: AtomicUsize = AtomicUsize::new(0);
 
-/// Number of times that a consensus thread of this process ran SQL or used a file.
+/// Number of times that a consensus thread of this process called [`note_blocking`].
 pub fn consensus_blocked() -> u64 {
     BLOCKED.load(Ordering::Relaxed)
 }
 
-/// Must be called before this thread runs SQL or uses a file.
+/// Must be called before this thread runs SQL, uses a file, or uses the socket of a session.
 #[inline]
 pub fn note_blocking() {
     if IS_CONSENSUS.get() {
@@ -68,7 +68,9 @@ fn note_blocked() {
             true => std::backtrace::Backtrace::force_capture(),
             false => std::backtrace::Backtrace::capture(),
         };
-        tracing::error!("the consensus thread ran SQL or used a file: this is a bug\n{place}");
+        tracing::error!(
+            "consensus used SQLite, a file or a session's socket: this is a bug\n{place}"
+        );
     }
 }
 
@@ -336,5 +338,25 @@ fn run(consensus: Runtime, clients: Runtime, end_requested: oneshot::Receiver<La
     }
     if let Ok(last) = last {
         last();
+    }
+}
+
+#[cfg(all(test, target_os = "linux", target_env = "gnu"))]
+mod tests {
+    use scheduler::{Policy, get_self_policy};
+
+    use super::*;
+
+    /// With the batch policy at all times, short statements would wait behind long ones.
+    #[test]
+    fn the_batch_policy_lasts_for_one_sleep() {
+        if !matches!(get_self_policy(), Ok(Policy::Other)) {
+            return eprintln!("skipped: the tests do not run with the default policy");
+        }
+        expect_requests();
+        before_sleep();
+        assert!(matches!(get_self_policy(), Ok(Policy::Batch)));
+        before_sleep();
+        assert!(matches!(get_self_policy(), Ok(Policy::Other)));
     }
 }

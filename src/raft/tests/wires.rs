@@ -204,20 +204,16 @@ fn append_of(index: u64, payload: usize) -> AppendRequest {
 }
 
 fn client(pipes: &Arc<Pipes>) -> (AppendClient, Arc<AtomicU64>) {
+    client_with(pipes, Arc::new(Semaphore::new(1)))
+}
+
+fn client_with(
+    pipes: &Arc<Pipes>,
+    right_to_pause: Arc<Semaphore>,
+) -> (AppendClient, Arc<AtomicU64>) {
     let room = Arc::new(AtomicU64::new(0));
-    let identity = Identity::new(1, CLUSTER);
-    let address = "pipe".to_owned();
-    (
-        AppendClient::new(
-            pipes.clone(),
-            identity,
-            2,
-            address,
-            room.clone(),
-            Arc::new(Semaphore::new(1)),
-        ),
-        room,
-    )
+    let (identity, address) = (Identity::new(1, CLUSTER), "pipe".to_owned());
+    (AppendClient::new(pipes.clone(), identity, 2, address, room.clone(), right_to_pause), room)
 }
 
 #[tokio::test]
@@ -335,6 +331,23 @@ async fn only_small_requests_to_a_peer_behind_the_commit_cause_a_pause() {
         assert_eq!(answers.count().await, 2);
         assert_eq!(!begun.elapsed().is_zero(), pauses, "committed {index}, {bytes} bytes");
     }
+}
+
+/// Both followers are behind the commit. If both paused, the next write would wait.
+#[tokio::test(start_paused = true)]
+async fn only_one_peer_pauses_at_a_time() {
+    let right_to_pause = Arc::new(Semaphore::new(1));
+    let pauses = async || {
+        let (handler, ..) = handler(2, CLUSTER, true);
+        let (mut client, _) = client_with(&Pipes::to(&handler), right_to_pause.clone());
+        let leader_commit = Some(raft_log_id(LogId { term: 1, index: 5 }));
+        let requests = [5, 6].map(|at| AppendRequest { leader_commit, ..append_of(at, 10) });
+        let begun = tokio::time::Instant::now();
+        client.session(stream::iter(requests)).await.unwrap().count().await;
+        !begun.elapsed().is_zero()
+    };
+    let (one, other) = tokio::join!(pauses(), pauses());
+    assert_ne!(one, other);
 }
 
 /// Past bug (seed 20701): a member lost its log and got a snapshot. The leader's old session kept

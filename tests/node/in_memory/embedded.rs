@@ -292,7 +292,7 @@ async fn a_member_comes_and_goes() {
     for node in [three, two, one] {
         node.stop().await;
     }
-    assert_eq!(consensus_blocked(), 0, "consensus ran SQL or used a file");
+    assert_eq!(consensus_blocked(), 0, "consensus used SQLite, a file or a session's socket");
 }
 
 async fn disturb(client: Client) {
@@ -351,5 +351,5 @@ async fn a_leader_comes_and_goes() {
     let written = (0..24).filter(|round| round % 4 != 3).map(|round| vec![Value::Integer(round)]);
     assert_eq!(rows, written.collect::<Vec<_>>());
     node.stop().await;
-    assert_eq!(consensus_blocked(), 0, "consensus ran SQL or used a file");
+    assert_eq!(consensus_blocked(), 0, "consensus used SQLite, a file or a session's socket");
 }
