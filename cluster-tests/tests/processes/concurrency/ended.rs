@@ -130,6 +130,9 @@ impl Paused {
         let (pipe, file) = (dir.join(format!("{}.pipe", row.database)), dir.join(&row.database));
         ensure!(std::process::Command::new("mkfifo").arg(&pipe).status()?.success());
         let [first, second, third, last] = row.statements;
+        // A script has no loops. This line runs for much longer than a transaction may.
+        let repeats = format!("; SELECT count(*) FROM generate_series(1, 100000); {second}");
+        let second = second.to_owned() + &repeats.repeat(if row.repeats { 10_000 } else { 0 });
         let end = if row.commits { "COMMIT" } else { "ROLLBACK" };
         let text = format!(
             "BEGIN;\n{first};\n.read {}\n{second};\n{third};\n{end};\n{last};\n",
@@ -279,9 +282,7 @@ impl Stage {
         let mut rows = Vec::new();
         for way in ways {
             for client in &clients {
-                // A script cannot repeat a statement until it fails.
-                let is_script = ["script", "piped"].contains(client);
-                for commits in [true, false].into_iter().filter(|_| !(way.repeats && is_script)) {
+                for commits in [true, false] {
                     let end = if commits { "commit" } else { "rollback" };
                     let database = format!("{}-{client}-{end}", way.name);
                     let statements = [way.first, way.second, INSERTS[2], INSERTS[3]];
