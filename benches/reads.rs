@@ -5,8 +5,8 @@
 //! divan's figures. `-- --check` exits with 1 if a ratio is below its limit. With a filter, as in
 //! `-- quire`, only divan's figures are printed.
 //!
-//! The limits apply to a cache for the whole database. The second line of each mode uses a reader's
-//! cache on a node, which holds a sixth of it. Rounds are measured in processor time of the thread,
+//! `--check` uses a cache that holds the whole database. Each mode is also measured with a node's
+//! cache, which holds a sixth of the database. Rounds are measured in processor time of the thread,
 //! which excludes other work on the machine.
 
 use std::hint::black_box;
@@ -84,7 +84,7 @@ struct Quire {
     reader: Connection,
     /// Session's own connection, as a node reads inside a transaction.
     own: Connection,
-    /// Made once, because the caller provides it and plain SQLite has nothing like it.
+    /// Created once, so that its cost is not measured.
     cancel: Cancel,
 }
 
@@ -165,7 +165,7 @@ impl Fixture {
             let place = Place { index, ordinal: 1 };
             fixture.store.apply(&header, &outgoing.bytes, place).expect("applied");
         }
-        // Into the base file, as on an idle node.
+        // A checkpoint moves all pages into the base file, as on an idle node.
         catalog.applied().last = Some(LogId { term: 1, index });
         catalog.checkpoint().expect("a checkpoint");
         assert!(!fixture.store.is_dirty() && fixture.store.overlay_bytes() == 0);

@@ -1,4 +1,4 @@
-//! Bytes that make decisions. Each decision takes the next bytes, and zeros after the end.
+//! Turns the fuzzer's input into choices. After the end of the input, all bytes are zero.
 
 pub struct Input<'a> {
     rest: &'a [u8],

@@ -275,7 +275,7 @@ fn check(disk: &FakeDisk, written: Option<&BTreeSet<Known>>) {
     let log = match opened {
         Ok(log) => log,
         Err(LogError::Damaged { segment, offset, .. }) => {
-            check_mended(disk, segment, offset, written);
+            check_repaired(disk, segment, offset, written);
             return;
         }
         Err(_) => return,
@@ -296,7 +296,7 @@ fn check(disk: &FakeDisk, written: Option<&BTreeSet<Known>>) {
     assert!(self::entries(&again) == entries, "the same entries");
 }
 
-fn check_mended(disk: &FakeDisk, segment: u64, offset: u64, written: Option<&BTreeSet<Known>>) {
+fn check_repaired(disk: &FakeDisk, segment: u64, offset: u64, written: Option<&BTreeSet<Known>>) {
     match examine(disk, segment, offset) {
         Ok(Examined::Done(_)) => {
             if let Ok(log) = Log::open(Arc::new(disk.clone()), Executor::Inline, OPTIONS) {

@@ -1,6 +1,6 @@
 //! Checks any SQL that a client sends. Nothing panics. No file is touched, no named database is
-//! attached, and no word of a foreign file appears. The database stays sound for SQLite, on this
-//! member and on another that applies its deltas.
+//! attached, and no result contains data from another file. The database stays sound for SQLite, on
+//! this member and on another that applies its deltas.
 //!
 //! The bytes are SQL, or they choose statements from a grammar that aims at the guard's rules.
 

@@ -12,7 +12,7 @@ use crate::node::Config;
 use crate::node::config::{LogFormat, Override};
 use quire_client::{Client, DriverError, Options};
 
-use super::Failure;
+use super::process::Failure;
 
 /// Default server of the client commands.
 const DEFAULT_SERVER: &str = "127.0.0.1:9001";

@@ -18,7 +18,8 @@ use quire_client::wire::response::UNKNOWN;
 use quire_client::{self, Client, DriverError, Options};
 
 use super::args::{LogArgs, ServerArgs, parse_timeout};
-use super::{Failure, logging, recover, runtime, say, schema};
+use super::process::{Failure, runtime, say};
+use super::{logging, recover, schema};
 
 /// Time that `list` waits for a member to describe itself.
 const DESCRIBE_MAX: Duration = Duration::from_secs(2);
@@ -43,7 +44,7 @@ pub enum ClusterCommand {
     },
     /// Remove a member; the leader hands leadership over first
     Remove(Named),
-    /// Remove a member after another one has taken its vote, so that writes stay on as many disks
+    /// Make another member a voter, then remove this member
     Replace {
         #[command(flatten)]
         named: Named,
@@ -174,7 +175,7 @@ async fn perform(command: &ClusterCommand) -> Result<()> {
             let member = named.find().await?;
             let client = named.asked.client()?;
             let described = client.at(&member.address.to_string())?.describe().await?;
-            let mut line = Line::new(&member);
+            let mut line = MemberLine::new(&member);
             line.describe(described);
             named.asked.show(&[line], table)
         }
@@ -228,12 +229,12 @@ impl Asked {
     }
 
     /// Lists all members, with the descriptions of those that answer in time.
-    async fn list(&self) -> Result<Vec<Line>> {
+    async fn list(&self) -> Result<Vec<MemberLine>> {
         let client = self.client()?;
         let leader = client.leader().await?.id;
         let members = client.cluster().await?;
         let one = async |member: &quire_client::NodeInfo| {
-            let mut line = Line::new(member);
+            let mut line = MemberLine::new(member);
             line.leader = member.id == leader;
             // The error is not needed: the member's line says "does not answer".
             let _ = tokio::time::timeout(DESCRIBE_MAX, line.ask_member(&client)).await;
@@ -303,7 +304,7 @@ struct LeaderLine {
 }
 
 #[derive(Debug, Serialize)]
-struct Line {
+struct MemberLine {
     id: u64,
     address: String,
     role: String,
@@ -321,10 +322,10 @@ struct Line {
     trouble: Option<String>,
 }
 
-impl Line {
-    fn new(member: &quire_client::NodeInfo) -> Line {
+impl MemberLine {
+    fn new(member: &quire_client::NodeInfo) -> MemberLine {
         let role = member.role.and_then(quire_client::Role::from_code);
-        Line {
+        MemberLine {
             id: member.id,
             address: member.address.to_string(),
             role: role.map_or_else(|| "unknown".to_owned(), |role| role.to_string()),
@@ -351,7 +352,7 @@ impl Line {
     }
 }
 
-fn table(lines: &[Line]) -> String {
+fn table(lines: &[MemberLine]) -> String {
     let mut table = Table::new();
     table.load_style(presets::UTF8_FULL_CONDENSED);
     let gate = lines.iter().any(|line| line.status.is_some());
@@ -403,11 +404,11 @@ fn on_disks(count: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Line, table};
+    use super::{MemberLine, table};
 
     #[test]
     fn a_member_that_does_not_answer_is_listed() {
-        let line = Line {
+        let line = MemberLine {
             id: 3,
             address: "a:1".to_owned(),
             role: "stand-by".to_owned(),

@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use crate::node::Config;
 
 use super::args::{LogArgs, NodeArgs};
-use super::{Failure, say};
+use super::process::{Failure, say};
 
 #[derive(Clone, Debug, Args)]
 pub struct ConfigArgs {

@@ -16,7 +16,8 @@ use quire_client::wire::response::DIGEST_HEALTHY;
 use quire_client::{Client, Digest, Options};
 
 use super::args::{LogArgs, ServerArgs, parse_timeout};
-use super::{Failure, logging, runtime, say};
+use super::logging;
+use super::process::{Failure, runtime, say};
 
 /// Time limit for reading every page of a database.
 const DEEP_MAX: Duration = Duration::from_secs(3600);
@@ -66,7 +67,7 @@ struct Answer {
 }
 
 #[derive(Serialize)]
-struct Line<'a> {
+struct DigestLine<'a> {
     member: u64,
     address: &'a str,
     leader: bool,
@@ -78,8 +79,8 @@ struct Line<'a> {
 }
 
 impl Answer {
-    fn line(&self) -> Line<'_> {
-        Line {
+    fn line(&self) -> DigestLine<'_> {
+        DigestLine {
             member: self.id,
             address: &self.address,
             leader: self.leads,

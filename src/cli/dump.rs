@@ -12,7 +12,8 @@ use tokio::io::AsyncWriteExt;
 use quire_client::{Dump, Options};
 
 use super::args::{LogArgs, ServerArgs};
-use super::{Failure, logging, runtime, say};
+use super::logging;
+use super::process::{Failure, runtime, say};
 
 #[derive(Clone, Debug, Args)]
 pub struct DumpArgs {

@@ -10,7 +10,8 @@ use clap::Args;
 use futures::future::join_all;
 
 use super::args::{LogArgs, ServerArgs, parse_timeout};
-use super::{Failure, ask, logging, runtime, say};
+use super::process::{Failure, runtime, say};
+use super::{ask, logging};
 
 #[derive(Clone, Debug, Args)]
 pub struct HealthArgs {

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::args::{LogArgs, NodeArgs};
 use super::ask::{self, Member};
-use super::{Failure, say};
+use super::process::{Failure, say};
 use quire_disk::create_private_dir;
 
 /// Time limit of a node's stop. After it the node is killed.

@@ -8,8 +8,8 @@ use tracing_subscriber::EnvFilter;
 
 use crate::node::config::{Log, LogFormat};
 
-use super::Failure;
 use super::args::LogArgs;
+use super::process::Failure;
 
 /// Starts logging. The caller does this once, before anything logs.
 pub fn start(log: &Log) -> Result<(), Failure> {

@@ -19,6 +19,7 @@ mod health;
 mod local;
 mod logging;
 mod ports;
+mod process;
 mod recover;
 mod salvage;
 mod schema;
@@ -33,7 +34,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-use crate::node::ConfigError;
+use process::{Failure, runtime};
 
 /// Replicated SQLite: the Raft log is the write-ahead log.
 #[derive(Debug, Parser)]
@@ -73,26 +74,6 @@ enum Command {
     Health(health::HealthArgs),
     /// Check a configuration file, or show the configuration in effect
     Config(config::ConfigArgs),
-}
-
-#[derive(Debug)]
-pub enum Failure {
-    /// The user must first fix the command line, the configuration or the machine: exit code 2.
-    Usage(String),
-    /// The operation failed: exit code 1.
-    Operation(anyhow::Error),
-}
-
-impl From<anyhow::Error> for Failure {
-    fn from(error: anyhow::Error) -> Failure {
-        Failure::Operation(error)
-    }
-}
-
-impl From<ConfigError> for Failure {
-    fn from(error: ConfigError) -> Failure {
-        Failure::Usage(error.to_string())
-    }
 }
 
 pub fn main() -> ExitCode {
@@ -180,20 +161,6 @@ fn print_error(line: &str) {
     let line = line.trim_end().replace('\n', " ");
     // If stderr is closed, the exit code still reports the error.
     let _ = writeln!(std::io::stderr(), "quire: {line}");
-}
-
-/// Prints a line of results. A closed pipe (`quire ... | head -1`) is not an error.
-fn say(line: impl std::fmt::Display) {
-    let mut out = std::io::stdout().lock();
-    let _ = writeln!(out, "{line}");
-    let _ = out.flush();
-}
-
-fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
-    tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| anyhow::anyhow!("cannot start threads: {error}").into())
 }
 
 #[cfg(test)]

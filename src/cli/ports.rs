@@ -4,7 +4,7 @@
 
 use std::net::{Ipv4Addr, TcpListener};
 
-use super::Failure;
+use super::process::Failure;
 
 /// Address on which the nodes of a local cluster listen.
 pub const HOST: Ipv4Addr = Ipv4Addr::LOCALHOST;

@@ -24,7 +24,8 @@ use quire_base::address::for_members;
 use quire_base::{Env, NodeId};
 
 use super::args::{LogArgs, parse_timeout};
-use super::{Failure, logging, runtime, say};
+use super::logging;
+use super::process::{Failure, runtime, say};
 use crate::raft::connection::NodeDial;
 use quire_client::Dial;
 
@@ -45,7 +46,7 @@ pub struct RecoverArgs {
 }
 
 #[derive(Serialize)]
-struct Line {
+struct RecoveredLine {
     dir: String,
     node: NodeId,
     address: String,
@@ -114,7 +115,7 @@ pub fn refused(error: NodeError) -> Failure {
 }
 
 fn show(found: &[(String, Offline)], newest: usize, json: bool) -> anyhow::Result<()> {
-    let lines = found.iter().enumerate().map(|(i, (dir, offline))| Line {
+    let lines = found.iter().enumerate().map(|(i, (dir, offline))| RecoveredLine {
         dir: dir.clone(),
         node: offline.node(),
         address: offline.address().to_owned(),

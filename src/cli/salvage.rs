@@ -16,8 +16,9 @@ use clap::Args;
 use crate::node::salvage::{self, Salvaged};
 
 use super::args::LogArgs;
+use super::logging;
+use super::process::{Failure, say};
 use super::recover::refused;
-use super::{Failure, logging, say};
 
 #[derive(Clone, Debug, Args)]
 pub struct SalvageArgs {

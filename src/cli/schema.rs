@@ -16,7 +16,8 @@ use quire_client::{Client, Options, SchemaNode, SchemaStatus};
 use quire_schema::{self, Local, Module, NodeStatus, Replicated, Schema, standard_module};
 
 use super::args::{LogArgs, ServerArgs};
-use super::{Failure, logging, runtime, say};
+use super::logging;
+use super::process::{Failure, runtime, say};
 
 /// Time limit of a member's answer about its gate.
 const ASK_MAX: Duration = Duration::from_secs(2);
@@ -137,7 +138,7 @@ fn new(dir: &Path, name: &str) -> Result<()> {
 }
 
 #[derive(Debug, Serialize)]
-struct Line {
+struct LevelLine {
     id: u64,
     name: String,
     address: String,
@@ -158,7 +159,7 @@ async fn status(client: &Client, json: bool) -> Result<()> {
         let address = node.address.to_string();
         let told = async { client.at(&address)?.schema().await };
         let own = tokio::time::timeout(ASK_MAX, told).await;
-        lines.push(Line {
+        lines.push(LevelLine {
             id: node.id,
             name: node.name.to_string(),
             address: address.clone(),
@@ -209,7 +210,7 @@ async fn ask_migrating(client: &Client, known: &SchemaStatus) -> Option<SchemaSt
     reports.into_iter().flatten().find(|report| report.nodes.iter().any(migrates))
 }
 
-fn table(lines: &[Line]) -> String {
+fn table(lines: &[LevelLine]) -> String {
     let mut table = Table::new();
     table.load_style(presets::UTF8_FULL_CONDENSED);
     table.set_header(["node", "address", "schema", "API extensions", "status", "its gate"]);

@@ -19,7 +19,8 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use crate::node::{Config, Node, NodeError};
 
 use super::args::{LogArgs, NodeArgs};
-use super::{Failure, logging};
+use super::logging;
+use super::process::Failure;
 
 /// Time limit of a stop. It includes the handover of leadership and the end of running requests.
 const STOP_MAX: Duration = Duration::from_secs(9);

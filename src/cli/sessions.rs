@@ -23,7 +23,8 @@ use quire_client::{Client, DriverError, Options, SessionInfo};
 
 use super::args::{LogArgs, ServerArgs};
 use super::ask::{self, Member};
-use super::{Failure, logging, runtime, say};
+use super::logging;
+use super::process::{Failure, runtime, say};
 
 /// Time limits of a member's answer. Ending a session takes up to 5 s, so that limit is longer.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
@@ -149,7 +150,8 @@ async fn list(args: &SessionsArgs) -> Result<()> {
         bail!("no member lists its sessions");
     }
     found.sort_by_key(|(_, session)| session.order());
-    let lines: Vec<Line> = found.iter().map(|(member, told)| Line::new(*member, told)).collect();
+    let lines: Vec<SessionLine> =
+        found.iter().map(|(member, told)| SessionLine::new(*member, told)).collect();
     if args.json {
         for line in &lines {
             say(serde_json::to_string(line)?);
@@ -188,7 +190,7 @@ async fn end(servers: &[String], session: Name) -> Result<()> {
 
 /// Session as a line of JSON. Times are in milliseconds.
 #[derive(Debug, Serialize)]
-struct Line {
+struct SessionLine {
     session: String,
     from: String,
     is_member: bool,
@@ -204,10 +206,10 @@ struct Line {
     statement: String,
 }
 
-impl Line {
-    fn new(member: u64, told: &SessionInfo) -> Line {
+impl SessionLine {
+    fn new(member: u64, told: &SessionInfo) -> SessionLine {
         let time = |time: u64| Some(time).filter(|time| *time != NEVER_MS);
-        Line {
+        SessionLine {
             session: Name { member, number: told.id }.to_string(),
             from: told.from.to_string(),
             is_member: told.flags & SESSION_MEMBER != 0,
@@ -254,7 +256,7 @@ fn period(ms: u64) -> String {
     }
 }
 
-fn table(lines: &[Line]) -> String {
+fn table(lines: &[SessionLine]) -> String {
     let mut table = Table::new();
     table.load_style(presets::UTF8_FULL_CONDENSED);
     table.set_header([

@@ -17,8 +17,9 @@ use serde::{Deserialize, Serialize};
 
 use super::args::LogArgs;
 use super::local::{self, LocalCluster};
+use super::process::{Failure, runtime, say};
 use super::serve::Stop;
-use super::{Failure, logging, ports, runtime, say};
+use super::{logging, ports};
 use quire_disk::create_private_dir;
 
 const MARK: &str = "up.toml";

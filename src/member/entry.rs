@@ -6,51 +6,33 @@
 
 use std::sync::Arc;
 
-use tokio::sync::watch;
-
 use super::Member;
 use super::membership::Description;
-
-pub(super) struct Entry(watch::Sender<State>);
-
-enum State {
-    /// Clients are admitted. [`Member::shut`] can change that.
-    Open,
-    /// No client is admitted, for this reason.
-    Shut(String),
-    /// Clients are admitted until the node stops.
-    Passed,
-}
-
-impl Default for Entry {
-    fn default() -> Entry {
-        Entry(watch::Sender::new(State::Open))
-    }
-}
+use super::state::Entry;
 
 impl Member {
     /// Refuses clients from now on, for the reason `why`. Later calls replace the reason. Does
     /// nothing after [`Member::admit_clients`].
     pub fn shut(&self, why: &str) {
-        self.entry.0.send_modify(|state| {
-            if !matches!(state, State::Passed) {
-                *state = State::Shut(why.to_owned());
+        self.entry.send_modify(|state| {
+            if !matches!(state, Entry::Passed) {
+                *state = Entry::Shut(why.to_owned());
             }
         });
     }
 
     pub fn admit_clients(&self) {
-        self.entry.0.send_replace(State::Passed);
+        self.entry.send_replace(Entry::Passed);
     }
 
     pub fn admits_clients(&self) -> bool {
-        !matches!(*self.entry.0.borrow(), State::Shut(_))
+        !matches!(*self.entry.borrow(), Entry::Shut(_))
     }
 
     pub fn refusal_reason(&self) -> Option<String> {
-        match &*self.entry.0.borrow() {
-            State::Shut(why) => Some(why.clone()),
-            State::Open | State::Passed => None,
+        match &*self.entry.borrow() {
+            Entry::Shut(why) => Some(why.clone()),
+            Entry::Open | Entry::Passed => None,
         }
     }
 

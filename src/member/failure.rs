@@ -2,6 +2,7 @@
 
 use crate::sqlite::SqlError;
 use quire_base::Fate;
+use quire_client::wire::code;
 use quire_store::pages::PagesError;
 
 #[derive(Debug, thiserror::Error)]
@@ -34,9 +35,9 @@ pub enum Failure {
     BindParameters,
     #[error("rows yielded when none expected for EXEC request")]
     RowsYielded,
-    #[error("nonempty statement tail")]
+    #[error("{}", code::NONEMPTY_TAIL)]
     NonemptyTail,
-    #[error("empty statement")]
+    #[error("{}", code::EMPTY_STATEMENT)]
     EmptyStatement,
     /// The client or an operator cancelled the request.
     #[error("interrupted")]

@@ -10,13 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 use super::membership::Description;
 use super::options::RoleOptions;
 use super::roles::{Known, Next, next_change, successor_of};
+use super::state::{Keeper, Traits};
 use super::{Member, membership};
 use crate::raft::messages::Question;
 use crate::raft::{ChangeFailure, Turn};
@@ -42,21 +41,6 @@ const AWAY_AFTER: Duration = Duration::from_secs(5);
 
 /// Pause before a member that did not catch up is considered again.
 const STALLED_FOR: Duration = Duration::from_secs(60);
-
-#[derive(Default)]
-pub struct Keeper {
-    /// New members that may wait for a role.
-    joined: Mutex<BTreeSet<NodeId>>,
-    /// Last description of each member. It stays valid while a member does not answer.
-    described: Mutex<BTreeMap<NodeId, Traits>>,
-    wake: Notify,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Traits {
-    failure_domain: u64,
-    weight: u64,
-}
 
 /// State of the keeper between two checks.
 #[derive(Default)]

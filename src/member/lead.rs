@@ -16,21 +16,11 @@ use tokio::task::JoinHandle;
 
 use crate::raft::{Core, CoreView};
 use quire_base::planted::{Bug, planted};
-use quire_base::{MemberInfo, NodeId};
 use quire_store::pages::Store;
 
-use super::Member;
+use super::{Leadership, Member};
 
 const CONFIRM_PAUSE: Duration = Duration::from_millis(20);
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Leadership {
-    /// Id and address of the leader. This node names itself only while it accepts writes.
-    pub leader: Option<(NodeId, String)>,
-    /// Term in which this node may execute writes.
-    pub open_term: Option<u64>,
-    pub members: Vec<MemberInfo>,
-}
 
 pub fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
     let member = member.clone();

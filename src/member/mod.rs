@@ -3,9 +3,10 @@
 //!
 //! | file | contents |
 //! |---|---|
+//! | `start`, `state` | the start of all tasks; values that they share |
 //! | [`mod@write`] | the write slot of a database |
 //! | `propose` | the task that appends deltas to the log |
-//! | `read` | quorum rounds and the lease |
+//! | `read`, `rounds` | quorum rounds and the lease |
 //! | `room` | free disk space for writes |
 //! | `lead` | gain and loss of leadership |
 //! | [`membership`] | requests to add, remove and change members |
@@ -34,7 +35,10 @@ mod read;
 pub(crate) mod repair;
 pub(crate) mod roles;
 mod room;
+mod rounds;
 pub mod session;
+mod start;
+mod state;
 pub(crate) mod write;
 
 use std::sync::Arc;
@@ -56,10 +60,11 @@ use quire_store::pages::{Catalog, Store};
 
 use database::Database;
 pub use failure::Failure;
-pub use lead::Leadership;
 pub use options::{MemberOptions, RoleOptions};
 use places::Places;
 pub use session::Session;
+pub use start::MemberParts;
+pub use state::Leadership;
 
 /// Waits until everything appended so far is durable. Appends complete in order, so it is enough to
 /// wait for an empty one.
@@ -106,11 +111,11 @@ pub struct Member {
     short_of_room: AtomicBool,
     /// Set after [`Member::stop`] was called.
     stopping: AtomicBool,
-    reads: read::Rounds,
+    reads: rounds::Rounds,
     repairs: repair::Repairs,
     diagnosis: diagnosis::Diagnosis,
-    keeper: keeper::Keeper,
-    entry: entry::Entry,
+    keeper: state::Keeper,
+    entry: watch::Sender<state::Entry>,
     weight: AtomicU64,
     /// Random number chosen at each start. Tells two processes with the same node id apart.
     run: u64,
@@ -125,75 +130,7 @@ pub struct Member {
     reading: Semaphore,
 }
 
-pub struct MemberParts {
-    pub id: NodeId,
-    pub env: Env,
-    pub core: Core,
-    pub log: Log,
-    pub network: Network,
-    pub catalog: Arc<Catalog>,
-    pub space: Arc<TempSpace>,
-    pub memory: Arc<Memory>,
-    pub options: MemberOptions,
-    /// Notified by the state machine when apply has closed a write slot.
-    pub disturbed: Arc<Notify>,
-    pub apply: Worker,
-    pub lease: Arc<LeaseGuard>,
-}
-
 impl Member {
-    /// Starts a member. Its tasks run on the caller's runtime.
-    pub fn start(parts: MemberParts) -> Arc<Member> {
-        let MemberParts { id, env, core, log, network, catalog, space, .. } = parts;
-        let MemberParts { options, disturbed, apply, lease, memory, .. } = parts;
-        let (weight, run) = (AtomicU64::new(options.weight), env.random.next_u64());
-        let member = Arc::new(Member {
-            id,
-            env,
-            core,
-            log,
-            network,
-            catalog,
-            options,
-            space,
-            idle: memory.open_account(),
-            memory,
-            databases: Mutex::default(),
-            published: Arc::new(Notify::new()),
-            proposer_looks: AtomicU64::new(0),
-            leadership: watch::Sender::new(Leadership::default()),
-            reconfirmation: disturbed,
-            apply,
-            requests: Arc::default(),
-            leads_since_ms: AtomicU64::new(0),
-            paused: AtomicBool::new(false),
-            short_of_room: AtomicBool::new(false),
-            stopping: AtomicBool::new(false),
-            reads: read::Rounds::default(),
-            repairs: repair::Repairs::default(),
-            diagnosis: diagnosis::Diagnosis::default(),
-            keeper: keeper::Keeper::default(),
-            entry: entry::Entry::default(),
-            weight,
-            run,
-            lease,
-            removed: AtomicBool::new(false),
-            tasks: Mutex::default(),
-            places: Places::default(),
-            reading: Semaphore::new(limits::READING_THREADS_MAX),
-        });
-        let [proposer, outcomes] = propose::spawn_proposer(&member);
-        let recovery = read::spawn_recovery(&member);
-        let room = room::spawn_room_keeper(&member);
-        let reads = read::spawn_rounds(&member);
-        let tasks = [lead::spawn(&member), proposer, outcomes, reads, recovery, room];
-        member.tasks.lock().extend(tasks);
-        let others = [repair::spawn(&member), keeper::spawn(&member), diagnosis::spawn(&member)];
-        member.tasks.lock().extend(others);
-        member.tasks.lock().push(lead::spawn_ender(&member));
-        member
-    }
-
     pub fn id(&self) -> NodeId {
         self.id
     }
@@ -214,7 +151,7 @@ impl Member {
         &self.catalog
     }
 
-    /// Counts the proposer's checks of databases. An INSERT adds one, however many databases exist.
+    /// Returns how often the proposer checked a database for deltas. One INSERT causes one check.
     pub fn proposer_looks(&self) -> u64 {
         self.proposer_looks.load(Ordering::Relaxed)
     }

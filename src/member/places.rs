@@ -4,8 +4,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::Member;
-
 pub struct Places(Arc<AtomicUsize>);
 
 impl Default for Places {
@@ -24,10 +22,10 @@ impl Drop for Place {
     }
 }
 
-impl Member {
+impl Places {
     /// Takes a place for a short statement on this thread, if one is free.
-    pub(super) fn place(&self) -> Option<Place> {
-        let free = &self.places.0;
+    pub fn take(&self) -> Option<Place> {
+        let free = &self.0;
         let take = |count: usize| count.checked_sub(1);
         let taken = free.fetch_update(Ordering::Acquire, Ordering::Relaxed, take);
         taken.is_ok().then(|| Place(free.clone()))

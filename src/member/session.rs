@@ -347,22 +347,6 @@ impl Session {
         result.map_err(|failure| self.after_failure(false, failure))
     }
 
-    pub fn stop_reading(&mut self) {
-        match self.reading.take() {
-            Some(Reading::Pooled(reader)) => {
-                reader.connection.close_query();
-                self.database.return_reader(reader);
-            }
-            Some(Reading::Own) => {
-                if let Some(own) = &self.own {
-                    own.borrowed.connection.close_query();
-                }
-                self.follow_transaction(false);
-            }
-            None => {}
-        }
-    }
-
     /// Settles the debts of a result, then returns the result, or an error if that failed.
     async fn finish<T>(
         &mut self,
@@ -595,7 +579,7 @@ impl Session {
         }
         let Some(own) = self.own.take() else { return Err(Failure::NotLeader) };
         if !writes && work.kind == Kind::ProbablyRead {
-            let quick = match self.member.place() {
+            let quick = match self.member.places.take() {
                 Some(_place) => work.read_quickly(&own.borrowed.connection),
                 None => None,
             };
@@ -619,7 +603,7 @@ impl Session {
             let done = work.write(&own.borrowed.connection);
             (own, work, done, clock.monotonic().saturating_sub(began))
         };
-        let (own, work, done, took) = match self.member.place().filter(|_| is_quick) {
+        let (own, work, done, took) = match self.member.places.take().filter(|_| is_quick) {
             Some(_place) => write(),
             None => self.aside(write).await?,
         };
@@ -797,7 +781,7 @@ impl Session {
 
     /// Takes a permit to run `work` on this thread, unless such a statement was too slow before.
     fn place_for<S: RowSink>(&self, work: &Work<S>) -> Option<Place> {
-        if self.database.is_slow(|| work.shape()) { None } else { self.member.place() }
+        if self.database.is_slow(|| work.shape()) { None } else { self.member.places.take() }
     }
 
     /// Notes a statement that blocked this thread for too long. SQLite stops only between two

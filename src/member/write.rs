@@ -53,7 +53,7 @@ struct Ticket {
 }
 
 #[derive(Default)]
-struct Line {
+struct Queue {
     holder: Option<Turn>,
     waiting: VecDeque<Ticket>,
     tickets: u64,
@@ -65,7 +65,7 @@ struct Line {
     since: Option<Duration>,
 }
 
-impl Line {
+impl Queue {
     fn waited(&self, now: Duration) -> Duration {
         self.waited + self.since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
     }
@@ -81,7 +81,7 @@ impl Line {
 }
 
 struct Shared {
-    line: Mutex<Line>,
+    line: Mutex<Queue>,
     store: Arc<Store>,
     connect: Connect,
     clock: Arc<dyn Clock>,

@@ -46,7 +46,7 @@ impl CallError {
     }
 }
 
-struct Asked {
+struct PendingCall {
     request: Request,
     answer: Waiting,
 }
@@ -66,7 +66,7 @@ impl Waiting {
 /// Request connection to one peer, opened when it is needed. It ends with the last clone.
 #[derive(Clone)]
 pub struct CallClient {
-    asked: mpsc::Sender<Asked>,
+    asked: mpsc::Sender<PendingCall>,
 }
 
 impl CallClient {
@@ -96,7 +96,7 @@ impl CallClient {
     pub async fn ask(&self, request: Request, limit: Duration) -> Result<Bytes, CallError> {
         let deadline = Instant::now() + limit;
         let (tell, told) = oneshot::channel();
-        let asked = Asked { request, answer: Waiting { tell, deadline } };
+        let asked = PendingCall { request, answer: Waiting { tell, deadline } };
         let answer = async {
             if self.asked.send(asked).await.is_err() {
                 // This node is stopping.
@@ -133,7 +133,11 @@ impl CallClient {
 }
 
 /// Fails all waiting requests, because the peer was not reached.
-fn fail(error: &Arc<ConnectError>, first: Asked, questions: &mut mpsc::Receiver<Asked>) {
+fn fail(
+    error: &Arc<ConnectError>,
+    first: PendingCall,
+    questions: &mut mpsc::Receiver<PendingCall>,
+) {
     let mut next = Some(first);
     while let Some(asked) = next {
         asked.answer.tell(Err(CallError::Unreachable(error.clone())));
@@ -142,7 +146,11 @@ fn fail(error: &Arc<ConnectError>, first: Asked, questions: &mut mpsc::Receiver<
 }
 
 /// Sends requests over a connection until it breaks or all clients are dropped.
-async fn ask(connection: Connection, first: Asked, questions: &mut mpsc::Receiver<Asked>) {
+async fn ask(
+    connection: Connection,
+    first: PendingCall,
+    questions: &mut mpsc::Receiver<PendingCall>,
+) {
     let mut waiting = BTreeMap::new();
     if let Err(error) = exchange(connection, first, questions, &mut waiting).await {
         tracing::debug!(%error, "the connection for requests to a peer ended");
@@ -155,8 +163,8 @@ async fn ask(connection: Connection, first: Asked, questions: &mut mpsc::Receive
 
 async fn exchange(
     mut connection: Connection,
-    first: Asked,
-    questions: &mut mpsc::Receiver<Asked>,
+    first: PendingCall,
+    questions: &mut mpsc::Receiver<PendingCall>,
     waiting: &mut BTreeMap<u64, Waiting>,
 ) -> io::Result<()> {
     let mut next_id = 0;
@@ -164,7 +172,7 @@ async fn exchange(
     let mut alarm = tokio::time::interval(limits::PEER_SILENCE_MAX / 3);
     let mut next = Some(first);
     loop {
-        if let Some(Asked { request, answer }) = next.take() {
+        if let Some(PendingCall { request, answer }) = next.take() {
             connection.writer.push(encode_request(next_id, &request));
             waiting.insert(next_id, answer);
             next_id += 1;

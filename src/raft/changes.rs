@@ -55,7 +55,7 @@ pub enum ChangeFailure {
     /// Leadership was lost during the change. The change may still be committed.
     #[error("server has lost leadership")]
     LeadershipLost,
-    #[error("a configuration change is already in progress")]
+    #[error("{}", quire_client::wire::code::MEMBERSHIP_BUSY)]
     InProgress,
     /// The member already has that role.
     #[error("server role is not valid")]

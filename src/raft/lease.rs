@@ -1,6 +1,6 @@
-//! Guard of forgotten leases. A follower that hears from the leader grants it a lease, in memory.
-//! For that time the follower helps no other node to become leader. The leader relies on this when
-//! it answers lease reads.
+//! Keeps a restarted node out of elections until its earlier lease has expired. A follower that
+//! hears from the leader grants it a lease, in memory. For that time the follower helps no other
+//! node to become leader. The leader relies on this when it answers lease reads.
 //!
 //! A restarted node has forgotten its leases, but openraft lets it vote and campaign at once. So it
 //! takes no part in elections for the length of a lease, drift included. It answers no vote,

@@ -120,7 +120,7 @@ pub fn decode_appended(body: Bytes) -> Result<(u64, u64, AppendAnswer), Malforme
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
     Vote(VoteRequest),
-    /// Asks for the answer that a vote would get.
+    /// Asks if the receiver would grant a vote. Changes no state.
     PreVote(VoteRequest),
     Transfer(TransferRequest),
     /// Request of a higher layer.

@@ -4,7 +4,7 @@
 //! An operator's request to end a session is noted in the record. The connection's own task
 //! ([`super::gateway`]) ends the session between two requests.
 //!
-//! *Invariant*: a request takes no lock that requests of other connections take.
+//! *Invariant*: a statement takes no lock here that statements of other connections take.
 
 use std::any::Any;
 use std::collections::BTreeMap;

@@ -810,11 +810,6 @@ impl Connection {
         }
     }
 
-    pub fn close_query(&self) {
-        self.enter();
-        *self.query.borrow_mut() = None;
-    }
-
     /// Steps a statement that writes and returns rows. Undoes the statement if the sink fails or a
     /// row does not fit in memory. A reset alone would keep the changes. If SQLite itself fails, it
     /// undoes the statement (except with `OR FAIL`).

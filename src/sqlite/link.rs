@@ -41,7 +41,7 @@ struct Notes {
     seen: Option<Seen>,
     /// Last version that the connection held. It is never cleared.
     held: Option<Seen>,
-    /// Version with the schema that the connection knows.
+    /// Version for which the connection's cached schema is valid.
     schema: Option<Seen>,
     published: Vec<Published>,
     error: Option<PagesError>,

@@ -158,7 +158,7 @@ struct Modules<'a>(BTreeMap<&'a str, (String, Vec<String>)>);
 impl<'a> Modules<'a> {
     fn of(sources: &'a [Source]) -> Modules<'a> {
         let skipped = Regex::new(r"//.*|(?s)#\[cfg\(test\)\]\nmod \w+ \{.*").unwrap();
-        let imports = Regex::new(r"\buse ([\w:{},*\s]+);|\b((?:super|crate)(?:::\w+)+)").unwrap();
+        let imports = Regex::new(r"\buse ([\w:{},*\s]+);|\b(\w+(?:::\w+)+)").unwrap();
         let module = |source: &'a Source| {
             let code = skipped.replace_all(&source.text, "").into_owned();
             let trees = imports.captures_iter(&code).map(|found| found.extract::<1>().1[0]);
@@ -190,12 +190,16 @@ impl<'a> Modules<'a> {
     /// Returns the modules that `module` uses. A name that it only exports again does not count.
     fn used_by(&self, module: &'a str) -> BTreeSet<&'a str> {
         let (code, paths) = &self.0[module];
-        let is_used = |path: &&String| {
+        let is_used = |path: &str| {
             let words = code.split(|c: char| !c.is_alphanumeric() && c != '_');
             let count = words.filter(|word| Some(*word) == path.rsplit("::").next()).count();
-            count > 1 || path.starts_with("super") || path.starts_with("crate")
+            let is_inline = code.match_indices(path).any(|(at, _)| !code[..at].ends_with("use "));
+            count > 1 || is_inline || path.starts_with("super") || path.starts_with("crate")
         };
-        paths.iter().filter(is_used).filter_map(|path| self.resolve(module, path)).collect()
+        paths
+            .iter()
+            .filter_map(|path| self.resolve(module, path).filter(|_| is_used(path)))
+            .collect()
     }
 }
 
@@ -207,6 +211,7 @@ fn no_circle_of_imports_has_more_than_four_files() {
     let mut reaches: BTreeMap<&str, BTreeSet<&str>> =
         modules.iter().map(|module| (*module, all.used_by(module))).collect();
     assert!(reaches["src/member/lead"].contains("src/member"));
+    assert!(reaches["src/cli"].contains("src/cli/logging"), "a path without a `use` was missed");
     assert!(reaches["src/server/gateway"].contains("src/server/request"));
     for via in &modules {
         let further = reaches[via].clone();

@@ -83,7 +83,7 @@ fn a_connection_that_saw_a_dropped_schema_never_writes_again() {
     assert_eq!(one(&theirs, "PRAGMA schema_version"), cookie, "SQLite sees no difference");
     assert_eq!(commit_foreign(&mut replicas), [ApplyOutcome::Applied]);
 
-    // The leader is back. SQLite cannot tell its head from the dropped one.
+    // The old leader leads again. To SQLite, the new head looks like the dropped head.
     replicas.follower.store.rewind();
     replicas.leader.store.open_slot(3);
     for connection in [&old, &reader_at_head] {
@@ -204,7 +204,7 @@ fn waiters_of_dropped_versions_are_told_whether_raft_had_them() {
 
 /// openraft refuses a leader's proposals while no quorum answers. Past bug: the first writer was
 /// told "not executed", but the writers behind it got an unknown outcome. The fence refuses every
-/// delta above a missing version, so theirs is certain, too.
+/// delta above a missing version, so the later writes were certainly not executed either.
 #[test]
 fn not_appended_is_certain_for_what_stands_on_it_too() {
     let (replicas, writer) = replicas();
@@ -301,7 +301,7 @@ fn rewound_in_the_same_term_no_delta_id_comes_twice() {
     assert_eq!(replicas.one("SELECT group_concat(a) FROM t"), "1,101,103,201,203");
 }
 
-/// Rewinds do not affect readers of applied versions, although the node forgets old rewinds.
+/// A reader of an applied version stays valid after any number of rewinds.
 #[test]
 fn readers_of_applied_survive_rewinds() {
     let (mut replicas, _) = replicas();
@@ -395,7 +395,7 @@ fn a_disk_error_in_apply_is_damage_not_refusal() {
     replicas.follower.checkpoint();
     run(&writer, "UPDATE t SET b = 2; UPDATE t SET b = 3");
     let deltas = outgoing(&replicas.leader.store);
-    // Fails the next reads. The disk counts them from its first one on.
+    // Fails all further reads. Their numbers count from the disk's creation.
     (0..10_000).for_each(|read| disk.fail_read(read));
     let store: &Arc<Store> = &replicas.follower.store;
     let header = DeltaHeader::decode(&mut Reader::new(&deltas[0].bytes)).unwrap();

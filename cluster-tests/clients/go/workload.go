@@ -24,10 +24,10 @@ import (
 //
 //	clients ADDRESSES workload NAME SECONDS FIRST CLIENTS SEED START
 //
-// FIRST is the first client's number; one whose operation ended in doubt goes on under another.
+// FIRST is the first client's number. After an unknown outcome, a client gets a new number.
 // START is when the run began, in nanoseconds of CLOCK_MONOTONIC, which all processes share.
 //
-// What nobody can tell is "Unknown": database/sql would repeat a statement whose connection broke,
+// An outcome in doubt is "Unknown": database/sql would repeat a statement whose connection broke,
 // which a connection of one's own does not.
 
 type m = map[string]interface{}

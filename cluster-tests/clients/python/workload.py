@@ -3,7 +3,7 @@ operation is a line of JSON, as the history there has it.
 
     workload.py ADDRESSES NAME SECONDS FIRST CLIENTS SEED START
 
-FIRST is the first client's number; one whose operation ended in doubt goes on under another.
+FIRST is the first client's number. After an unknown outcome, a client gets a new number.
 START is when the run began, in nanoseconds of CLOCK_MONOTONIC, which all processes share.
 """
 

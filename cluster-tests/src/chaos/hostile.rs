@@ -42,8 +42,9 @@ const SOURCES: [Ipv4Addr; 4] = [
 
 const ORDINARY: usize = 4;
 
-/// Value of `limits.memory`, and the bytes that a node may use beyond it.
+/// Value of `limits.memory`, as text and in bytes.
 const MEMORY: (&str, u64) = ("512MiB", 512 << 20);
+/// Resident bytes that a node may use beyond `limits.memory`.
 const MEMORY_BEYOND_BYTES: u64 = 200 << 20;
 
 /// Resident memory that a node may keep a minute after the hostile clients end.
@@ -360,7 +361,7 @@ pub async fn run(plan: Plan) -> Result<Counts> {
     ensure!(rows == [acknowledged], "{acknowledged} rows were acknowledged, {rows:?} are there");
     ensure!(most < MEMORY.1 + MEMORY_BEYOND_BYTES, "a node had {most} bytes in memory");
     try_join_all(before.map(async |(id, before)| released(&cluster, id, before?).await)).await?;
-    // A node logs it when consensus waits for SQL or a file, or when a closed account is not empty.
+    // A node logs "this is a bug" if consensus blocks or a memory account leaks.
     for id in 1..=3 {
         let log = cluster.log(id);
         let line = log.lines().find(|line| line.contains("this is a bug"));

@@ -97,7 +97,7 @@ struct Transfers<'a> {
     begun: usize,
     /// Called transfers that later reads may lack.
     pending: Vec<usize>,
-    /// Balances after all other called transfers.
+    /// Balances after all started transfers that are not in `pending`.
     settled: Vec<i64>,
 }
 

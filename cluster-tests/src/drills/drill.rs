@@ -1,7 +1,7 @@
 //! A cluster under load, and the checks that all drills share.
 //!
-//! *Invariant*: each node has a writer of its own. So a second cluster would acknowledge rows, and
-//! those rows would be missing at the end.
+//! *Invariant*: each node has a writer of its own. If the cluster splits in two, the final check
+//! finds that acknowledged rows are missing.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

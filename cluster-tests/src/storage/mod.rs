@@ -1,4 +1,5 @@
-//! Disks that lose power, rot and fail under whole nodes: rungs R3, R4 and R5 of the ladder.
+//! Tests nodes with power cuts, damaged bytes and failing disk calls: R3 to R5 in
+//! docs/reliability.md.
 //!
 //! The nodes run on one thread, on disks in memory, with a simulated clock ([`crate::memory`]). The
 //! clock moves only while all tasks wait, so tens of thousands of restarts take minutes. [`cuts`]

@@ -9,7 +9,7 @@
 //! | SQL | up to 32, blocking pool of clients | all other statements |
 //!
 //! [`Executor::blocking`](super::Executor::blocking) uses the pool of its caller's runtime. The
-//! threads of both pools have a [lower priority](lower_priority).
+//! threads of both pools have a lower priority.
 //!
 //! Consensus must never wait for SQLite or a file, because the node would lose its leadership.
 //! SQLite, the real disk and the sockets of clients with an open database call [`note_blocking`].
@@ -76,7 +76,7 @@ fn note_blocked() {
 
 /// Lowers the priority of this thread. So consensus, sockets and short statements run at once, even
 /// when many long statements share two cores.
-pub fn lower_priority() {
+pub(crate) fn lower_priority() {
     if !HAS_LOW_PRIORITY.replace(true) {
         // When the system refuses, all threads have the same priority.
         let _ = rustix::process::nice(NICENESS);

@@ -60,7 +60,7 @@ impl WakePipe {
     }
 
     /// Makes [`woken_by_pipe`] use this pipe on the current thread.
-    pub fn assign_thread(self: &Arc<WakePipe>) {
+    pub(crate) fn assign_thread(self: &Arc<WakePipe>) {
         PIPE.set(Some(self.clone()));
     }
 

@@ -92,15 +92,15 @@ impl Database {
         E: From<DriverError>,
         F: Future<Output = Result<T, E>>,
     {
-        let (transaction, home) = match self.begin_with(begin).await {
-            Ok(transaction) => transaction.with_home(),
+        let (transaction, owner) = match self.begin_with(begin).await {
+            Ok(transaction) => transaction.lend(),
             Err(error) => {
                 let busy = error.is_busy();
                 return (Err(error.into()), busy);
             }
         };
         let done = work(transaction).await;
-        let mut transaction = match take(&home) {
+        let mut transaction = match take(&owner) {
             ClosureTransaction::Back(transaction) => transaction,
             ClosureTransaction::Ended => return (done, false),
             ClosureTransaction::Out => {
@@ -125,6 +125,6 @@ impl Database {
     }
 }
 
-pub(super) fn take(home: &Mutex<ClosureTransaction>) -> ClosureTransaction {
-    std::mem::replace(&mut *home.lock(), ClosureTransaction::Out)
+pub(super) fn take(owner: &Mutex<ClosureTransaction>) -> ClosureTransaction {
+    std::mem::replace(&mut *owner.lock(), ClosureTransaction::Out)
 }

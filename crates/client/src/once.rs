@@ -125,9 +125,9 @@ impl Database {
                 // An earlier COMMIT may have been executed.
                 Err(error) => return Err(doubt.unwrap_or(error).into()),
             };
-            let (transaction, home) = transaction.with_home();
+            let (transaction, owner) = transaction.lend();
             let done = work(transaction).await;
-            let mut transaction = match take(&home) {
+            let mut transaction = match take(&owner) {
                 ClosureTransaction::Back(transaction) => transaction,
                 ClosureTransaction::Ended | ClosureTransaction::Out => {
                     let text = "the closure of transaction_once() must let its transaction go";

@@ -53,7 +53,7 @@ impl Begin {
 pub(super) enum ClosureTransaction {
     /// The closure owns it.
     Out,
-    /// The closure dropped it, so it can be committed.
+    /// The closure dropped its handle. The transaction is still open, and can be committed.
     Back(Transaction),
     /// The closure ended it.
     Ended,
@@ -69,7 +69,7 @@ pub struct Transaction {
     /// True when the last recorded error allows a retry of the whole transaction.
     worth_repeating: bool,
     /// Place where a closure's transaction is put when it is dropped.
-    home: Option<Arc<Mutex<ClosureTransaction>>>,
+    owner: Option<Arc<Mutex<ClosureTransaction>>>,
 }
 
 debug_fields!(Transaction { session, depth, undo });
@@ -123,20 +123,20 @@ impl Transaction {
     }
 
     fn of(session: Session) -> Transaction {
-        Transaction { session, depth: 0, undo: None, worth_repeating: false, home: None }
+        Transaction { session, depth: 0, undo: None, worth_repeating: false, owner: None }
     }
 
     /// Returns the transaction and a shared cell. Dropping the transaction moves it into the cell.
-    pub(super) fn with_home(mut self) -> (Transaction, Arc<Mutex<ClosureTransaction>>) {
-        let home = Arc::new(Mutex::new(ClosureTransaction::Out));
-        self.home = Some(home.clone());
-        (self, home)
+    pub(super) fn lend(mut self) -> (Transaction, Arc<Mutex<ClosureTransaction>>) {
+        let owner = Arc::new(Mutex::new(ClosureTransaction::Out));
+        self.owner = Some(owner.clone());
+        (self, owner)
     }
 
     /// Marks the transaction as ended, so that dropping it does not put it back.
-    fn leave_home(&mut self) {
-        if let Some(home) = self.home.take() {
-            *home.lock() = ClosureTransaction::Ended;
+    fn note_ended(&mut self) {
+        if let Some(owner) = self.owner.take() {
+            *owner.lock() = ClosureTransaction::Ended;
         }
     }
 
@@ -202,7 +202,7 @@ impl Transaction {
     ///
     /// [`DriverError::OutcomeUnknown`]: it may be committed. Any other error: it is not.
     pub async fn commit(mut self) -> Result<(), DriverError> {
-        self.leave_home();
+        self.note_ended();
         self.end().await
     }
 
@@ -217,7 +217,7 @@ impl Transaction {
     ///
     /// [`DriverError::OutcomeUnknown`]: begin again with the same id. Any other: not committed.
     pub async fn commit_with(mut self, outcome: &[u8]) -> Result<(), DriverError> {
-        self.leave_home();
+        self.note_ended();
         self.end_with(outcome).await
     }
 
@@ -233,7 +233,7 @@ impl Transaction {
 
     /// Rolls the transaction back.
     pub async fn rollback(mut self) -> Result<(), DriverError> {
-        self.leave_home();
+        self.note_ended();
         if self.session.in_transaction() {
             self.session.execute("ROLLBACK", ()).await?;
         }
@@ -289,11 +289,11 @@ impl Transaction {
 
 impl Drop for Transaction {
     fn drop(&mut self) {
-        let Some(home) = self.home.take() else { return };
+        let Some(owner) = self.owner.take() else { return };
         let (session, undo) = (self.session.take(), self.undo);
         let (depth, worth_repeating) = (self.depth, self.worth_repeating);
-        let back = Transaction { session, depth, undo, worth_repeating, home: None };
-        *home.lock() = ClosureTransaction::Back(back);
+        let back = Transaction { session, depth, undo, worth_repeating, owner: None };
+        *owner.lock() = ClosureTransaction::Back(back);
     }
 }
 

@@ -25,8 +25,9 @@ use quire_base::ReadLevel;
 
 use super::args::LogArgs;
 use super::local::{self, LocalCluster};
+use super::process::{Failure, runtime, say};
 use super::serve::Stop;
-use super::{Failure, logging, ports, runtime, say};
+use super::{logging, ports};
 use measure::Figures;
 use report::Outcome;
 use workload::{Case, Workload};

@@ -27,7 +27,7 @@ impl Outcome {
 }
 
 #[derive(Serialize)]
-struct Line<'a> {
+struct ResultLine<'a> {
     workload: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     read: Option<&'a str>,
@@ -41,7 +41,7 @@ struct Line<'a> {
 }
 
 pub fn json(outcomes: &[Outcome], disk: Figures) -> anyhow::Result<Vec<String>> {
-    let disk = Line {
+    let disk = ResultLine {
         workload: "fdatasync",
         read: None,
         clients: 1,
@@ -52,7 +52,7 @@ pub fn json(outcomes: &[Outcome], disk: Figures) -> anyhow::Result<Vec<String>> 
         ratio_to_local: None,
         errors: 0,
     };
-    let line = |outcome: &Outcome| Line {
+    let line = |outcome: &Outcome| ResultLine {
         workload: outcome.case.workload.name(),
         read: outcome.case.level.map(ReadLevel::name),
         clients: outcome.case.clients,

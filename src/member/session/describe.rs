@@ -111,7 +111,7 @@ impl Session {
         &mut self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Failure> {
-        match self.member.place() {
+        match self.member.places.take() {
             Some(_place) => Ok(work()),
             None => self.aside(work).await,
         }

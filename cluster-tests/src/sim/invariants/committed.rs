@@ -15,7 +15,7 @@ pub struct Committed {
     entries: BTreeMap<u64, (u64, NodeId)>,
     /// Last term in which each node took writes.
     open: BTreeMap<NodeId, u64>,
-    /// Highest index that any node had applied before this look.
+    /// Highest index that any node had applied at the previous check.
     before: u64,
 }
 

@@ -37,8 +37,6 @@ pub const PROTOCOL: u64 = 15;
 pub const TOOBIG: u64 = 18;
 /// SQLITE_CONSTRAINT. The extended codes say which kind.
 pub const CONSTRAINT: u64 = 19;
-/// SQLITE_AUTH: the server does not allow the statement.
-pub const AUTH: u64 = 23;
 /// dqlite's code for an unknown database in Dump.
 pub const DUMP_NOTFOUND: u64 = 1002;
 /// dqlite's code for an unknown request type, schema or format.

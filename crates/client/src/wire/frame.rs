@@ -132,11 +132,6 @@ impl FrameDecoder {
         Some(word)
     }
 
-    /// Returns all remaining bytes, for the next reader of the connection.
-    pub fn into_rest(self) -> BytesMut {
-        self.buffer
-    }
-
     /// Returns the next whole frame; `None` until it is there. An error makes the stream unusable.
     pub fn next_frame(&mut self) -> Result<Option<Frame>, WireError> {
         let Some(header) = self.buffer.first_chunk().copied() else { return Ok(None) };

@@ -119,8 +119,8 @@ impl RowsEncoder {
 
     /// Appends a row with one value for each column. The message may grow beyond `batch_bytes`.
     /// Fails with [`WireError::TooLong`] if row, column names and `batch_bytes` together exceed
-    /// `message_bytes_max`. This also applies to the first row. After an error the message is
-    /// unchanged.
+    /// `message_bytes_max`. Even the first row of a message has this limit. After an error the
+    /// message is unchanged.
     pub fn row(&mut self, out: &mut BytesMut, values: &[ValueRef<'_>]) -> Result<Batch, WireError> {
         if values.len() != self.columns || self.columns == 0 {
             return Err(WireError::Malformed("number of values in a row"));
@@ -204,11 +204,6 @@ impl<'a> RowsDecoder<'a> {
     /// Returns the column names.
     pub fn names(&self) -> &[&'a [u8]] {
         &self.names
-    }
-
-    /// Returns the number of unread bytes.
-    pub fn rest_bytes(&self) -> usize {
-        self.reader.rest().len()
     }
 
     /// Reads the next row into `row` and replaces its content.

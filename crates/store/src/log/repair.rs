@@ -33,7 +33,7 @@ use super::recover::{DIR, read, read_header, scan, segment_number, segment_path}
 use quire_disk::{self, Disk};
 
 /// Directory for copies of damaged segments.
-pub const KEPT_DIR: &str = "log/damaged";
+pub(crate) const KEPT_DIR: &str = "log/damaged";
 
 /// Number of kept copies. Beyond it the oldest is removed.
 const KEPT_MAX: usize = 8;

@@ -81,7 +81,7 @@ impl Catalog {
     }
 
     /// Opens the databases, and refuses transactions while `room` reports too little free space.
-    pub fn open_with(disk: Arc<dyn Disk>, room: Arc<Room>) -> Result<Catalog, PagesError> {
+    pub(crate) fn open_with(disk: Arc<dyn Disk>, room: Arc<Room>) -> Result<Catalog, PagesError> {
         disk.create_dir("databases")?;
         let spill = SpillSpace::new(disk.clone(), room, limits::SPILL_BYTES_MAX);
         let installed = install::recover(&*disk)?;
@@ -234,7 +234,7 @@ impl Catalog {
 
     /// Returns the state after which replay would begin after a checkpoint now. If a delta is
     /// unfinished, this is the state before its first part. The caller holds [`Catalog::applied`].
-    pub fn replay_floor(&self, applied: &Applied) -> Applied {
+    pub(crate) fn replay_floor(&self, applied: &Applied) -> Applied {
         let mut floor = applied.clone();
         for store in self.all() {
             if let Some((_, before)) = store.stage()

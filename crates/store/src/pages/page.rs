@@ -39,7 +39,7 @@ pub enum Body {
 }
 
 impl Body {
-    pub fn is_spilled(&self) -> bool {
+    pub(crate) fn is_spilled(&self) -> bool {
         matches!(self, Body::File { .. })
     }
 

@@ -2,7 +2,7 @@
 //! encode to its bytes, and the bytes must decode to the value. `testdata/frames.txt` has frames
 //! captured from a real dqlite server, without names of fields.
 //!
-//! [`no_message_is_missing`] fails for a message without a line in `messages.txt`.
+//! [`no_message_is_missing`] fails for a message that is not in `requests()` or `responses()`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,0 +1,39 @@
+//! What each command needs from its process: a way to fail, standard output and a runtime.
+
+use std::io::Write;
+
+use crate::node::ConfigError;
+
+#[derive(Debug)]
+pub enum Failure {
+    /// The user must first fix the command line, the configuration or the machine: exit code 2.
+    Usage(String),
+    /// The operation failed: exit code 1.
+    Operation(anyhow::Error),
+}
+
+impl From<anyhow::Error> for Failure {
+    fn from(error: anyhow::Error) -> Failure {
+        Failure::Operation(error)
+    }
+}
+
+impl From<ConfigError> for Failure {
+    fn from(error: ConfigError) -> Failure {
+        Failure::Usage(error.to_string())
+    }
+}
+
+/// Prints a line of results. A closed pipe (`quire ... | head -1`) is not an error.
+pub fn say(line: impl std::fmt::Display) {
+    let mut out = std::io::stdout().lock();
+    let _ = writeln!(out, "{line}");
+    let _ = out.flush();
+}
+
+pub fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
+    tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| anyhow::anyhow!("cannot start threads: {error}").into())
+}

@@ -1,0 +1,129 @@
+//! Reads that wait for the next quorum round, and the times that reads without a round rely on.
+//! `read` runs the rounds.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures::channel::oneshot;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+
+use super::Failure;
+use quire_base::threads::expect_requests;
+
+/// Number of concurrent reads from which a round waits for more of them.
+const CROWD_MIN: usize = 12;
+
+/// Longest wait of a round for more reads.
+const GATHER_MAX: Duration = Duration::from_millis(1);
+
+type Reader = oneshot::Sender<Result<u64, Failure>>;
+
+#[derive(Default)]
+struct Waiting {
+    readers: Vec<Reader>,
+    /// Number of readers at which the task of the rounds is woken.
+    wanted: usize,
+}
+
+#[derive(Default)]
+pub struct Rounds {
+    waiting: Mutex<Waiting>,
+    wake: Notify,
+    /// True while at least [`CROWD_MIN`] clients read.
+    is_crowded: AtomicBool,
+    /// True once everything applied before the last stop is applied again.
+    pub recovered: watch::Sender<bool>,
+    /// Start of the last confirmation for a bounded local read, on the monotonic clock.
+    pub fresh_at: Mutex<Option<Duration>>,
+    pub awake: Mutex<Awake>,
+}
+
+/// Time since which this machine has not been suspended, as far as this node noticed.
+#[derive(Default)]
+pub struct Awake {
+    /// Total time that the machine has been suspended.
+    slept: Duration,
+    /// End of the last suspension, on the monotonic clock.
+    since: Duration,
+}
+
+/// Shorter suspensions are ignored: the system's two clocks are not read at the same moment.
+const SLEEP_MIN: Duration = Duration::from_millis(10);
+
+impl Awake {
+    /// True if the machine was awake for the last `age`. Leases run out while it is suspended.
+    pub fn for_the_last(&mut self, age: Duration, slept: Duration, now: Duration) -> bool {
+        if slept > self.slept + SLEEP_MIN {
+            *self = Awake { slept, since: now };
+        }
+        age <= now.saturating_sub(self.since)
+    }
+}
+
+impl Rounds {
+    pub fn join(&self, reader: Reader) {
+        let mut waiting = self.waiting.lock();
+        waiting.readers.push(reader);
+        if waiting.readers.len() == waiting.wanted {
+            drop(waiting);
+            self.wake.notify_one();
+        }
+    }
+
+    pub fn expect_the_crowd(&self) {
+        if self.is_crowded.load(Ordering::Relaxed) {
+            expect_requests();
+        }
+    }
+
+    async fn until_waiting(&self, count: usize) {
+        self.waiting.lock().wanted = count;
+        while self.waiting.lock().readers.len() < count {
+            self.wake.notified().await;
+        }
+        self.waiting.lock().wanted = 0;
+    }
+
+    /// Takes the readers of the next round. `last` is the size of the round that has just ended. A
+    /// round costs as much processor time as several reads. So if many clients read, it waits a
+    /// moment for most of them.
+    pub async fn gather(&self, last: usize) -> Vec<Reader> {
+        let crowd = last + self.waiting.lock().readers.len();
+        self.is_crowded.store(crowd >= CROWD_MIN, Ordering::Relaxed);
+        if crowd >= CROWD_MIN {
+            // After the timeout, the round begins with fewer readers.
+            let _ = tokio::time::timeout(GATHER_MAX, self.until_waiting(crowd * 7 / 8)).await;
+        }
+        self.until_waiting(1).await;
+        std::mem::take(&mut self.waiting.lock().readers)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_round_waits_only_for_a_crowd_and_only_for_a_moment() {
+        for (last, readers, waits) in [(1, 1, false), (8, 1, false), (60, 1, true), (4, 40, false)]
+        {
+            let (rounds, began) = (Rounds::default(), tokio::time::Instant::now());
+            (0..readers).for_each(|_| rounds.join(oneshot::channel().0));
+            assert_eq!(rounds.gather(last).await.len(), readers);
+            assert_eq!(began.elapsed(), GATHER_MAX * u32::from(waits));
+        }
+    }
+
+    /// Past bug: a leader's machine was suspended for a minute, and its clock stopped. Afterwards
+    /// the node still trusted its lease, though another node had led for most of that minute.
+    #[test]
+    fn what_a_quorum_said_before_the_machine_slept_counts_no_more() {
+        let ms = Duration::from_millis;
+        let mut awake = Awake::default();
+        assert!(awake.for_the_last(ms(100), ms(0), ms(5000)));
+        assert!(!awake.for_the_last(ms(100), ms(60_000), ms(5010)));
+        assert!(!awake.for_the_last(ms(150), ms(60_001), ms(5060)));
+        assert!(awake.for_the_last(ms(40), ms(60_000), ms(5060)));
+    }
+}

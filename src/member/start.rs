@@ -1,0 +1,90 @@
+//! Start of a member: puts its parts together and spawns its tasks.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, Semaphore, watch};
+
+use crate::raft::Core;
+use crate::raft::lease::LeaseGuard;
+use crate::raft::network::Network;
+use crate::sqlite::TempSpace;
+use quire_base::{Env, Memory, NodeId, Worker, limits};
+use quire_store::log::Log;
+use quire_store::pages::Catalog;
+
+use super::places::Places;
+use super::rounds::Rounds;
+use super::state::{Entry, Keeper, Leadership};
+use super::{Member, MemberOptions, diagnosis, keeper, lead, propose, read, repair, room};
+
+pub struct MemberParts {
+    pub id: NodeId,
+    pub env: Env,
+    pub core: Core,
+    pub log: Log,
+    pub network: Network,
+    pub catalog: Arc<Catalog>,
+    pub space: Arc<TempSpace>,
+    pub memory: Arc<Memory>,
+    pub options: MemberOptions,
+    /// Notified by the state machine when apply has closed a write slot.
+    pub disturbed: Arc<Notify>,
+    pub apply: Worker,
+    pub lease: Arc<LeaseGuard>,
+}
+
+impl Member {
+    /// Starts a member. Its tasks run on the caller's runtime.
+    pub fn start(parts: MemberParts) -> Arc<Member> {
+        let MemberParts { id, env, core, log, network, catalog, space, .. } = parts;
+        let MemberParts { options, disturbed, apply, lease, memory, .. } = parts;
+        let (weight, run) = (AtomicU64::new(options.weight), env.random.next_u64());
+        let member = Arc::new(Member {
+            id,
+            env,
+            core,
+            log,
+            network,
+            catalog,
+            options,
+            space,
+            idle: memory.open_account(),
+            memory,
+            databases: Mutex::default(),
+            published: Arc::new(Notify::new()),
+            proposer_looks: AtomicU64::new(0),
+            leadership: watch::Sender::new(Leadership::default()),
+            reconfirmation: disturbed,
+            apply,
+            requests: Arc::default(),
+            leads_since_ms: AtomicU64::new(0),
+            paused: AtomicBool::new(false),
+            short_of_room: AtomicBool::new(false),
+            stopping: AtomicBool::new(false),
+            reads: Rounds::default(),
+            repairs: repair::Repairs::default(),
+            diagnosis: diagnosis::Diagnosis::default(),
+            keeper: Keeper::default(),
+            entry: watch::Sender::new(Entry::Open),
+            weight,
+            run,
+            lease,
+            removed: AtomicBool::new(false),
+            tasks: Mutex::default(),
+            places: Places::default(),
+            reading: Semaphore::new(limits::READING_THREADS_MAX),
+        });
+        let [proposer, outcomes] = propose::spawn_proposer(&member);
+        let recovery = read::spawn_recovery(&member);
+        let room = room::spawn_room_keeper(&member);
+        let reads = read::spawn_rounds(&member);
+        let tasks = [lead::spawn(&member), proposer, outcomes, reads, recovery, room];
+        member.tasks.lock().extend(tasks);
+        let others = [repair::spawn(&member), keeper::spawn(&member), diagnosis::spawn(&member)];
+        member.tasks.lock().extend(others);
+        member.tasks.lock().push(lead::spawn_ender(&member));
+        member
+    }
+}

@@ -1,0 +1,41 @@
+//! Values that a member's tasks share with its requests. `lead`, `keeper` and `entry` change them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use quire_base::{MemberInfo, NodeId};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Leadership {
+    /// Id and address of the leader. This node names itself only while it accepts writes.
+    pub leader: Option<(NodeId, String)>,
+    /// Term in which this node may execute writes.
+    pub open_term: Option<u64>,
+    pub members: Vec<MemberInfo>,
+}
+
+#[derive(Default)]
+pub struct Keeper {
+    /// New members that may wait for a role.
+    pub joined: Mutex<BTreeSet<NodeId>>,
+    /// Last description of each member. It stays valid while a member does not answer.
+    pub described: Mutex<BTreeMap<NodeId, Traits>>,
+    pub wake: Notify,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Traits {
+    pub failure_domain: u64,
+    pub weight: u64,
+}
+
+pub enum Entry {
+    /// Clients are admitted. A schema gate can change that.
+    Open,
+    /// No client is admitted, for this reason.
+    Shut(String),
+    /// Clients are admitted until the node stops.
+    Passed,
+}
