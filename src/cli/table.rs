@@ -32,7 +32,7 @@ pub enum Mode {
 /// Largest number of rows in a table. More rows begin another table.
 pub const TABLE_ROWS_MAX: usize = 10_000;
 
-/// Bytes of text from which a table is complete. More rows begin another table.
+/// Size limit of a table's text, in bytes. Once it is reached, the next row begins a new table.
 pub const TABLE_BYTES_MAX: usize = 16 << 20;
 
 pub struct Output<W> {
@@ -213,7 +213,8 @@ fn csv_field(value: &Value) -> String {
     }
 }
 
-/// Quotes a text where RFC 4180 requires it, and the empty text, because an empty field is NULL.
+/// Quotes a text if RFC 4180 requires it, or if it begins or ends with white space. Also quotes the
+/// empty text, because an empty field means NULL.
 fn csv_text(text: &str) -> String {
     if text.is_empty() || text.contains(['"', ',', '\r', '\n']) || text.trim() != text {
         format!("\"{}\"", text.replace('"', "\"\""))

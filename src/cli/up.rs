@@ -94,7 +94,7 @@ async fn run_cluster(dir: &Path, addresses: &[String], flags: &[String]) -> Resu
     }
     tokio::select! {
         () = cluster.stop() => {}
-        // The nodes' standard input ends with this process, and then they stop.
+        // When this process exits, the nodes' standard input closes. That makes the nodes stop.
         () = stop.second_signal() => return Err(anyhow!("ended at once by a second signal").into()),
     }
     outcome?;

@@ -7,8 +7,8 @@
 //! cluster ([`registration`]), and passes its schema gate ([`gate`]).
 //!
 //! *Invariant*: nothing is written before the configuration is valid and the address is bound. No
-//! connection is accepted before the earlier state is applied. A dropped node or start releases
-//! everything. A node never ends the process.
+//! connection is accepted before the earlier state is applied. Dropping a node or cancelling its
+//! start releases all resources. A node never ends the process.
 
 mod calls;
 mod checkpoints;
@@ -496,8 +496,8 @@ fn open_directory(config: &Config) -> Result<Arc<dyn Disk>, NodeError> {
     })
 }
 
-/// Refuses files of a newer build before anything is written. Files without a format number have
-/// the format of `node.toml`.
+/// Refuses files of a newer build before anything is written. For files without their own format
+/// number, the number in `node.toml` applies.
 fn refuse_newer_formats(disk: &dyn Disk) -> Result<(), NodeError> {
     let newer = match quire_store::log::newer_format(disk).map_err(failed("the log"))? {
         Some(what) => Some(what),
@@ -542,7 +542,7 @@ async fn identify(
             None if config.bootstrap => 1,
             None => new(),
         };
-        // Founding a cluster clears `entries_needed`.
+        // A new node must catch up before it may campaign. Founding a cluster lifts this rule.
         return Ok(StoredIdentity::new(id, &config.address).with_entries_needed());
     };
     match config.id {
@@ -568,7 +568,7 @@ async fn identify(
     }
 }
 
-/// Tells the log about an interrupted install of a snapshot, which this start has finished.
+/// Purges the log up to the snapshot, if this start has finished an interrupted snapshot install.
 fn finish_install(log: &Log, catalog: &Catalog) -> Result<(), NodeError> {
     let Some(last) = catalog.installed_at_start() else { return Ok(()) };
     purge_log(log, last).map_err(failed("the log"))?;
@@ -608,14 +608,15 @@ async fn check_same_cluster(
     }
 }
 
-/// Fails if this node still runs at `before`: then the data directory is a copy.
+/// Fails if a node with this id still runs at the old address `before`. In that case this data
+/// directory is a copy.
 async fn check_not_running(
     before: Option<String>,
     stored: &StoredIdentity,
     dialer: &Arc<dyn Dial>,
 ) -> Result<(), NodeError> {
     let Some(before) = before.filter(|before| *before != stored.address) else { return Ok(()) };
-    // A node refuses connections with its own id.
+    // Connect under another id, because a node refuses a peer that has the node's own id.
     let asker = Identity::new(stored.id ^ 1 << 63, stored.cluster_id());
     let asked = connect(dialer, &asker, stored.id, &before, Channel::Requests);
     match tokio::time::timeout(limits::JOIN_CHECK_MAX, asked).await {

@@ -17,8 +17,8 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use super::pragma;
 use quire_base::sql::Verb;
 
-/// Notes of the authorizer while a statement was prepared. There are none for a cached statement:
-/// it was allowed before, and it changes no connection's state.
+/// Notes that the authorizer takes while SQLite prepares a statement. A cached statement has no
+/// notes: it was already allowed, and does not change the connection's state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Notes {
     pub needs_own_connection: bool,

@@ -3,9 +3,9 @@
 //! other file is temporary.
 //!
 //! SQLite commits with these calls, in this order: `xWrite`..., `FCNTL_SYNC`, `xSync`, `xTruncate`
-//! (VACUUM), `FCNTL_COMMIT_PHASETWO`, `xUnlock`. `FCNTL_SYNC` freezes: it builds and checks the
-//! delta and takes the publish permit. `FCNTL_COMMIT_PHASETWO` publishes, which cannot fail. An
-//! unlock without it drops the frozen delta: a rollback.
+//! (VACUUM), `FCNTL_COMMIT_PHASETWO`, `xUnlock`. `FCNTL_SYNC` *freezes* the transaction: it builds
+//! and checks the delta and takes the publish permit. `FCNTL_COMMIT_PHASETWO` publishes the delta,
+//! which cannot fail. An unlock before that call is a rollback and drops the frozen delta.
 //!
 //! [`with_link`] passes a [`Link`] to `xOpen` through the current thread. File names are ignored,
 //! so a client's text cannot select a file. The VFS offers no shared memory, so SQLite refuses WAL.
@@ -55,7 +55,7 @@ thread_local! {
 
 static REGISTERED: LazyLock<bool> = LazyLock::new(register);
 
-/// Runs `open`, in which SQLite can open the file of `link`, once. File names are ignored.
+/// Runs `open`. During that call, SQLite can open the database of `link` once, under any file name.
 pub fn with_link<T>(link: Arc<Link>, open: impl FnOnce() -> T) -> T {
     OPENING.set(Some(link));
     let opened = open();
@@ -135,7 +135,7 @@ struct MainFile {
     frozen: Option<Frozen>,
     /// Store, version and epoch that the pager's cache belongs to.
     cached: Option<CacheKey>,
-    /// Last answer to the pager's check of its cache, if it is valid for `cached`.
+    /// Bytes that `probe` last returned. `None` until `probe` has read them again for `cached`.
     probed: Option<[u8; PROBE_BYTES]>,
 }
 
@@ -227,9 +227,10 @@ impl MainFile {
         Ok(found)
     }
 
-    /// Answers the pager's check of its cache. The pager reads 16 bytes that every commit changes.
-    /// After a rewind, another history can have the same bytes. So they are inverted once if the
-    /// cache is of another version or epoch. That resets the cache.
+    /// Answers the read by which SQLite's pager checks its cache: 16 bytes that every commit
+    /// changes. After a rewind, different content can have the same 16 bytes. So this function
+    /// inverts the bytes once if the cache is from another version or epoch. SQLite then clears its
+    /// cache.
     fn probe(&mut self, out: &mut [u8]) -> Result<bool, c_int> {
         let now = self.snapshot.as_ref().map(|snapshot| {
             let store = Arc::as_ptr(snapshot.store()).addr();

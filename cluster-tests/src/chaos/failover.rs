@@ -21,7 +21,7 @@ const LINES_TOLD: usize = 60;
 /// Time after the event in which a gap can still begin.
 const AFTERWARDS: Duration = Duration::from_millis(700);
 
-/// Lengths of time, in order.
+/// Durations without an acknowledged write, shortest first.
 #[derive(Clone, Debug, Default)]
 pub struct Gaps(Vec<Duration>);
 
@@ -95,7 +95,8 @@ impl Load {
         std::mem::take(&mut *self.told.acks.lock()).len() as u64
     }
 
-    /// Returns the longest time without an acknowledgement since `from`, after [`AFTERWARDS`].
+    /// Waits for [`AFTERWARDS`], then returns the longest gap between acknowledgements since
+    /// `from`.
     async fn longest_gap(&self, from: Instant) -> Result<Duration> {
         tokio::time::sleep(AFTERWARDS).await;
         self.acknowledged_since(Instant::now()).await?;

@@ -1,10 +1,11 @@
-//! The operator's drills: each failure of docs/operations.md on real processes, while clients write.
-//! A drill checks the sentence that the operator reads, and does what the document says.
+//! Operator drills: each causes one failure from docs/operations.md on real processes, while
+//! clients write. A drill checks the message that the operator sees. Then it follows the documented
+//! steps.
 //!
 //! Damaged files have drills of their own, in [`crate::chaos::files`].
 //!
-//! *Invariant*: each drill ends with [`Drill::finish`](drill::Drill::finish), so with all
-//! acknowledged rows, equal replicas and healthy nodes.
+//! *Invariant*: each drill ends with [`Drill::finish`](drill::Drill::finish). That call checks that
+//! all acknowledged rows exist, the replicas are equal, and the running nodes are healthy.
 
 mod data;
 mod drill;

@@ -11,7 +11,7 @@
 //!
 //! The simulation does not test real disks, real networks or several threads; `chaos` does.
 //!
-//! *Invariant*: the controller looks only between two steps of the network, when no node runs.
+//! *Invariant*: the simulation inspects nodes only between two network steps, when no node runs.
 //!
 //! [`FakeDisk`]: quire_fake_disk::FakeDisk
 
@@ -162,7 +162,8 @@ impl Run {
             run.shared.recovered.get() == run.shared.workers.get()
         })?;
         let recovery = self.trace.now() - healed;
-        // The operator ends with the clients. A new node may still wait for a removal (seed 41305).
+        // Stopping the clients also stops the operator. So wait first: a new node may need the
+        // operator to remove a member before it can join (seed 41305).
         self.until(LAST_MAX, "every node to join", |run| {
             let mut running = run.places.iter().filter_map(|place| place.member());
             running.all(|member| member.core().applied_index().is_some())
@@ -192,8 +193,9 @@ impl Run {
         })
     }
 
-    /// A migration has no time limit: it relies on TCP to send lost bytes again or to end the
-    /// connection. The simulated network does neither, so the operator ends both sides (seed 40481).
+    /// Ends stuck migrations on both the server and the migrating node, as an operator would. A
+    /// migration has no timeout: it relies on TCP to resend lost bytes or close the connection. The
+    /// simulated network does neither (seed 40481).
     fn end_migrations(&self) {
         self.shared.asked.borrow_mut().push_back(Ask::EndSilentMigration);
         self.places.iter().filter(|place| place.is_migrating()).for_each(|place| place.stop());

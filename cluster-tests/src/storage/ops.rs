@@ -1,5 +1,5 @@
-//! Transactions drawn from a seed, and the content that stock SQLite has after each of them. The
-//! content of a database is right if some number of them, executed in order, leads to it.
+//! Random transactions from a seed, and the content that plain SQLite has after each transaction. A
+//! database is correct if its content equals the result of the first N transactions, for some N.
 //!
 //! *Invariant*: a transaction does not depend on time, randomness or the executing node.
 
@@ -60,7 +60,7 @@ impl Script {
             });
         }
         for n in 0..large {
-            // Replaces a transaction that defines nothing.
+            // Replaces an UPDATE, because later transactions may depend on a schema change.
             let from = count / 3 + n * count / (3 * large);
             let small = |op: &Op| matches!(op, Op::One((sql, _)) if sql.contains(" t SET"));
             let Some(at) = (from..ops.len()).find(|at| small(&ops[*at])) else { break };

@@ -1,6 +1,6 @@
-//! Rung R9: plants known bugs one at a time. The listed rung and seeds must find each. For bugs
-//! that no test here finds, see docs/reliability.md. Each bug has its own process. The tests
-//! `storage` and `sim` run the same rungs without a bug.
+//! Rung R9 (a rung is a kind of test): turns on known bugs, one at a time. The rung listed in
+//! `FOUND` must find the bug. For bugs that no test here finds, see docs/reliability.md. Each bug
+//! has its own process. The tests `storage` and `sim` run the same rungs without a bug.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -42,8 +42,8 @@ fn what_must_hold_holds_in_every_simulation() {
     assert!(violations.is_empty(), "{}", violations.join("\n"));
     // An idle cluster would violate nothing.
     assert!(acknowledged > done * 100);
-    // A seed is repeated to the byte. Without this, a found bug could not be repeated. The last
-    // three begin with nodes of an older schema, which wait for each other.
+    // A seed must give the same trace again, or a bug could not be reproduced. Seeds 13, 16 and 17
+    // start with nodes that have an older schema and wait for each other.
     for seed in [1, 2, 3, 13, 16, 17] {
         assert_eq!(many(None).one(seed).report.map(|report| report.trace), Ok(traces[&seed]));
     }

@@ -63,6 +63,9 @@ pub struct BenchArgs {
     /// Exit with 1 if a result is below its minimum
     #[arg(long)]
     check: bool,
+    /// Do not measure the local file
+    #[arg(long, conflicts_with = "check")]
+    cluster_only: bool,
     /// Members of a running cluster [default: start one, and stop it at the end]
     #[arg(long, value_name = "ADDRESSES", value_delimiter = ',')]
     server: Vec<String>,
@@ -240,7 +243,7 @@ async fn measure(args: &BenchArgs, addresses: &[String], scratch: &Path) -> Resu
             rounds.cluster.push((*case, figures));
             rounds.errors.push((*case, errors));
             let local = local_case(*case);
-            if case.workload != Workload::Ping && !done.contains(&local) {
+            if !args.cluster_only && case.workload != Workload::Ping && !done.contains(&local) {
                 done.push(local);
                 let file = file.clone();
                 let work = move || file.run(local.workload, local.clients, round, length);

@@ -1,6 +1,6 @@
-//! Requests that are executed once. The transaction of such a request also writes a row to a table
-//! of the node itself. Raft replicates this table like any other, so every later leader with the
-//! effect also has the row.
+//! Requests that are executed once. The transaction of such a request also writes a row to an
+//! internal table. Raft replicates this table like any other. So a later leader that has the
+//! request's changes also has its row.
 //!
 //! ```sql
 //! CREATE TABLE _quire_requests(
@@ -47,7 +47,7 @@ const LAST: &str = "/* quire */ SELECT position, at, length(result) FROM main._q
 const INSERT: &str = "/* quire */ INSERT INTO main._quire_requests VALUES(?1, ?2, ?3, ?4)";
 const FORGET: &str = "/* quire */ DELETE FROM main._quire_requests WHERE position <= ?1";
 
-/// Number of the oldest rows that each request checks for their age. It must exceed 1.
+/// Maximum number of expired rows that one request deletes. Must exceed 1: each request adds a row.
 const AGED_AT_ONCE: usize = 4;
 
 #[derive(Clone, Copy, Debug)]
@@ -236,7 +236,8 @@ impl Connection {
         }
     }
 
-    /// Runs `work` and stores its result. The caller commits on `Ok`, even on `Ok(Err(_))`.
+    /// Runs `work` and stores its result. `Ok(Err(_))` means that `work` failed but kept changes.
+    /// The caller commits on every `Ok`.
     fn once_within(
         &self,
         request: &Request,
@@ -264,8 +265,8 @@ impl Connection {
         Ok(result)
     }
 
-    /// Returns the stored result of a request, before its transaction begins. Fails if the result
-    /// may have been deleted.
+    /// Looks up the stored result of a request. Call this before the request's transaction begins.
+    /// Fails if the result may have been deleted.
     pub fn find_request(&self, request: &Request) -> Result<Option<Stored>, SqlError> {
         self.enter();
         self.link.begin_statement();
@@ -286,8 +287,9 @@ impl Connection {
         }
     }
 
-    /// Fails if a request that was not found may have been deleted. Deleted requests are older than
-    /// the oldest row. A first attempt is checked, too: a repeat may have overtaken it.
+    /// Fails if the request is so old that its row may have been deleted. Deleted rows are older
+    /// than the oldest remaining row. A first attempt is checked too, because its retry may have
+    /// arrived earlier.
     fn check_not_forgotten(&self, request: &Request) -> Result<(), SqlError> {
         let Some((position, oldest)) = self.run_own_statement(FIRST, first)? else { return Ok(()) };
         if position == 0 {

@@ -137,8 +137,8 @@ proptest::proptest! {
     }
 }
 
-/// The checker does not search for an order of overlapping reads. So only histories with one read
-/// are compared in both directions.
+/// The checker must accept every valid history. It may miss a violation among overlapping reads,
+/// because it does not search for their order. So only with one read must the results be equal.
 #[test]
 fn it_agrees_with_a_search_through_all_orders() {
     let (mut right, mut wrong) = (0, 0);

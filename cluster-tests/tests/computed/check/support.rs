@@ -1,4 +1,4 @@
-//! Correct histories, and a search through all orders.
+//! Test helpers: generate correct histories, and check a history by trying all operation orders.
 
 use cluster_tests::check::{Event, Outcome, Violation};
 
@@ -35,8 +35,8 @@ pub struct Run {
     pub refused_percent: u64,
 }
 
-/// Returns a correct store's history. `ask` creates operations, and `answer` executes each between
-/// its call and its return. One with an unknown outcome runs later, or never.
+/// Generates the history of a correct store. `ask` creates each operation. `answer` executes it
+/// between its call and its return. An operation with an unknown outcome may run later, or never.
 pub fn run<Op>(
     dice: &mut Dice,
     run: Run,

@@ -103,7 +103,7 @@ impl FrameDecoder {
         len.saturating_mul(2).min(frame).max(len + FrameDecoder::READ_BYTES)
     }
 
-    /// Returns the buffer to which the caller appends received bytes, with room for at least one.
+    /// Returns the buffer, with at least one free byte. The caller appends received bytes to it.
     pub fn space(&mut self) -> &mut BytesMut {
         let capacity = self.next_capacity();
         if capacity > self.buffer.capacity() {

@@ -8,7 +8,7 @@ use super::error::WireError;
 use super::field::{Fields, len_u64, put_text};
 use crate::value::Text;
 
-/// Node in the table `nodes`, in SchemaOk.
+/// Row of the table `quire_nodes`, in the response SchemaOk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SchemaNode {
     /// Id of the node.
