@@ -16,8 +16,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         Config { data_dir, address: address.clone(), bootstrap: true, ..Config::default() };
     let node = Node::start(config).await?;
 
-    // The application adds its updates, its identity, and the wait. Updates are usually files:
-    // Module::read("app", Path::new("schema")).
+    // The application supplies its updates and its identity, then waits for the gate. Updates are
+    // usually files: Module::read("app", Path::new("schema")).
     let updates = [
         ("0001_note.sql", "CREATE TABLE note(text TEXT);"),
         ("0002_time.sql", "ALTER TABLE note ADD COLUMN at INTEGER;"),

@@ -41,7 +41,7 @@ use crate::chaos::relay::Relay;
 /// Timeout of a step that usually takes a moment: this machine may be busy.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Limit of clusters that one test program runs at a time. More would test only the machine.
+/// Limit of clusters that one test program runs at a time. More would overload the machine.
 const CLUSTERS_MAX: usize = 2;
 
 static PLACES: Semaphore = Semaphore::const_new(CLUSTERS_MAX);
@@ -517,7 +517,7 @@ impl Drop for Cluster {
 }
 
 impl Node {
-    /// Prepares a node that listens at `address`, or at a relay's address for the others.
+    /// Prepares a node that listens at `address`. With a relay, it announces the relay's address.
     fn new(id: usize, address: String, dir: &Path, relay: Option<&Relay>) -> Result<Node> {
         let (address, listen) = match relay {
             Some(relay) => (relay.add(id, &address)?, Some(address)),

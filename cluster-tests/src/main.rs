@@ -35,7 +35,7 @@ enum Command {
         #[arg(long)]
         small: bool,
     },
-    /// Runs a portion of a rung, and prints its counts.
+    /// Runs one portion of a rung (a kind of test in docs/reliability.md), and prints its counts.
     Portion {
         #[arg(long)]
         rung: Rung,

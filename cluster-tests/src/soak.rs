@@ -1,8 +1,8 @@
 //! Long runs: portions of all rungs in turn, each in its own process, until the time is over. A
 //! results file adds up the counts of all runs of one commit.
 //!
-//! A portion is a rung, a seed and a count, which together repeat the portion ([`Portion`]). The
-//! next portion belongs to the rung that got the least of its share of time. Its seed follows the
+//! A rung is a kind of test (docs/reliability.md). A [`Portion`] is a rung, a seed and a count. The
+//! next portion goes to the rung that is furthest behind its share of time. Its seed follows the
 //! last seed of that rung in the file.
 //!
 //! *Invariant*: a line of the results is written whole, after its portion has ended. Only portions
@@ -77,7 +77,7 @@ impl Rung {
     }
 }
 
-/// A piece of work that its arguments repeat.
+/// A piece of a long run. The same rung, seed and count reproduce it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Portion {
     pub rung: Rung,
@@ -131,7 +131,7 @@ impl Portion {
                     lasting,
                     compare: true,
                 };
-                // A node with little other load once failed to free its memory.
+                // Past bug: with only slow readers, a node did not free its memory.
                 let readers =
                     hostile::Plan { long_steps: 0, unfinished_frames: 0, compare: false, ..all };
                 let runtime = tokio::runtime::Runtime::new()?;
@@ -224,7 +224,7 @@ impl Results {
         Ok(Results { path: path.to_owned(), commit, lines })
     }
 
-    /// Returns the next portion, for the rung that got the least of its share of time.
+    /// Returns the next portion, for the rung that is furthest behind its share of time.
     pub fn next(&self, rungs: &[Rung], under_way: &[Portion]) -> Option<Portion> {
         let spent = |rung: Rung| {
             let done: f64 =

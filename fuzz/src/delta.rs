@@ -1,7 +1,7 @@
-//! Checks any delta in the log. It makes the next version, with readable pages that match its
-//! digest, or it changes nothing. Nothing panics.
+//! Applies arbitrary deltas. A delta either changes nothing or makes the next version. That
+//! version's pages must be readable and match the digest. Nothing panics.
 //!
-//! The bytes make up deltas for a database of a few pages. The digests are correct at first, so
+//! The input generates deltas for a database of a few pages. The digests are correct at first, so
 //! that only the pages can be wrong. Then a field or some bytes change, or parts are missing.
 
 use std::sync::Arc;
@@ -41,7 +41,7 @@ fn check_bytes(data: &[u8]) {
     }
 }
 
-/// Makes a page from few bytes: runs, some of them at odd places.
+/// Overwrites up to five runs of bytes in `content`, at offsets that the input chooses.
 fn page(input: &mut Input<'_>, mut content: Vec<u8>) -> Vec<u8> {
     for _ in 0..input.below(6) {
         let (at, len, byte) = (usize::from(input.u16()), input.below(40), input.u8());
@@ -73,7 +73,7 @@ struct World {
     given: Vec<u8>,
 }
 
-/// Delta that is being made up.
+/// Delta generated from the input.
 struct Made {
     header: DeltaHeader,
     changes: Vec<Vec<u8>>,
@@ -157,7 +157,7 @@ impl World {
             changes.push(self.change(number, input));
         }
         if input.below(2) == 0 {
-            // In order, each once, with every new page: usually a good delta.
+            // Adds the new pages, sorts, and removes duplicates. The delta is then usually valid.
             let number = |change: &Vec<u8>| change.first_chunk().map(|n| u32::from_le_bytes(*n));
             for new in have + 1..=page_count.min(have + 8) {
                 let mut out = Vec::new();

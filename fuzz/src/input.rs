@@ -73,9 +73,9 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// Returns the lower half of [`Input::odd`].
+    /// Returns the low 32 bits of [`Input::odd`].
     pub fn odd_u32(&mut self) -> u32 {
-        // The lower half of MAX is MAX.
+        // Truncating `u64::MAX` gives `u32::MAX`, so the edge case is kept.
         self.odd() as u32
     }
 }

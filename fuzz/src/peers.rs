@@ -1,5 +1,6 @@
-//! Checks any bytes from a peer or in an entry of the log. Nothing panics. No count is trusted
-//! before its bytes are there. A decoded value that is encoded again keeps its meaning.
+//! Checks any bytes from a peer or in an entry of the log. Nothing panics. A decoder trusts a count
+//! only if the input has enough bytes for it. A decoded value that is encoded again keeps its
+//! meaning.
 //!
 //! The bytes are read as a stream of frames, and as the body of every kind of frame.
 

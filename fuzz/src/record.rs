@@ -1,6 +1,6 @@
 //! Checks a data directory with any bytes as its checkpoint record, install record or checkpoint
-//! file, even with a correct checksum. It opens or it does not. An opened one can be read and
-//! written again. Nothing panics, and no memory is reserved for a length without its bytes.
+//! file, even with a correct checksum. Opening may fail. If it succeeds, the directory can be read
+//! and written. Nothing panics, and a false length field reserves no memory.
 
 use std::sync::Arc;
 

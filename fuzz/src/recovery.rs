@@ -1,5 +1,5 @@
-//! Checks a log with any bytes in its files. It opens or it does not, and nothing panics. Every
-//! entry that it returns was written at its index, with the same kind and bytes.
+//! Checks a log with any bytes in its files. Opening may fail, but nothing panics. Every entry that
+//! the log returns was written at its index, with the same kind and bytes.
 //!
 //! There are three kinds of files. The first is a damaged real log. The second has corrected
 //! checksums too, so that only the hash chain shows the damage. The third has made-up records with
@@ -204,7 +204,7 @@ fn made_up(input: &mut Input<'_>) -> Files {
     files
 }
 
-/// Makes a header as in docs/format.md. Its state is empty or made of odd numbers.
+/// Makes a header as in docs/format.md. Its state is empty or comes from `Input::odd`.
 fn made_up_header(numbers: [u64; 5], input: &mut Input<'_>) -> Vec<u8> {
     let [number, previous, previous_end, group, chain] = numbers;
     let mut out = vec![0; HEADER];
@@ -287,8 +287,8 @@ fn check(disk: &FakeDisk, written: Option<&BTreeSet<Known>>) {
     drop(log);
     let again = match Log::open(Arc::new(disk.clone()), Executor::Inline, OPTIONS) {
         Ok(again) => again,
-        // A made-up first header may describe an impossible earlier log. It is refused as soon as
-        // another header has to repeat that.
+        // A made-up first header may describe an impossible earlier log. Opening fails once a
+        // second header repeats that state.
         Err(LogError::Damaged { .. }) if written.is_none() => return,
         Err(error) => panic!("it was opened once: {error}"),
     };

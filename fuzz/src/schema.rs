@@ -47,7 +47,7 @@ fn check_text(text: &str) {
     let _ = sql::is_complete(text);
 }
 
-/// Makes the text of a file from these words.
+/// Makes the text of an SQL file from fragments that the input chooses.
 fn text(input: &mut Input<'_>) -> String {
     let mut text = String::new();
     for _ in 0..input.below(12) {

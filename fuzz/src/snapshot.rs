@@ -37,7 +37,7 @@ pub fn one(data: &[u8]) {
 struct Offered {
     described: DatabaseDescription,
     pages: Vec<Vec<u8>>,
-    /// Number of its pages with a hash that was sent.
+    /// Number of page hashes sent so far.
     asked: usize,
     /// Pages that this member lacks.
     lacking: Vec<PageNo>,
@@ -49,7 +49,8 @@ struct World {
     offered: Vec<Offered>,
     incoming: Option<Incoming>,
     version: u64,
-    /// False after made-up hashes were accepted. Then other pages may be installed.
+    /// False after made-up hashes were accepted. The installed pages may then differ from the
+    /// offer.
     whole: bool,
 }
 

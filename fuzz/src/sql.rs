@@ -290,8 +290,8 @@ impl World {
     }
 }
 
-/// True when a line of the integrity check means damage. SQL itself may break rules of rows
-/// (`PRAGMA ignore_check_constraints`) and the content of a full-text index.
+/// True when a line of the integrity check means damage. Ignores what valid SQL can break:
+/// constraints (`PRAGMA ignore_check_constraints`) and the content of a full-text index.
 fn bad(line: &str) -> bool {
     line != "ok"
         && !line.starts_with("CHECK constraint failed")

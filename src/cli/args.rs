@@ -1,6 +1,6 @@
 //! Arguments that several commands share.
 //!
-//! *Invariant*: an argument of one name means the same in every command.
+//! *Invariant*: an argument name has the same meaning in every command.
 
 use std::path::PathBuf;
 use std::sync::Once;

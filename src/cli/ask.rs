@@ -3,7 +3,7 @@
 //! Each question goes to one node, which need not lead. The driver would search for the leader
 //! instead. Health checks and the start of a cluster need this module.
 //!
-//! *Invariant*: a node that does not answer costs at most the given time.
+//! *Invariant*: a call waits at most the given time for a node's answer.
 
 use std::time::Duration;
 

@@ -160,7 +160,7 @@ async fn compare(args: &DigestArgs) -> Result<(Vec<Answer>, Verdict)> {
     let mut deadline = deadline;
     if args.deep {
         // With --deep each member compares its pages with its own digest, at any version. The
-        // digests are compared below without --deep: fast answers are more often of one version.
+        // digests are compared below without --deep: fast answers more often have equal versions.
         let options = Options { call_timeout: DEEP_MAX, ..options };
         let deep = args.server.client(options)?;
         answers = ask(&deep, &members, leader.id, &args.database, true).await?;

@@ -46,7 +46,7 @@ const LOG_BYTES_MAX: u64 = 64 << 20;
 
 const LOG_POLL: Duration = Duration::from_millis(200);
 
-/// Variables that this process replaces by flags for each node.
+/// Environment variables that this process replaces by flags for each node.
 const DECIDED_HERE: [&str; 8] = [
     "QUIRE_CONFIG",
     "QUIRE_DATA_DIR",
@@ -122,7 +122,7 @@ impl LocalCluster {
         &self.addresses
     }
 
-    /// Waits until no majority of the nodes can be kept running, and returns the reason. Until
+    /// Waits until so many nodes have failed that no majority is left. Returns the reason. Until
     /// then, failures of nodes are only printed.
     pub async fn broken(&mut self) -> anyhow::Error {
         loop {
@@ -312,7 +312,7 @@ async fn copy_warnings(id: u16, path: PathBuf, ended: CancellationToken) {
             let line: Vec<u8> = partial.drain(..=end).collect();
             let line = String::from_utf8_lossy(&line);
             if is_warning(&line) {
-                // Without stderr the warning is lost.
+                // A write error is ignored: there is no other place to report it.
                 let _ = write!(std::io::stderr(), "[{id}] {line}");
             }
         }

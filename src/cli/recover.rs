@@ -3,8 +3,8 @@
 //! It shows the content of each directory and chooses the newest one (last term, then index). The
 //! node of that directory becomes the only member. The other nodes join again with new directories.
 //!
-//! The command refuses to run while any member of the old cluster answers. If a quorum answers,
-//! nothing is lost. Even a single member may have more data than the given directories.
+//! The command refuses to run while any member of the old cluster answers. If a quorum answers, no
+//! recovery is needed. Even a single member may have more data than the given directories.
 //!
 //! *Invariant*: it changes nothing before all checks have passed and the user has agreed.
 
@@ -77,7 +77,7 @@ pub fn run(args: &RecoverArgs, log: &LogArgs) -> Result<(), Failure> {
         found.push((name, Offline::open(dir).map_err(refused)?));
     }
     let clusters: BTreeSet<u64> = found.iter().map(|(_, offline)| offline.cluster()).collect();
-    // Of equally new directories the first one is chosen.
+    // If several directories are equally new, the first one is chosen.
     let newest = (0..found.len()).rev().max_by_key(|i| found[*i].1.last()).unwrap_or(0);
     show(&found, newest, args.json)?;
     if clusters.len() > 1 {

@@ -196,8 +196,8 @@ pub(super) async fn ask(client: &Client) -> Result<Option<SchemaStatus>> {
     Ok(futures::future::join_all(asked).await.into_iter().flatten().next())
 }
 
-/// Returns the report of the node that migrates, if there is one. Other nodes see its level and new
-/// heartbeats only after its commit.
+/// Returns the report of the node that migrates, if any. Other nodes see that node's level and
+/// heartbeats only after the migration commits.
 async fn ask_migrating(client: &Client, known: &SchemaStatus) -> Option<SchemaStatus> {
     let has = |node: &SchemaNode, status: NodeStatus| node.status.to_string() == status.to_string();
     let asked =

@@ -1,7 +1,7 @@
 //! `quire sessions`: lists the clients' sessions, and ends one on request.
 //!
-//! It asks every member for its own clients, so no leader is needed. A session's name is its member
-//! and its number there: 3.17.
+//! The command asks every member for that member's clients, so no leader is needed. A session's
+//! name is the member's id and the session's number on that member, such as 3.17.
 //!
 //! *Invariant*: `end` asks only the member in the session's name.
 

@@ -65,7 +65,7 @@ enum Stop {
         line: usize,
         message: String,
     },
-    /// `.quit`, or the reader of the results has gone.
+    /// The user typed `.quit`, or the output was closed.
     Quit,
     /// Error of a file or of standard output.
     Io(io::Error),
@@ -296,7 +296,7 @@ impl<W: Write> Shell<W> {
         }
     }
 
-    /// Reads the names for completion. An error changes nothing.
+    /// Reads table and column names for completion. After an error the old names stay.
     async fn learn(&mut self, names: &Names) {
         if self.session.in_transaction() {
             return;

@@ -24,7 +24,7 @@ use quire_base::{MemberInfo, NodeId, Role};
 
 use super::Member;
 
-/// Shortest silence that starts a diagnosis.
+/// Shortest time without a leader or a quorum before the diagnosis starts.
 const SILENCE_MIN: Duration = Duration::from_secs(1);
 
 /// Interval between checks for a leader.
@@ -36,7 +36,7 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 /// Age of a follower's copy at which the follower is not healthy.
 const BEHIND_MAX: Duration = Duration::from_secs(5);
 
-/// Age of this node's copy. A number of missing entries would say little: they differ in size.
+/// Age of this node's copy. The lag is measured in time, because log entries differ in size.
 #[derive(Debug, Default)]
 struct CopyAge {
     /// A committed index that is not applied here yet, and the time when this node saw it.

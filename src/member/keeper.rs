@@ -30,7 +30,7 @@ const LOOK_AT_JOINED: Duration = Duration::from_millis(50);
 /// Delay of a change. The change must stay needed, and the members unchanged, for this long.
 const SETTLE: Duration = Duration::from_secs(5);
 
-/// Longest silence of a member that can be promoted.
+/// A member can be promoted only if it answered within this time.
 const READY_SILENCE_MAX: Duration = Duration::from_secs(2);
 
 /// Largest number of log entries that a member may lack when it is promoted.
@@ -214,7 +214,7 @@ impl Keeper {
         self.wake.notify_one();
     }
 
-    /// Stores the new descriptions from `now`. Returns the last description of each member.
+    /// Stores the descriptions just received (`now`). Returns the last description of each member.
     fn note_described(
         &self,
         members: &[MemberInfo],
@@ -226,7 +226,7 @@ impl Keeper {
         described.clone()
     }
 
-    /// Forgets new members that have caught up: no promotion is needed now.
+    /// Keeps in `joined` only the members that are not yet ready for a promotion.
     fn forget(&self, known: &[Known]) {
         let waits = |id: &NodeId| known.iter().any(|known| known.id == *id && !known.ready);
         self.joined.lock().retain(waits);

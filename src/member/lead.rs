@@ -55,7 +55,8 @@ pub fn spawn_ender(member: &Arc<Member>) -> JoinHandle<()> {
     })
 }
 
-/// Adapts the slots to the core's view. Returns true if the task must check again at once.
+/// Opens or closes the write slots to match `view`. Returns true if the task must check again at
+/// once.
 async fn follow(member: &Arc<Member>, core: &Core, view: &CoreView) -> bool {
     if !view.leads {
         member.close(view).await;
@@ -69,7 +70,7 @@ async fn follow(member: &Arc<Member>, core: &Core, view: &CoreView) -> bool {
         if member.are_slots_settled(view.term).await {
             return false;
         }
-        // Apply met a delta of another epoch.
+        // A slot was closed, because a delta of another epoch was applied.
         member.reconfirm(view.term);
     }
     member.close(view).await;

@@ -46,13 +46,13 @@ const ANSWER_MAX: Duration = Duration::from_millis(500);
 /// Time limit of the leader's question to a node that asks to join.
 const JOINER_MAX: Duration = Duration::from_secs(2);
 
-/// Interval between questions whether the new leader is ready.
+/// Interval between checks that the new leader is ready.
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// Pause before a retry when the leader does not accept membership changes yet.
 const ASK_PAUSE: Duration = Duration::from_millis(50);
 
-/// Interval between questions whether a member may lead.
+/// Interval between checks that a member may lead.
 const FITNESS_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -149,7 +149,7 @@ impl Member {
         self.removed.load(Ordering::Acquire)
     }
 
-    /// Notes the leader's answer whether this node was removed, and logs a change.
+    /// Stores the leader's answer: this node is removed, or is not. Logs when the answer changes.
     pub fn note_removed(&self, removed: bool) {
         match (self.removed.swap(removed, Ordering::AcqRel), removed) {
             (false, true) => tracing::error!(
@@ -206,7 +206,8 @@ impl Member {
         Ok(())
     }
 
-    /// Refuses to remove voter `id` if writes would then be on too few disks for `roles.voters`.
+    /// Refuses to remove voter `id` if the majority would shrink below a majority of
+    /// `roles.voters`.
     fn check_disks_without(&self, id: NodeId) -> Result<(), ChangeFailure> {
         let members = self.core.view().members;
         let voters: Vec<NodeId> =
@@ -526,7 +527,7 @@ impl Member {
             Some(_) => Ok(()),
         };
         match changed {
-            // Checks the applied list: the newest list may have an addition that no quorum holds.
+            // Checks the applied membership, because the newest one may not be committed yet.
             Ok(()) => {
                 let entries = self.core.applied_index().map_or(0, |index| index + 1);
                 self.has_applied(id).await.then_some(Admission::Member { entries })
@@ -551,7 +552,7 @@ impl Member {
         let ask = |address| {
             self.network.call_address(known.id, address, Question::Ping, Bytes::new(), ANSWER_MAX)
         };
-        // An earlier build sends no number of its run.
+        // An earlier build answers a ping without the random `run` number.
         let (listed, here) = tokio::join!(ask(&known.address), ask(to));
         listed.is_ok_and(|run| !run.is_empty() && here.is_ok_and(|other| other != run))
     }
@@ -583,8 +584,8 @@ impl Member {
         Ok(())
     }
 
-    /// Stores a member's new address. The address may still be listed for another member, if both
-    /// moved at once. Then this member must answer there.
+    /// Stores a member's new address. If two members moved at once, the address may still be listed
+    /// for the other one. In that case the moving member must answer at the new address.
     async fn move_member(
         &self,
         members: &[MemberInfo],

@@ -119,7 +119,7 @@ pub struct Member {
     weight: AtomicU64,
     /// Random number chosen at each start. Tells two processes with the same node id apart.
     run: u64,
-    /// Keeps a restarted node out of elections while a lease that it forgot may be valid.
+    /// Keeps a restarted node out of elections until any lease from before the restart has expired.
     lease: Arc<LeaseGuard>,
     /// Set when the leader says that this node is not a member any more.
     removed: AtomicBool,

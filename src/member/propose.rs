@@ -1,8 +1,8 @@
 //! The *proposer*: the one task that appends published deltas. A second task handles outcomes.
 //!
 //! Databases take turns, with one bounded entry each. An entry has several small deltas, or one
-//! part of a large delta. Only a few parts are on their way at a time. So a large transaction
-//! neither fills the memory nor delays the other databases.
+//! part of a large delta. Only a few parts are in flight at a time. So a large transaction neither
+//! fills the memory nor delays the other databases.
 //!
 //! *Invariant*: one task appends. A database's deltas are appended in order, each in the term of
 //! its epoch. At most [`limits::PARTS_IN_FLIGHT_MAX`] parts are proposed and not applied.
@@ -68,7 +68,7 @@ impl Proposer {
         let mut any = false;
         for store in stores {
             let in_flight = if store.next_is_part() {
-                // The task wakes again when a part on its way has been applied.
+                // The task wakes again when a part in flight has been applied.
                 let Ok(permit) = self.parts.clone().try_acquire_owned() else {
                     store.note_outgoing();
                     continue;

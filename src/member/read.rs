@@ -37,7 +37,7 @@ pub fn spawn_rounds(member: &Arc<Member>) -> JoinHandle<()> {
                 Ok(Err(_)) | Err(_) => None,
             };
             for reader in waiting {
-                // An error means that the reader has gone.
+                // An error means that the reader has stopped waiting.
                 let _ = reader.send(index.ok_or(Failure::NotLeader));
             }
         }
@@ -70,7 +70,7 @@ impl Member {
         self.reads.join(sender);
         self.reads.expect_the_crowd();
         let confirmed = woken_by_pipe(receiver).await;
-        // The thread has slept meanwhile, or this is another thread.
+        // Repeats the call: during the wait the thread may have slept, or the task changed threads.
         self.reads.expect_the_crowd();
         confirmed.unwrap_or(Err(Failure::NotLeader))
     }
@@ -94,8 +94,8 @@ impl Member {
         }
     }
 
-    /// Finds a database for reads at `level`. "No such database" is the result of a read, too: the
-    /// entry that creates it may be acknowledged and not yet applied here.
+    /// Finds a database for reads at `level`. The answer "no such database" must meet `level` too.
+    /// The entry that creates the database may be acknowledged but not yet applied here.
     pub async fn find_on_follower(
         &self,
         name: &DatabaseName,

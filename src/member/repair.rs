@@ -9,8 +9,8 @@
 //! The member's log stays intact, so it votes, acknowledges entries and serves its other databases.
 //! The asked member keeps a *view* of the database as long as the questions continue.
 //!
-//! *Invariant*: every page in place matches its hash, and every copy its digest. A member sends
-//! pages of a damaged copy only if the asker knows their hashes.
+//! *Invariant*: every installed page matches its hash, and every installed copy matches its digest.
+//! A member sends pages of a damaged copy only if the asking member knows their hashes.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -414,7 +414,7 @@ impl Member {
         self.aside(move || Ok(catalog.reopen(&old))).await
     }
 
-    /// Lets the repaired copy follow the log up to the other databases, and serve again.
+    /// Applies the log to the repaired copy until it has caught up. Then the copy serves again.
     async fn readmit(&self, store: &Arc<Store>) -> Result<(), String> {
         self.core.readmit(store.clone()).await.map_err(|error| error.to_string())?;
         tracing::info!(database = %store.name(), "the damaged copy is repaired and serves again");
@@ -462,7 +462,7 @@ impl Member {
         Ok((Source::View { id, address: address.to_owned(), view }, described))
     }
 
-    /// Builds the copy `described` from this member's pages and fetched ones. Puts it in place.
+    /// Builds the copy `described` from local and fetched pages, and installs it.
     async fn fetch(
         self: &Arc<Member>,
         source: &Source,

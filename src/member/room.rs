@@ -26,7 +26,7 @@ use quire_base::{NodeId, limits};
 /// Interval between two checks of the disk.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// Silence after which a voter does not count any more.
+/// A voter that has not answered for this long is ignored in the check of free space.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 
 /// Time until a leader with a full disk hands over. By then it knows the voters' free space.
@@ -115,12 +115,12 @@ impl Member {
             short.nodes.extend(full);
         }
         self.short_of_room.store(short.refuses, Ordering::Relaxed);
-        // A full follower does not stop the writes of the cluster.
+        // Only a leader logs that writes are refused. A full follower does not stop them.
         short.refuses &= leads;
         Some(short)
     }
 
-    /// Returns the other voters that answered lately, filtered by `such` on their free bytes.
+    /// Returns the other voters that answered recently, if `such` accepts their free bytes.
     fn others_with(&self, such: impl Fn(u64) -> bool) -> Vec<NodeId> {
         let mut others = self.core.heard_lately(SILENCE_MAX);
         others.retain(|id| such(self.network.room_bytes(*id).unwrap_or(u64::MAX)));

@@ -1,5 +1,5 @@
-//! Reads that wait for the next quorum round, and the times that reads without a round rely on.
-//! `read` runs the rounds.
+//! Queue of the reads that wait for the next quorum round. Also holds the timestamps for reads that
+//! need no round. `read` runs the rounds.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tokio::sync::{Notify, watch};
 use super::Failure;
 use quire_base::threads::expect_requests;
 
-/// Number of concurrent reads from which a round waits for more of them.
+/// With at least this many concurrent reads, a round waits for more reads.
 const CROWD_MIN: usize = 12;
 
 /// Longest wait of a round for more reads.
@@ -22,7 +22,7 @@ type Reader = oneshot::Sender<Result<u64, Failure>>;
 #[derive(Default)]
 struct Waiting {
     readers: Vec<Reader>,
-    /// Number of readers at which the task of the rounds is woken.
+    /// The task that runs the rounds wakes when this many readers wait.
     wanted: usize,
 }
 
@@ -39,7 +39,7 @@ pub struct Rounds {
     pub awake: Mutex<Awake>,
 }
 
-/// Time since which this machine has not been suspended, as far as this node noticed.
+/// Record of the suspensions of this machine that this node has noticed.
 #[derive(Default)]
 pub struct Awake {
     /// Total time that the machine has been suspended.

@@ -181,7 +181,8 @@ impl Session {
         self.own.as_ref().is_some_and(|own| own.slot.is_some())
     }
 
-    /// True if `sql` can be repeated when it was not executed: one statement, no transaction.
+    /// True if `sql` may be retried after it was not executed. That needs a single statement
+    /// outside a transaction.
     pub fn may_repeat(&self, sql: &str) -> bool {
         self.own.is_none() && self.believed.is_none() && only_statement(sql).is_ok()
     }
@@ -236,8 +237,8 @@ impl Session {
         true
     }
 
-    /// Sets the reason for the client after an operator interrupted a statement. Returns true if
-    /// that ended the open transaction.
+    /// Sets the reason that the client gets after an operator interrupted a statement. Returns true
+    /// if the interrupt ended the open transaction.
     pub fn explain_interrupt(&mut self, why: &str) -> bool {
         self.believed.explain(why)
     }
@@ -693,7 +694,7 @@ impl Session {
         let writes = self.will_write(work).await?;
         let Some(own) = &self.own else { return Err(Failure::NotLeader) };
         let after_refusal = work.verb == Verb::Begin && std::mem::take(&mut self.begins_with_slot);
-        // A transaction that may only read can begin even if the disks are full.
+        // A transaction that might only read can begin even if the disks are full.
         let takes_slot = writes || after_refusal && self.member.check_room().is_ok();
         // SQLite refuses writes on an older version, so waiting for the slot would be useless.
         if takes_slot && own.slot.is_none() && !own.borrowed.connection.link().is_overtaken() {
@@ -749,7 +750,7 @@ impl Session {
         }
     }
 
-    /// Returns the connection, unless it has state of the client, and then the slot.
+    /// Returns the connection to the pool, unless it has client state. Then releases the slot.
     fn give_back(&mut self) {
         match self.own.take_if(|_| !self.keeps) {
             Some(Own { borrowed, slot }) => {
@@ -760,7 +761,7 @@ impl Session {
         }
     }
 
-    /// Returns the slot and the connection after a request, if no transaction is open.
+    /// Releases the slot and the connection after a request, if no transaction is open.
     fn follow_transaction(&mut self, failed: bool) {
         if matches!(self.reading, Some(Reading::Own)) {
             return;
@@ -852,7 +853,7 @@ impl Session {
     fn count(&mut self, sql: &str, ran: Option<Ran>) {
         let Some(ran) = ran else { return };
         self.counters.last_insert_rowid = ran.last_insert_rowid;
-        // DROP TABLE counts the rows that a foreign key may reference.
+        // DROP TABLE also counts deleted rows, if a foreign key may reference the table.
         if Verb::of(sql).counts_changes() || ran.total_changes > 0 {
             self.counters.changes = ran.changes;
             self.counters.total_changes += ran.total_changes;

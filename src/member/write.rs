@@ -61,7 +61,7 @@ struct Queue {
     warm: Option<(u64, Box<Connection>)>,
     /// Time that other sessions waited for this holder before `since`.
     waited: Duration,
-    /// Time since which the queue has not been empty.
+    /// Time when the queue last became non-empty. `None` while it is empty.
     since: Option<Duration>,
 }
 
@@ -235,7 +235,7 @@ impl WriteSlot {
     }
 }
 
-/// Place in the queue. Dropping it leaves the queue.
+/// Entry in the queue. Dropping it removes the session from the queue.
 struct Place<'a> {
     shared: &'a Arc<Shared>,
     number: u64,

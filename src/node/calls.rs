@@ -161,7 +161,7 @@ impl Hooks {
         })
     }
 
-    /// Describes this node's relation to its cluster, for a node at the address `to`.
+    /// Returns this node's founding status, as it is sent to the node at address `to`.
     pub fn status_for(&self, to: &str) -> NodeStatus {
         let stored = self.stored.lock().clone();
         let standing = match stored.cluster_id() {
@@ -179,7 +179,7 @@ impl Hooks {
         NodeStatus { standing, cluster, id, address, list: self.list.clone() }
     }
 
-    /// Answers another founder of the list, and takes part if that node has founded the cluster.
+    /// Answers another founder. If that node is founding the cluster, this node joins the founding.
     async fn answer_founder(&self, body: &[u8]) -> Result<Bytes, Refusal> {
         let asked = NodeStatus::decode(body).map_err(Refusal::new)?;
         let own = self.status_for(&asked.address);

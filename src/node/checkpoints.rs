@@ -62,8 +62,8 @@ pub async fn keep(
         let short = member.catalog().room().is_short();
         if applied == member.catalog().recorded().last && !short {
             checkpointed = now;
-            // The last purge may have missed this checkpoint, and followers may need less of the
-            // log now.
+            // Purges again: the last purge may be older than this checkpoint, and followers may
+            // need fewer entries now.
             if let Some(recorded) = member.catalog().recorded().last {
                 let (keep_bytes, held_bytes) = (limits.log_keep_bytes, limits::LOG_HELD_BYTES_MAX);
                 purge(&member, &log, &holds, recorded.index, keep_bytes, held_bytes).await;

@@ -124,7 +124,7 @@ pub struct Timeouts {
     /// counts from the end of the leader's lease. Default 200 ms.
     #[serde(with = "text::duration")]
     pub election_min: Duration,
-    /// Longest such time. The leader's lease has the same length. Default 450 ms.
+    /// Upper limit of that random time. The leader's lease has the same length. Default 450 ms.
     #[serde(with = "text::duration")]
     pub election_max: Duration,
     /// Longest wait of a writer for the write slot, before `database is locked`. Default 5 s.
@@ -183,8 +183,8 @@ pub struct Limits {
     /// Size of a log file. Default, and at most, 16 MiB.
     #[serde(with = "text::size")]
     pub log_segment_bytes: u64,
-    /// Bytes at which the data directory counts as a full disk, for tests. `none` in text means no
-    /// limit. SIGHUP changes only this key while the node runs. Default none.
+    /// Size of the data directory at which the disk counts as full, for tests. `none` in text means
+    /// no limit. SIGHUP changes only this key while the node runs. Default none.
     #[serde(with = "text::optional_size")]
     pub disk_budget: Option<u64>,
 }

@@ -92,7 +92,7 @@ impl NodeStatus {
     }
 }
 
-/// Numbers the founders by their places in the list, from 1.
+/// Numbers the founders by their positions in the list, from 1.
 fn numbered(list: &[String]) -> BTreeMap<NodeId, String> {
     (1..).zip(list.iter().cloned()).collect()
 }
@@ -119,7 +119,7 @@ impl Founding {
             return Ok(());
         }
         let others = self.list.iter().filter(|address| **address != self.address);
-        // Only a question. The founder tells other nodes to take part after all have answered.
+        // Sends `Empty`, because `Founds` makes the receiver take part. All must answer first.
         let question = NodeStatus { standing: Standing::Empty, ..own.clone() }.encode();
         let ask = |address: &String| {
             let (address, body) = (address.clone(), question.clone());
@@ -241,8 +241,8 @@ pub fn on_this_machine(addresses: &[String]) -> Vec<String> {
     addresses.iter().filter(is_here).cloned().collect()
 }
 
-/// Finds this node's address in `cluster`, if the configuration does not set it. The last address
-/// (`before`) comes first, then a free address of this machine.
+/// Finds this node's address in `cluster`, if the configuration does not set it. Prefers the
+/// address of the last start (`before`), then a free address of this machine.
 pub fn own_address(config: &Config, before: Option<String>) -> Result<String, NodeError> {
     let default = Config::default().address;
     if config.cluster.is_empty() || config.address != default {

@@ -287,7 +287,8 @@ impl NodeGate {
         rows.ok()?.to().ok()
     }
 
-    /// Waits until this member has no row any more. Then other nodes may migrate without it.
+    /// Waits until this member's row is gone from the table of nodes. Then other nodes may migrate
+    /// without this member.
     async fn wait_row_lost(&self) -> String {
         let id = self.member.id();
         loop {
@@ -435,7 +436,7 @@ async fn keep_rows(
 ) -> Result<Vec<NodeId>, Error> {
     let mut rows = nodes::all(tx).await?;
     rows.extend(nodes::pending(tx).await?);
-    // A row with another name belongs to its application.
+    // Skips rows with other names: the application manages those rows.
     rows.retain(|row| row.name == name_of(row.id));
     let (rows, gone): (Vec<NodeRow>, Vec<NodeRow>) =
         rows.into_iter().partition(|row| members.contains_key(&row.id));
@@ -444,7 +445,7 @@ async fn keep_rows(
     }
     let listed = |row: &NodeRow| members.get(&row.id).cloned().unwrap_or_default();
     let moved: Vec<&NodeRow> = rows.iter().filter(|row| row.address != listed(row)).collect();
-    // Temporary addresses first, because members may have exchanged theirs.
+    // Sets temporary addresses first, because two members may have swapped addresses.
     for row in &moved {
         nodes::update(tx, row.id, &row.name, &format!("moving:{}", row.id)).await?;
     }

@@ -178,8 +178,8 @@ mod tests {
     use super::*;
     use quire_fake_disk::FakeDisk;
 
-    /// A digit in `node.toml` changed while the node was stopped. The node started as node 3 of the
-    /// same cluster, which had a node 3 already. Two nodes voted in one name.
+    /// Past bug: a digit in `node.toml` changed while the node was stopped. The node started as
+    /// node 3, but the cluster already had a node 3. Two nodes voted with one id.
     #[test]
     fn a_changed_bit_is_refused() {
         let disk = FakeDisk::new();

@@ -143,7 +143,8 @@ async fn lending<T>(
     }
 }
 
-/// Asks until a leader has removed this node's vote. Then other members have all acknowledged data.
+/// Asks until a leader has removed this node's vote. After that, every acknowledged write is also
+/// on other members.
 async fn give_vote_up(
     disk: &dyn Disk,
     config: &Config,

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use quire_base::limits;
 
-/// Divisor of the machine's memory that gives the clients' default limit.
+/// The default memory limit of clients is the machine's memory divided by this number.
 const CLIENTS_PART: u64 = 4;
 
 pub fn default_memory_limit() -> u64 {
@@ -58,7 +58,8 @@ mod tests {
         })
     }
 
-    /// In a container of 512 MB the node took its limit from the machine's 64 GB, and was killed.
+    /// Past bug: in a 512 MB container the node took its limit from the host's 64 GB. It was
+    /// killed.
     #[test]
     fn the_smallest_limit_counts() {
         let machine = ("/proc/meminfo", "MemTotal:        2097152 kB\nMemFree:  1 kB\n");

@@ -198,7 +198,8 @@ impl Belonging {
         }
     }
 
-    /// Ends this silent leader if it lists no other voter: its data is older than the cluster's.
+    /// Stops this silent leader if it lists no other voter, because its data is outdated. With
+    /// other voters, returns an error until one of them leads.
     fn stop_leading(&self) -> Result<(), String> {
         let members = self.member.leadership().members;
         if members.iter().any(|member| member.votes() && member.id != self.id) {
@@ -266,8 +267,8 @@ mod tests {
     use super::*;
     use quire_disk::RealDisk;
 
-    /// A founder lost its data, and was let in again. While it read the log, it came to the time
-    /// when it was the only voter. It led the next term, although the cluster had a leader.
+    /// Past bug: a founder lost its data and was admitted again. It replayed an old membership in
+    /// which it was the only voter. It led the next term, although the cluster had a leader.
     #[tokio::test(flavor = "multi_thread")]
     async fn who_lacks_what_the_others_have_does_not_lead() {
         let dir = tempfile::tempdir().unwrap();

@@ -147,9 +147,8 @@ mod tests {
     use quire_fake_disk::FakeDisk;
     use quire_store::log::{Entry, EntryKind, Log, LogId, LogOptions};
 
-    /// A founder lost the last entries of its log. These entries had made other nodes voters. So
-    /// the founder knew no other voter, and asked for `--accept-loss`. That would have led to two
-    /// leaders.
+    /// Past bug: a founder lost the log entries that had made other nodes voters. So the founder
+    /// knew no other voter, and asked for `--accept-loss`. That would have led to two leaders.
     #[test]
     fn a_listed_member_may_be_a_voter() {
         let fall_silent = |others: &[u64], accept_loss, join| {

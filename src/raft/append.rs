@@ -55,7 +55,7 @@ const LINGER: Duration = Duration::from_millis(5);
 /// Length of a pause. A write waits that much longer if the quorum suddenly needs this peer.
 const PAUSE: Duration = Duration::from_millis(2);
 
-/// Unanswered bytes from which there is no pause, so that a peer catches up at full speed.
+/// With this many unanswered bytes the client does not pause, so a peer catches up at full speed.
 const PAUSE_BYTES_MAX: usize = 32 << 10;
 
 /// Answer to one append, as openraft expects it.
@@ -84,7 +84,7 @@ struct AppendLink {
     /// Request without entries, and the time when it is sent.
     lingering: Option<(AppendRequest, Instant)>,
     linger: Pin<Box<Sleep>>,
-    /// Time from which a request with entries reports the commit again.
+    /// Earliest time at which a request with entries reports the commit again.
     next_commit_at: Instant,
     pause: Option<(Pin<Box<Sleep>>, OwnedSemaphorePermit)>,
     right_to_pause: Arc<Semaphore>,
@@ -314,8 +314,9 @@ impl AppendLink {
     }
 }
 
-/// True if `request` has no entries, although committed ones follow. They may be purged, and then
-/// openraft repeats the request without end. Only a new session starts behind the peer's snapshot.
+/// True if `request` has no entries, although committed entries follow. If those entries are
+/// purged, openraft repeats the request endlessly. Only a new session continues after the peer's
+/// snapshot.
 fn is_stuck(request: &AppendRequest) -> bool {
     request.entries.is_empty() && request.leader_commit > request.prev_log_id
 }
@@ -391,7 +392,7 @@ impl AppendClient {
 
     async fn open(&mut self) -> Result<(), ConnectError> {
         if let Err(silent) = self.identity.promises().check(self.identity.node()) {
-            // A leader that forgot a promise must not lead longer than its lease.
+            // A silent leader sends no appends, so its lease is not renewed.
             self.state = State::Closed;
             let (address, reason) = (self.address.get(), silent.to_string());
             return Err(ConnectError::Refused { address, reason });

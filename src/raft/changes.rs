@@ -110,7 +110,7 @@ impl ChangeFailure {
 type Change = ChangeMembers<NodeId, Peer>;
 type Changed = Result<(), ChangeFailure>;
 
-/// Reaction of a change to another one that is still running.
+/// Behaviour of a new change while another change is still running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Turn {
     /// The change is refused.
@@ -341,7 +341,7 @@ impl Core {
         let began = Instant::now();
         loop {
             self.leading()?;
-            // Read before the silences. Otherwise a delay here would make an old answer look new.
+            // Measured before `silences()`. Otherwise a delay would make an old answer look new.
             let waited = began.elapsed();
             let silences = self.silences();
             // Counts only answers to messages sent after `began`: a voter may just have stopped.

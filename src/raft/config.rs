@@ -23,9 +23,9 @@
 //!
 //! After the leader is killed, writes resume within `2 * max` plus a few round trips. If the first
 //! campaign fails, they resume within `3 * max`. By default this is 0.9 s and 1.4 s, and the node
-//! promises 3 s. The median is `max`, the shorter of two timeouts, and the time for votes and
-//! clients. It must stay below the promised 1 s, so `max` must not exceed 0.5 s. A much smaller
-//! `max` breaks leases on machines with slow disks.
+//! promises 3 s. The median is a sum: `max`, the shorter timeout of the two followers, and the time
+//! for votes and clients. The median must stay below the promised 1 s, so `max` must not exceed 0.5
+//! s. A much smaller `max` breaks leases on machines with slow disks.
 //!
 //! Measured medians of 30 kills each, on two cores with ten other busy processes:
 //!
@@ -74,7 +74,7 @@ impl Timeouts {
         self.election_max
     }
 
-    /// Waiting time of a node that forgot its leases, drift included.
+    /// Time that a restarted node stays out of elections: one lease plus the clock drift.
     pub fn lease_guard(&self) -> Duration {
         self.lease() + self.lease() / CLOCK_DRIFT_PARTS
     }

@@ -422,8 +422,8 @@ const WRONG_CLUSTER: &str = "wrong cluster: this node belongs to another one";
 pub const NOT_LISTED: &str =
     "this node belongs to no cluster yet, or is not listed as a member yet";
 
-/// Refusal by a voter that returns without its data. Every voter once had a log, so this node has
-/// lost acknowledgements and votes.
+/// Returns the refusal text of a voter that restarted with an empty data directory. Every voter
+/// once had a log, so this node has lost acknowledgements and votes.
 pub fn lost_its_data(node: NodeId) -> String {
     format!(
         "node {node} has voted in this cluster, but its data directory is empty: it can join again \

@@ -333,9 +333,9 @@ impl Core {
         self.weigh(|against| against.steps_back = !candidate);
     }
 
-    /// Forbids campaigns until this node has applied this many `entries`. The cluster had them when
-    /// it let this node in. Until then this node may know only an old membership, in which it is
-    /// the only voter.
+    /// Forbids campaigns until this node has applied `entries` entries: the cluster's log length
+    /// when this node was admitted. Before that, this node may know only an old membership in which
+    /// it is the only voter.
     pub fn set_entries_needed(&self, entries: Option<u64>) {
         self.weigh(|against| against.lacks = entries);
         let Some(entries) = entries else { return };

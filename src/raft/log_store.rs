@@ -287,8 +287,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.durable(|log, done| log.truncate_after(last_kept, done)).await
     }
 
-    /// Refuses a wrong purge at once. A crash may undo a purge, and then the log keeps unneeded
-    /// entries. After a failure of the log the next append returns the error.
+    /// Starts a purge without waiting for the disk. An invalid purge fails at once. A crash may
+    /// undo a purge, which only leaves unneeded entries. If the log fails, the next append returns
+    /// the error.
     async fn purge(&mut self, upto: RaftLogId) -> io::Result<()> {
         let (tell, mut told) = oneshot::channel();
         self.log.purge(log_id(&upto), Box::new(move |result| drop(tell.send(result))));

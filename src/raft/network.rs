@@ -295,8 +295,8 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                     Ok(answers.map(|answer| answer.map_err(append_error)).boxed())
                 }
                 Err(error) => {
-                    // openraft pauses only when `input` is read. That did not happen, so this code
-                    // pauses.
+                    // openraft's backoff runs only when `input` is read. The session failed before
+                    // reading it, so the backoff is done here.
                     self.failures = failures.saturating_add(1);
                     tokio::time::sleep(pause_after(failures)).await;
                     Err(append_error(error))

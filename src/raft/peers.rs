@@ -253,7 +253,7 @@ impl PeerHandler {
             })
         };
         if !self.hooks.has_room() && commands().next().is_some() {
-            // Heartbeats come on another connection.
+            // This error closes only this connection. Heartbeats use another one.
             return Err(io::ErrorKind::StorageFull.into());
         }
         if commands().all(|command| self.hooks.knows(command)) {
@@ -266,7 +266,7 @@ impl PeerHandler {
     }
 
     fn note_refused(&self, from: NodeId, reason: &str) {
-        // A starting node asks all addresses of its list, also its own.
+        // A starting node connects to all addresses of its `cluster` list, including its own.
         if reason == NOT_LISTED || from == self.identity.node() {
             return tracing::debug!(from, reason, "refused a connection from another node");
         }
@@ -314,8 +314,8 @@ struct Appends {
 }
 
 impl Appends {
-    /// True if another request may be read. A disk without `free_bytes` takes one at a time: the
-    /// log must notice that it cannot grow before it has accepted more than it can write.
+    /// True if another request may be read. If `free_bytes` is 0, only one request runs at a time.
+    /// So the log notices a full disk before it accepts more than it can write.
     fn has_room(&self, free_bytes: u64) -> bool {
         self.slots.len() < limits::PEER_APPENDS_IN_FLIGHT_MAX
             && self.bytes as u64 <= free_bytes

@@ -65,7 +65,7 @@ impl Promise {
 )]
 pub struct Silent(pub NodeId);
 
-/// Largest possible distance between the terms of two members. An election raises the term by one.
+/// Largest accepted difference between the terms of two members. An election adds only one.
 const TERM_STEP_MAX: u64 = 1_000_000;
 
 /// Error: a message has an impossible term.
@@ -170,7 +170,8 @@ impl Promises {
         }
     }
 
-    /// Falls silent if another member remembers more than the log holds. Fails while silent.
+    /// Makes this node silent if `remembered` is later than its log. Fails while the node is
+    /// silent.
     pub fn hear(&self, own: NodeId, remembered: Promise) -> Result<(), Silent> {
         let kept = self.log.get().map(|log| Promise::of(&log.state()));
         if let Some(kept) = kept.filter(|kept| remembered > *kept)

@@ -362,7 +362,7 @@ where
         let mut frame = FrameBuilder::new(kind::FAILED, reason.len() + 2);
         put_text(frame.fields(), &reason);
         put(receiver.connection, frame.finish()).await?;
-        // The sender is still writing, so closing at once could lose the reason on its way.
+        // The sender is still writing. If this side closed now, the error message could be lost.
         let closed = async { while let Ok(Some(_)) = receiver.connection.reader.next().await {} };
         let _ = tokio::time::timeout(limits::SNAPSHOT_FAILURE_WAIT_MAX, closed).await;
     }

@@ -108,8 +108,8 @@ pub type TransferRequest = openraft::raft::TransferLeaderRequest<TypeConfig>;
 pub type TransferAnswer = openraft::raft::TransferLeaderResponse<TypeConfig>;
 pub type WriteResult = openraft::raft::ClientWriteResult<TypeConfig>;
 
-/// Term that this node leads, if any. openraft's own `as_leader` uses only the saved vote, so it
-/// still names a restarted leader.
+/// Returns the term that this node leads, if any. openraft's `as_leader` checks only the saved
+/// vote, so it treats a restarted leader as still leading.
 pub fn leading_term(metrics: &Metrics) -> Option<u64> {
     let vote = &metrics.vote;
     let ours = vote.committed && vote.leader_id.voted_for == metrics.id;

@@ -8,8 +8,8 @@ use parking_lot::Mutex;
 
 use quire_base::limits;
 
-/// Reasons why connections were closed. Each is logged at once, and again after
-/// [`limits::CLOSINGS_LOG_EVERY`] with a count.
+/// Reasons why connections were closed. A new reason is logged at once. Its repetitions are logged
+/// as one count every [`limits::CLOSINGS_LOG_EVERY`].
 #[derive(Default)]
 pub struct Closings {
     /// Repetitions of each reason since it was logged.

@@ -19,7 +19,8 @@ mod linux {
     use rustix::thread::{sched_getaffinity, sched_getcpu, sched_setaffinity};
     use tokio::net::TcpStream;
 
-    /// Shortest time between two moves of a thread. A client that sleeps may follow each move.
+    /// Shortest time between two moves of a thread. Linux may wake the client on the new core,
+    /// which would cause the next move.
     const STAY_MIN: Duration = Duration::from_millis(1);
 
     thread_local! {
@@ -33,7 +34,7 @@ mod linux {
         if socket_incoming_cpu(socket).is_ok_and(|sender| sender as usize == core)
             && MOVED_AT.get().is_none_or(|at| at.elapsed() >= STAY_MIN)
         {
-            // A refusal only costs speed.
+            // If the move fails, the thread is only slower.
             let _ = leave(core);
             MOVED_AT.set(Some(Instant::now()));
         }

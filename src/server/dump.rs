@@ -2,8 +2,8 @@
 //! from its own copy.
 //!
 //! As in dqlite, the answer has two files: the database and a write-ahead log, which is empty here.
-//! The answer announces its length before the first page is read. So only the end of the connection
-//! can report a later error.
+//! The answer announces its length before the first page is read. So after a later error, the node
+//! can only close the connection.
 //!
 //! A dump is not a backup of the node: other databases and later transactions are missing.
 //!

@@ -36,7 +36,7 @@ struct Socket {
     decoder: FrameDecoder,
     ahead: VecDeque<Frame>,
     ended: bool,
-    /// Limit of a frame, once the client asks to open a database.
+    /// Size limit of a frame. It applies after the client asks to open a database.
     frame_bytes_max: usize,
     /// Memory of the requests, charged to the connection's account.
     held: Held,
@@ -54,7 +54,7 @@ struct Progress {
     bytes: usize,
 }
 
-/// Limit of the requests that a connection sends before it moves to the clients' threads.
+/// Most requests that are answered before a connection moves to the clients' threads.
 const REQUESTS_BEFORE_MOVE_MAX: u32 = 100;
 
 /// True when the answer needs neither SQL nor a file.
@@ -100,7 +100,7 @@ impl Socket {
         Ok(Socket { stream: self.stream.move_here()?, ..self })
     }
 
-    /// Writes `bytes`. Fails when the client takes nothing for `stall_max`.
+    /// Writes `bytes`. Fails when the client reads nothing for `stall_max`.
     async fn send(&mut self, mut bytes: &[u8], stall_max: Duration) -> io::Result<()> {
         while !bytes.is_empty() {
             let written = tokio::time::timeout(stall_max, self.stream.write(bytes)).await;
@@ -244,7 +244,7 @@ pub async fn serve(
     });
 }
 
-/// Closes a connection after its conversation, with a last answer if one is due.
+/// Closes a connection. First sends a last answer, if the reason for closing requires one.
 async fn part(
     mut socket: Socket,
     mut client: Client,
@@ -301,8 +301,8 @@ async fn let_read(socket: Socket) {
     }
 }
 
-/// Sends "not leader" before an idle client asks, because its connection is about to be closed.
-/// Go's database/sql does not retry a request that finds its connection closed.
+/// Sends "not leader" to an idle client before its connection is closed. The client reads it as the
+/// answer to its next request. Go's database/sql does not retry on a closed connection.
 async fn answer_ahead(socket: &mut Socket) {
     let mut out = BytesMut::new();
     let not_leader = Response::failure(code::NOT_LEADER, code::NOT_LEADER_TEXT);
@@ -311,8 +311,9 @@ async fn answer_ahead(socket: &mut Socket) {
     }
 }
 
-/// Answers requests until the connection ends or moves. With `light_max`, answers at most that
-/// many, and only light ones ([`is_light`]). The clients' threads answer the others.
+/// Answers requests until the connection ends or moves. With `light_max`, answers at most that many
+/// requests, and only light ones ([`is_light`]). Any further request moves the connection to the
+/// clients' threads.
 async fn answer_requests(
     socket: &mut Socket,
     client: &mut Client,
@@ -388,7 +389,7 @@ async fn stopped_and_quiet(stopping: &mut watch::Receiver<bool>) {
     tokio::time::sleep(limits::SHUTDOWN_QUIET).await;
 }
 
-/// Answers a request. If the answer has several messages, each leaves before the next one is made.
+/// Answers a request. Each message of the answer is sent before the next one is built.
 async fn answer(
     socket: &mut Socket,
     client: &mut Client,
@@ -418,8 +419,8 @@ async fn answer(
     }
 }
 
-/// Sends a part of an answer. Fails if the client reads nothing while other sessions wait for its
-/// transaction, or while an operator ends the session.
+/// Sends a part of an answer. A client that does not read causes an error after a timeout. The
+/// error comes earlier if other sessions wait for its transaction, or an operator ends the session.
 async fn send_part(
     socket: &mut Socket,
     client: &mut Client,

@@ -69,8 +69,8 @@ struct Accepted {
     scarce: bool,
 }
 
-/// True when `socket` has one of the last file descriptors. Clients leave those to the rest of the
-/// node. The system gives out the lowest free number, so all lower ones are in use.
+/// True when `socket` uses one of the last file descriptors, which are reserved for the node. The
+/// system assigns the lowest free number, so all lower numbers are in use.
 fn is_scarce(socket: &impl AsRawFd) -> bool {
     let number = u64::try_from(socket.as_raw_fd()).unwrap_or_default();
     let max = getrlimit(Resource::Nofile).current;
@@ -83,7 +83,7 @@ impl Listener {
         match Kind::of(address) {
             Kind::Tcp => {
                 let listener = TcpListener::bind(address).await?;
-                // The socket already listens, but with a shorter queue.
+                // The socket already listens. This call only makes its accept queue longer.
                 rustix::net::listen(&listener, limits::CONNECTING_MAX)?;
                 Ok(Listener::Tcp(listener))
             }
@@ -110,7 +110,7 @@ impl Listener {
         })
     }
 
-    /// Lends log entries to other nodes while this node repairs its log. Never returns.
+    /// Serves log entries to other nodes while this node repairs its log. Never returns.
     pub async fn lend_entries(
         &mut self,
         identity: &Identity,
@@ -176,7 +176,7 @@ pub struct ConnectionContext {
     pub sessions: Arc<SessionRecords>,
     pub sockets: Arc<Sockets>,
     pub closings: Arc<Closings>,
-    /// Limit of one frame, once the client opens a database.
+    /// Size limit of a frame. It applies after the client asks to open a database.
     pub frame_bytes_max: usize,
     /// Time in which a frame must be complete or have grown by [`limits::FRAME_PROGRESS_BYTES`].
     pub frame_timeout: Duration,
@@ -224,7 +224,7 @@ pub async fn serve(
                     "accept failed: {error}. If file descriptors ran out, raise their limit \
                      (ulimit -n)"
                 ));
-                // More connections may wait behind this one.
+                // Frees a file descriptor, because more connections may be waiting.
                 let closed = context.sockets.close_silent();
                 tokio::time::sleep(if closed { CLOSE_PAUSE } else { ACCEPT_PAUSE }).await;
             }

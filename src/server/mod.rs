@@ -7,7 +7,7 @@
 //! | `sockets` | places for all sockets, and for clients with an open database |
 //! | `closings` | log lines about closed connections |
 //! | [`gateway`] | one client's connection: requests in, answers out |
-//! | `cores` | keeps a polling thread off the core of its client |
+//! | `cores` | moves a polling thread away from the CPU core of its client |
 //! | `request` | the answer to each request; `request::batch`: several statements in one |
 //! | `refusal` | the code and the text of each error |
 //! | `change` | requests that change the members of the cluster |

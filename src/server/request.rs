@@ -74,7 +74,7 @@ struct Open {
 }
 
 impl Open {
-    /// Assigns `request` to the session's next statement, which is then executed once.
+    /// Gives the request id to the session's next statement, so that it runs at most once.
     fn take_request(&mut self, request: Option<Once>, member: &Member) {
         let Some(Once { id, age, sent_after }) = request else { return };
         let on_its_way = member.env().clock.monotonic().saturating_sub(sent_after);
@@ -105,7 +105,7 @@ pub struct Client {
     follower_reads: bool,
     /// Set when the client accepts texts that contain a NUL.
     takes_nul: bool,
-    /// Set when the client heard on this connection that this node leads.
+    /// Set after this node has told the client, on this connection, that it is the leader.
     named_itself: bool,
     level: Freshness,
     /// Account for all memory that the client uses.
@@ -114,20 +114,20 @@ pub struct Client {
     sending: Option<Held>,
     open: Option<Box<Open>>,
     more: Option<More>,
-    /// Id for the next statement, which is then executed once.
+    /// Request id for the next statement, so that it runs at most once.
     request: Option<Once>,
     /// Time of the last answer, or of the accept, on the monotonic clock. A client that waits for
     /// its answers sends its next request later than this.
     answered: Duration,
 }
 
-/// Id of a statement that is executed once.
+/// Request id that makes a statement run at most once.
 #[derive(Clone, Copy)]
 struct Once {
     id: RequestId,
     /// Age of the request, as the client says.
     age: Duration,
-    /// Lower bound of the time of sending, on the monotonic clock.
+    /// Earliest time at which the client can have sent the request, on the monotonic clock.
     sent_after: Duration,
 }
 
@@ -424,7 +424,8 @@ impl Client {
         }
     }
 
-    /// Fails unless the database is open under this id and, on a leader, in the current term.
+    /// Fails unless the database is open under this id. If it was opened in a term, this node must
+    /// still lead that term.
     fn check_open(&mut self, database: u64) -> Result<(), Refusal> {
         self.check_belongs()?;
         let leading = self.member.leading_term();
@@ -490,7 +491,7 @@ impl Client {
         let database = match term {
             Some(_) => match self.member.open_database(&name).await {
                 Ok(database) => database,
-                // The database may exist now. Then the next leader finds it.
+                // The database may have been created. If so, the next leader finds it.
                 Err(Failure::NotLeader | Failure::LeadershipLost) => return self.open_elsewhere(),
                 Err(failure) => return Err(failure.into()),
             },
@@ -589,7 +590,7 @@ impl Client {
         let term = member.leading_term().ok();
         let (clock, began) = (&member.env().clock, member.env().clock.monotonic());
         let mut ran = open.session.exec(sql.as_ref(), given, cancel).await;
-        // A statement that waited this long for a quorum is not repeated: its client would give up.
+        // No retry after `commit_timeout` has passed, because the client would not wait for it.
         let may_repeat =
             may_repeat && clock.monotonic().saturating_sub(began) < member.options().commit_timeout;
         if may_repeat && term.is_some() && matches!(ran, Err(Failure::NotLeader)) {
@@ -710,7 +711,7 @@ impl Client {
     }
 }
 
-/// Answers a BEGIN if its transaction was executed before. This is no failure for the client.
+/// Turns the failure "already executed" into a normal response. Returns other failures unchanged.
 fn already_executed(failure: Failure) -> Result<Response, Failure> {
     match failure {
         Failure::AlreadyExecuted { last_insert_rowid, changes, outcome } => {

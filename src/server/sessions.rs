@@ -72,7 +72,7 @@ struct State {
     asking: Vec<oneshot::Sender<Ended>>,
 }
 
-/// Part of a session that an operator has ended.
+/// Result of an operator's request to end a session: the part that was ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ended {
     /// The connection, because there was nothing else to end.
@@ -303,7 +303,7 @@ pub fn name_of(stream: &dyn Stream) -> String {
 mod tests {
     use super::in_one_line;
 
-    /// A raw statement could clear the operator's terminal, or imitate further sessions.
+    /// Control characters in a statement could clear the operator's terminal, or fake more lines.
     #[test]
     fn a_statement_is_shown_on_one_line() {
         assert_eq!(in_one_line("SELECT\n\t1,\r\n  '\u{1b}[2J\0x'"), "SELECT 1, ' [2J x'");

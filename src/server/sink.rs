@@ -2,7 +2,7 @@
 //! For a large result of a query that only reads, each message leaves before the next one is made.
 //! Rows of a statement that writes are held until it is committed.
 //!
-//! *Invariant*: memory holds one message of a result that is read slice by slice.
+//! *Invariant*: for a result that is read in slices, only one message is in memory at a time.
 
 use std::sync::Arc;
 

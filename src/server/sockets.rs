@@ -136,7 +136,7 @@ fn millis(time: Duration) -> u64 {
 }
 
 impl Taken {
-    /// Same as [`Sockets::close_silent`], for sockets last heard at `heard_ms` or before.
+    /// Like [`Sockets::close_silent`], but only for sockets with no activity after `heard_ms`.
     fn close_silent(&mut self, heard_ms: u64) -> bool {
         let heard = |state: &SocketState| state.heard_ms.load(Ordering::Relaxed);
         let others = self.sockets.iter().filter(|(_, state)| !state.kept.load(Ordering::Relaxed));
@@ -348,7 +348,7 @@ mod tests {
         assert!(taken.clients == 0 && taken.by_address.is_empty() && taken.sockets.is_empty());
     }
 
-    /// Idle connections used to stay open until no file descriptor was left.
+    /// Past bug: idle connections stayed open until no file descriptor was left.
     #[tokio::test(start_paused = true)]
     async fn the_longest_silent_socket_makes_room() {
         let sockets = Sockets::new(1, 0);

@@ -52,7 +52,7 @@ const INTERRUPTED: &str = "interrupted";
 /// Makes SQLite load the schema again before the next statement. Reads nothing itself.
 const FORGET_SCHEMA: &str = "PRAGMA writable_schema = RESET";
 
-/// Bytes of a script that SQLite gets first, to find the end of the first statement.
+/// Size of the first piece of a script that SQLite parses to find the end of a statement.
 const FIRST_PIECE_BYTES: usize = 4 << 10;
 
 /// Error of a statement, in SQLite's own words.
@@ -173,7 +173,7 @@ pub enum Delivery {
     Hold,
 }
 
-/// Use of parameters beyond those that a statement takes.
+/// Rule for extra parameters, when a request has more than its statement takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Surplus {
     /// They belong to the statements that follow.
@@ -238,7 +238,7 @@ struct SeededCounters {
     total_changes: AtomicI64,
     /// Connection's own count when it was seeded.
     own_total_changes: AtomicI64,
-    /// Set when a statement has set `changes()` since the seed, even if it changed no row.
+    /// Set when a statement has set `changes()` since [`Connection::seed`], even to 0.
     counted: AtomicBool,
 }
 
@@ -333,7 +333,7 @@ impl Connection {
             guard.authorize(&context)
         }))?;
         let (stop, link) = (self.stop.clone(), self.link.clone());
-        // SQLite calls this handler again after a commit. A stop there would report a committed
+        // SQLite also calls this handler after a commit. Stopping then would report a committed
         // statement as interrupted.
         let is_due =
             move || !link.has_committed() && (stop.is_due() || link.store().node_end().has_ended());
@@ -393,7 +393,7 @@ impl Connection {
         self.heap.charge(Some(account));
     }
 
-    /// Ends a client's use. Drops the cache if unused connections have too much memory.
+    /// Ends a client's use. Frees the cache if idle connections use too much memory.
     pub fn put_aside(&self) {
         self.heap.charge(self.idle.as_ref());
         if self.idle.as_ref().is_some_and(|idle| idle.is_beyond_idle()) {
@@ -407,7 +407,7 @@ impl Connection {
         }
     }
 
-    /// Takes over the counters of the session that this connection now belongs to.
+    /// Copies the counters of the session that now owns this connection.
     pub fn seed(&self, counters: &Counters) {
         let as_i64 = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
         vfs::set_last_insert_rowid(&self.raw, counters.last_insert_rowid);
@@ -463,8 +463,8 @@ impl Connection {
             let part = &sql.as_bytes()[..piece];
             match vfs::first_statement_bytes(&self.raw, part) {
                 Some(bytes) if (1..piece).contains(&bytes) => return bytes,
-                // A text that does not compile comes here, too: preparing it reports why. So does a
-                // text that begins with a NUL, where SQLite stops.
+                // Also reached if the text does not compile, or begins with a NUL, where SQLite
+                // stops. A later prepare reports the compile error.
                 _ if piece == sql.len() => return sql.len(),
                 _ => piece = sql.len().min(piece * 2),
             }
@@ -496,7 +496,7 @@ impl Connection {
     /// Prepares the connection for the next client statement. Returns the text to prepare.
     fn before_statement<'a>(&self, sql: &'a str) -> Result<Cow<'a, str>, SqlError> {
         self.enter();
-        // Errors of an earlier statement must not explain this one.
+        // Clears the errors and notes of the previous statement.
         self.link.begin_statement();
         self.guard.begin();
         self.ran.set(None);
@@ -601,7 +601,7 @@ impl Connection {
         self.within_time(ran)
     }
 
-    /// Names the time limit in the error if the limit was the reason.
+    /// Adds the time limit to the error message if that limit stopped the statement.
     fn within_time<T>(&self, ran: Result<T, SqlError>) -> Result<T, SqlError> {
         match self.stop.take_timed_out() {
             Some(max) => ran.map_err(|error| timed_out(error, max)),
@@ -865,7 +865,7 @@ impl Connection {
         released.and(done)
     }
 
-    /// Runs a statement of the node itself, which the guard does not judge.
+    /// Runs one of the node's own statements, without the guard's checks.
     fn internally(&self, sql: &str) -> Result<(), SqlError> {
         Ok(self.unjudged(|| self.raw.execute_batch(sql))?)
     }
@@ -922,7 +922,7 @@ fn rewound() -> SqlError {
     SqlError { code: ffi::SQLITE_IOERR, message: error.to_string(), cause: Some(Box::new(error)) }
 }
 
-/// Explains an interruption by the time limit.
+/// Replaces the message of an interrupt error by one that names the time limit.
 fn timed_out(error: SqlError, max: Duration) -> SqlError {
     if error.primary() != ffi::SQLITE_INTERRUPT {
         return error;
@@ -951,7 +951,7 @@ impl RowSink for RefusalNotingSink<'_> {
 /// True when `sql` begins with SELECT at its first byte. Most statements do.
 #[inline]
 fn begins_as_read(sql: &str) -> bool {
-    // Spelled out, this takes half the instructions of a comparison that ignores case.
+    // This pattern needs half the CPU instructions of a case-insensitive comparison.
     matches!(
         sql.as_bytes(),
         [b'S' | b's', b'E' | b'e', b'L' | b'l', b'E' | b'e', b'C' | b'c', b'T' | b't', ..]

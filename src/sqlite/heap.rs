@@ -9,7 +9,7 @@
 //! started a node, nothing is counted.
 //!
 //! *Invariant*: the counters of a heap exist as long as any allocation that they count. Most
-//! allocations change one atomic number. None takes a lock that another connection uses.
+//! allocations change one atomic number. No allocation takes a lock that another connection uses.
 #![allow(unsafe_code)]
 
 use std::alloc::{Layout, alloc, dealloc, realloc};
@@ -95,7 +95,7 @@ impl Usage {
         true
     }
 
-    /// Gives bytes back to the account, except for `used` and a reserve.
+    /// Gives bytes back to the account. Keeps `used` bytes and a reserve.
     #[cold]
     fn take_less(&self, used: u64) {
         let payer = self.payer.lock();
@@ -230,7 +230,7 @@ pub fn unlimited<T>(work: impl FnOnce() -> T) -> T {
 }
 
 /// Makes the `nth` allocation of SQLite on this thread fail, for tests. 0: none fails. Returns the
-/// number that was left from the previous call.
+/// remaining countdown of the previous call.
 pub fn fail_allocation(nth: u32) -> u32 {
     CURRENT.with(|current| current.failing.replace(nth))
 }

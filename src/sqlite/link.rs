@@ -59,7 +59,7 @@ pub struct Link {
     holds: AtomicBool,
     /// Set while the notes contain an error.
     failed: AtomicBool,
-    /// Set when the running statement has published.
+    /// Set when the running statement has committed and published a new version.
     committed: AtomicBool,
 }
 
@@ -179,7 +179,7 @@ impl Link {
     /// Notes why the file refused a call. SQLite itself only gets a code.
     pub fn note_error(&self, error: PagesError) {
         let noted = &mut self.notes.lock().error;
-        // After a broken commit, SQLite's next calls fail with less useful errors.
+        // Keeps `Ended`, because the errors of SQLite's later calls are less useful.
         if !matches!(noted, Some(PagesError::Ended)) {
             *noted = Some(error);
         }
@@ -196,8 +196,8 @@ impl Link {
         self.notes.lock().seen.take()
     }
 
-    /// Returns the last version that the connection held. The connection's schema is of this
-    /// version or of an earlier one in the same history.
+    /// Returns the last version that the connection held. The connection loaded its schema from
+    /// this version or from one of its ancestors.
     pub fn held(&self) -> Option<Seen> {
         self.notes.lock().held
     }

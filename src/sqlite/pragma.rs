@@ -4,8 +4,8 @@
 //! So these PRAGMAs change nothing and answer with the value in force, as SQLite does for a fixed
 //! setting. They run on any connection.
 //!
-//! Many PRAGMAs act while they are *prepared*. So SQLite never gets such a setting with its
-//! argument. [`replace`] asks for the value instead, and the authorizer ignores the rest
+//! Many PRAGMAs act while they are *prepared*, so SQLite must never prepare such a setting.
+//! [`replace`] turns some into a query for the current value. The authorizer ignores the others
 //! ([`judge`]).
 //!
 //! *Invariant*: the functions are pure. Unknown PRAGMAs are denied.

@@ -1,7 +1,8 @@
 //! Prepared statements of clients. rusqlite's statements are not used: they borrow their connection
 //! and copy each parameter. They also panic when SQLite has no memory for a value.
 //!
-//! *Invariant*: a statement is used only with the connection that prepared it, and ends before it.
+//! *Invariant*: a statement is used only with the connection that prepared it. It is dropped before
+//! that connection.
 #![allow(unsafe_code)]
 
 use std::ffi::{CStr, c_char, c_int};

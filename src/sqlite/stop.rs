@@ -1,8 +1,8 @@
 //! Reasons to stop a running statement: a client's [`Cancel`], a time limit, or a budget of steps.
 //! SQLite's progress handler checks them from time to time.
 //!
-//! *Invariant*: a quick statement ends within its budget of steps. Every other statement is watched
-//! from its first step to its last.
+//! *Invariant*: a quick statement ends within its budget of steps. For every other statement,
+//! cancellation and the time limit are checked from the first step to the last.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -58,7 +58,7 @@ impl Cancel {
 #[derive(Clone)]
 pub struct TimeLimit {
     pub clock: Arc<dyn Clock>,
-    /// Limit, including the time in which the client takes the rows.
+    /// Longest time of a statement, including the time in which the client reads the rows.
     pub max: Duration,
 }
 

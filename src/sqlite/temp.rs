@@ -2,9 +2,9 @@
 //! makes. Small files stay in memory. Larger ones move to an unlinked file in the data directory.
 //! The total size on a node is bounded.
 //!
-//! SQLite opens these files without a name, so the thread tells which node a file belongs to. A
-//! connection calls [`TempSpace::enter`] before it runs a statement. The space stays set
-//! afterwards, because the next statement sets its own.
+//! SQLite opens these files without a name. So a thread-local variable says which node owns a new
+//! file. A connection sets it with [`TempSpace::enter`] before each statement. The variable is
+//! never cleared, because the next statement sets it again.
 //!
 //! *Invariant*: a temporary file has no name, and closing the file gives its bytes back.
 
@@ -34,7 +34,7 @@ impl TempSpace {
         TempSpace::with_room(disk, bytes_max, Arc::default())
     }
 
-    /// Creates a space that also refuses to write files while `room` is short.
+    /// Creates a space that also refuses to write files while `room` reports low disk space.
     pub fn with_room(disk: Arc<dyn Disk>, bytes_max: u64, room: Arc<Room>) -> Arc<TempSpace> {
         Arc::new(TempSpace { disk, used_bytes: AtomicU64::new(0), bytes_max, room })
     }

@@ -58,7 +58,8 @@ fn golden_messages_pass() {
     wire::check(&[&[255], &words[..]].concat());
 }
 
-/// Returns the most bytes that one way to decode `frame` allocates, freed ones included.
+/// Decodes `frame` in each way. Returns the largest number of allocated bytes, including freed
+/// ones.
 fn taken(frame: &Frame) -> usize {
     let mut most = 0;
     let mut count = |decode: &dyn Fn()| {
@@ -91,7 +92,7 @@ fn taken(frame: &Frame) -> usize {
 /// Decoding allocates only a small multiple of a message's bytes, whatever lengths it claims.
 fn check_frame(frame: &Frame) {
     let taken_max = 16 * frame.body.len() + 1024;
-    // Other threads can only add to a count, so one of a few attempts is right.
+    // Other threads may inflate a count. So the check fails only if all attempts exceed the limit.
     let exceeds = (0..5).all(|_| taken(frame) > taken_max);
     assert!(!exceeds, "decoding takes more than {taken_max} bytes: {frame:?}");
 }

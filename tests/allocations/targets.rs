@@ -66,7 +66,7 @@ fn record() {
     run(fuzz::record::one, 10_000, 300, 64 << 20);
 }
 
-/// A snapshot that covers nothing was installed again at each start, without its files.
+/// Past bug: a snapshot that covered no entry was installed again at each start, without its files.
 #[test]
 fn an_install_is_forgotten_also_where_it_covers_nothing() {
     let mut data = vec![0; 51];
@@ -160,8 +160,9 @@ fn described(id: u64, name: &str, page_size: usize) -> DatabaseDescription {
     DatabaseDescription::decode_name_and_position(id, page_size, &about).unwrap()
 }
 
-/// Past bug: an offered page size was used unchecked, and an invalid one ended the process. So did
-/// half a page with its own hash. Two databases of the same name were received into one file.
+/// Past bugs: an offered page size was not checked, and an invalid one ended the process. Half a
+/// page with a matching hash also ended it. Two databases with one name were received into one
+/// file.
 #[test]
 fn a_copy_has_a_page_size_and_a_name_of_its_own() {
     let catalog = Catalog::open(Arc::new(FakeDisk::unrecorded())).unwrap();
@@ -215,8 +216,8 @@ async fn a_level_may_add_up_to_anything() {
     assert_eq!(rows[0].level, Level::pair(3, 1), "the pair counts");
 }
 
-/// An update consists of two files, and each begins with a byte order mark. Past bug: the second
-/// mark hid a COMMIT from the check for one, and half an update was kept.
+/// An update consists of two files, and each begins with a byte order mark. Past bug: the check for
+/// COMMIT missed one after the second mark, and half an update was kept.
 #[tokio::test]
 async fn a_byte_order_mark_hides_nothing() {
     let local = Local::in_memory().unwrap();
@@ -230,8 +231,8 @@ async fn a_byte_order_mark_hides_nothing() {
     assert!(tables.rows.is_empty(), "nothing was kept");
 }
 
-/// SQLite stops at a NUL. Past bug: a script that began with one was cut into empty statements,
-/// without end. No client can send one, because texts of the protocol end at a NUL.
+/// SQLite stops at a NUL. Past bug: a script that began with a NUL was split into empty statements
+/// in an endless loop. No client can send such a script, because protocol texts end at a NUL.
 #[test]
 fn a_statement_has_bytes() {
     let _alone = alone();

@@ -34,7 +34,7 @@ impl HookDisk {
         HookDisk { inner, hook: Arc::default() }
     }
 
-    /// Sets the function. The disk does not call it for operations of the function itself.
+    /// Sets the hook. Disk operations inside the hook do not call the hook again.
     pub fn set(&self, call: impl FnMut(Event) + Send + 'static) {
         *self.hook.lock().unwrap() = Some(Box::new(call));
     }

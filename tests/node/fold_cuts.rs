@@ -106,8 +106,8 @@ fn every_cut_opens_and_nothing_that_was_recorded_is_lost() {
     let calls = run.disk.calls();
     let mut cuts = 0;
     for n in 0..=calls {
-        // Loses all, keeps all, or keeps a random part that differs at every call. To keep all is
-        // the same as a snapshot of a running node's volume.
+        // The cut loses all unsynced writes, keeps all, or keeps a random part. Keeping all is the
+        // same as a snapshot of a running node's volume.
         for seed in [n % 2, 2 + n, 1000 + n] {
             check_cut(&run, n, seed);
             cuts += 1;

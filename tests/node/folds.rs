@@ -48,7 +48,7 @@ fn every_reader_sees_its_version_at_every_step_of_every_fold() {
             let mut readers = readers.lock().unwrap();
             readers.push(Reader::at_applied(&store));
             if readers.len() > 6 {
-                // The oldest reader does not always go first.
+                // Readers are not always closed in the order of their age.
                 readers.remove(round * 7 % 6);
             }
         }
@@ -354,7 +354,7 @@ fn large() -> (Replicas, Connection, common::hook::HookDisk) {
     (replicas, writer, hook)
 }
 
-/// Past bug: folds still kept images for a reader after the node had given it up.
+/// Past bug: folds still kept page images for a reader that the node had marked as too old.
 #[test]
 fn a_reader_that_is_too_old_is_told_so_and_costs_nothing_more() {
     let (mut replicas, writer, hook) = large();
@@ -403,7 +403,7 @@ fn a_reader_that_is_too_old_is_told_so_and_costs_nothing_more() {
     assert_eq!(store.damage(), None);
 }
 
-/// A read is under way when the node gives its reader up and shortens the file. Past bug: the read
+/// During a read, the node marks the reader as too old and shortens the file. Past bug: the read
 /// beyond the end counted as damage, and the node stopped serving the database.
 #[test]
 fn a_reader_given_up_in_the_middle_of_a_read_is_no_damage() {
@@ -441,7 +441,7 @@ fn a_dropped_snapshot_that_reads_past_the_end_is_no_damage() {
     fill(&writer, 200);
     replicas.replicate();
     replicas.leader.checkpoint();
-    // The new leader shortens the file, at the version that the old leader's head has, too.
+    // The new leader shortens the file. Its version has the same number as the old leader's head.
     replicas.follower.store.open_slot(2);
     let theirs = replicas.connect(&replicas.follower.store, View::Head, false);
     theirs.link().allow_write(true);
@@ -475,7 +475,7 @@ fn a_dropped_snapshot_that_reads_past_the_end_is_no_damage() {
 }
 
 /// A whole fold can happen between the search for an image and the read of the base. The page is
-/// sound then, but of another version.
+/// then undamaged, but belongs to another version.
 #[test]
 fn a_fold_that_overtakes_a_read() {
     for page in 1..=12 {

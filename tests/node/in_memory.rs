@@ -1,7 +1,7 @@
 //! Tests of three whole nodes on one thread, with fake disks, network and clock: see [`trio`].
 //!
-//! A test can hold leadership in doubt. A leader without a lease refuses proposals, but it stays
-//! the leader of its term.
+//! A test can let the leader's lease expire. That leader refuses proposals, but stays the leader of
+//! its term.
 //!
 //! Nodes with their own threads are in [`embedded`], many databases in [`many`].
 
@@ -99,7 +99,7 @@ async fn a_leader_without_a_quorum_removes_no_member() {
     until("node 4 to be a member", listed).await;
     until("node 4 to have the database", || trio.member(4).catalog().by_name(&shop())).await;
 
-    // Now the node reaches only the old leader, for longer than it takes to ask.
+    // Now the node reaches only the old leader, long enough to ask it about the members.
     trio.net.heal();
     others.iter().for_each(|id| trio.net.cut(&address(*id)));
     assert!(trio.member(old).leading_term().is_ok(), "the old leader no longer leads");
@@ -313,7 +313,7 @@ async fn prepare_within_a_transaction_waits_for_what_it_tells() {
     trio.stop_all().await;
 }
 
-/// The same, but the connection knows the schema already, so SQLite does not read the file.
+/// Like the previous test, but the connection knows the schema, so SQLite does not read the file.
 #[tokio::test(start_paused = true)]
 async fn prepare_from_a_schema_that_was_read_before_waits_too() {
     let trio = Trio::start().await;
@@ -328,8 +328,8 @@ async fn prepare_from_a_schema_that_was_read_before_waits_too() {
     trio.stop_all().await;
 }
 
-/// A script rolls back the transaction of a request id and begins another. Past bug: that one was
-/// committed under the id, and a retry of the first was skipped.
+/// A script rolls back a transaction with a request id, and begins a second one. Past bug: the
+/// second transaction was committed under that id, so a retry of the first was skipped.
 #[tokio::test(start_paused = true)]
 async fn the_id_of_a_transaction_ends_with_it() {
     let trio = Trio::start().await;

@@ -1,5 +1,5 @@
-//! Files on a real disk: SQLite's locks on a file in use, and sparse files beyond two bounds. At 1
-//! GiB is SQLite's lock-byte page, and at 4 GiB 32-bit offsets end.
+//! Files on a real disk: SQLite's locks on a file in use, and large sparse files. The files grow
+//! past SQLite's lock-byte page at 1 GiB, and past the end of 32-bit offsets at 4 GiB.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;

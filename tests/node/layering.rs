@@ -1,5 +1,5 @@
-//! Checks the order of the node's modules, the places that some code is limited to, and forbidden
-//! words. Cargo checks the order of the crates.
+//! Checks the order of the node's modules, code that is allowed only in certain modules, and
+//! forbidden words. Cargo checks the order of the crates.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -156,7 +156,8 @@ fn a_result_that_is_too_large_keeps_nothing() {
     }
 }
 
-/// A rewind also drops the memory of a request. Every later leader knows a committed request.
+/// A rewind also drops the stored result of a request. Every later leader knows a committed
+/// request.
 #[test]
 fn a_later_leader_knows_and_a_rewind_drops_both() {
     let (mut replicas, writer) = replicas();
@@ -261,7 +262,7 @@ fn what_is_remembered_has_a_bound() {
     assert_eq!(replicas.one("SELECT count(*) FROM _quire_requests"), "3");
 }
 
-/// A retry is refused when its request may be forgotten, because it may have been executed.
+/// A retry is refused if its stored result may have been deleted. The request may have run already.
 #[test]
 fn a_repeat_that_comes_too_late_is_refused() {
     let (replicas, writer) = replicas();
@@ -291,7 +292,7 @@ fn a_repeat_that_comes_too_late_is_refused() {
     assert_eq!(one(&writer, "SELECT count(*) FROM t"), "10");
 }
 
-/// A first sending is refused when its retry may have run already and be forgotten.
+/// A delayed first attempt is refused. Its retry may have run, and that result may be deleted.
 #[test]
 fn a_first_sending_that_comes_too_late_is_refused() {
     let (replicas, writer) = replicas();
@@ -346,8 +347,9 @@ fn no_clock_that_jumps_makes_a_request_forgotten() {
     assert_eq!(one(&writer, "SELECT count(*) FROM t"), "29");
 }
 
-/// A new leader accepts only requests that are younger than its leadership or surely remembered. It
-/// cannot trust its clock, nor know how long the cluster had no leader.
+/// A new leader cannot trust its clock, and does not know how long the cluster had no leader. So it
+/// accepts only two kinds of request: first sent during its leadership, or certain to be stored if
+/// executed.
 #[test]
 fn the_next_leader_goes_on_where_the_last_one_stopped() {
     let (replicas, writer) = replicas();

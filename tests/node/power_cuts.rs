@@ -1,5 +1,5 @@
 //! Cuts the power of a whole node at any disk call. Writes without a sync are lost, kept or torn.
-//! The node must start again with every acknowledged write, and no unknown one.
+//! The node must restart with every acknowledged write, and only with writes that were attempted.
 //!
 //! One member is enough, because it then acknowledges a write after its own disk has it.
 
@@ -41,7 +41,7 @@ fn config() -> Config {
 }
 
 async fn start(disk: FakeDisk) -> (Node, Client) {
-    // The member's address is in its log, so each copy of the node listens at another place.
+    // The member's address is stored in its log and stays. Only the listening address differs.
     let config = config();
     let place = format!("{}-{}", *ADDRESS, NEXT.fetch_add(1, Ordering::Relaxed));
     let listener = Listener::bind(&place).await.expect("a fresh name");

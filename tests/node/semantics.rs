@@ -169,9 +169,9 @@ fn page_sizes_of_512_and_65536() {
     }
 }
 
-/// With temp tables, SQLite may freeze the main database before it meets a full temporary disk.
-/// Then it restores and syncs the old pages. Past bugs: this second freeze waited for the permit
-/// that the connection held. After a truncation, the node stopped.
+/// With temp tables, SQLite may freeze the main database and then find the temporary disk full.
+/// SQLite then restores and syncs the old pages, which is a second freeze. Past bugs: that freeze
+/// waited for the connection's own permit. After a truncation, the node stopped.
 #[test]
 fn a_full_temporary_disk_between_the_two_phases() {
     let mut replicas = Replicas::new();

@@ -340,8 +340,8 @@ fn a_script_is_cut_into_statements_without_reading_it_over_and_over() {
     assert_eq!(writer.first_statement_bytes("SELEC 1; SELECT 2"), "SELEC 1; SELECT 2".len());
 }
 
-/// A short UPDATE used up its budget of steps in its last steps, after the commit. Past bug: it
-/// counted as given up without effect, and ran a second time.
+/// A short UPDATE uses up its budget of steps just after its commit. Past bug: the node treated it
+/// as not executed, and ran it a second time.
 #[test]
 fn a_statement_that_has_committed_is_not_given_up() {
     let replicas = Replicas::new();
@@ -351,7 +351,7 @@ fn a_statement_that_has_committed_is_not_given_up() {
     let (mut given_up, mut done) = (0, 0);
     for _ in 600..1200 {
         run(&writer, "INSERT INTO t VALUES(0)");
-        // Near the end of the budget, each repetition reaches it at another step.
+        // Near the limit, the budget runs out at a different step in each repetition.
         let (repetitions, done_before) = (if given_up == 0 { 5 } else { 60 }, done);
         for _ in 0..repetitions {
             writer.take_published();
@@ -404,8 +404,8 @@ async fn counters_after_a_statement_that_failed() {
     let counters = "SELECT last_insert_rowid(), changes(), total_changes()";
     let make = "CREATE TABLE t(a INTEGER PRIMARY KEY); CREATE TABLE r(a REFERENCES t)";
     exec(&mut session, make).await.unwrap();
-    // SQLite counts so: row 10 is undone but stays the last rowid. DROP deletes each row of a table
-    // that a foreign key names.
+    // As in SQLite: row 10 is undone but stays the last rowid. DROP deletes each row of a table
+    // that a foreign key refers to.
     for (sql, told) in [
         ("INSERT INTO t VALUES(1), (2), (3)", "3|3|3"),
         ("INSERT INTO t VALUES(10), (1)", "10|0|3"),

@@ -59,7 +59,7 @@ impl Language {
         }
     }
 
-    /// Returns the name under which done operations are counted.
+    /// Returns the name of the counter for this language's done operations.
     pub(super) fn done(self) -> &'static str {
         match self {
             Language::Go => "done by Go",
@@ -169,7 +169,7 @@ fn build_go_clients() -> Result<Option<PathBuf>> {
     if !package.is_dir() {
         return missing(&package.display().to_string());
     }
-    // Several tests build at a time, so each one names its own output file.
+    // Test programs may build at the same time, so each has its own output file.
     let mut name = std::env::current_exe()?.into_os_string();
     name.push("-go-clients");
     let program = PathBuf::from(name);

@@ -1,6 +1,7 @@
 //! Damages files of stopped nodes, and starts the nodes again. A file is cut, emptied, removed or
 //! changed, as by a bad disk, a person or a bad copy. The file belongs to a follower, the leader, a
-//! lone node, or all three nodes. If a node refuses to start, the test follows its last log line.
+//! lone node, or all three nodes. If a node refuses to start, the test follows the advice in its
+//! last log line.
 //!
 //! [`super::super::storage::damage`] does much more of this in memory. Here the files, the
 //! processes and the messages for the operator are real.
@@ -114,7 +115,7 @@ impl Drill {
     }
 }
 
-/// Runs one drill and returns how it ended. A forbidden end is an error.
+/// Runs one drill and returns its outcome. An outcome that breaks the invariant is an error.
 async fn drill(node: &str, file: &str, how: &str, seed: u64) -> Result<&'static str> {
     let nodes = if node == "a lone node" { 1 } else { 3 };
     let mut drill = Drill { cluster: Cluster::start_with(Options::new(nodes)).await?, rows: 0 };
@@ -173,7 +174,7 @@ async fn drill(node: &str, file: &str, how: &str, seed: u64) -> Result<&'static 
 }
 
 /// Waits until the rows are readable and all members vote. Follows the advice of each node that
-/// refuses to start. Returns `false` if no node serves and all say why.
+/// refuses to start. Returns `false` if a refusal has no fix here, or if no node serves in time.
 async fn until_well(
     drill: &mut Drill,
     from: &BTreeMap<usize, usize>,
@@ -244,7 +245,7 @@ fn path_of(dir: &Path, file: &str) -> Result<PathBuf> {
 fn hurt_file(dir: &Path, file: &str, how: &str, chance: &Chance) -> Result<()> {
     let path = path_of(dir, file)?;
     if path.is_dir() {
-        // A directory can only be removed, for every `how`.
+        // A directory is always removed, regardless of `how`.
         return Ok(fs::remove_dir_all(path)?);
     }
     if !path.exists() {

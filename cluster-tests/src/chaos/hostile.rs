@@ -1,5 +1,5 @@
-//! Hostile clients take all they can get from a cluster. All kinds run at once, while ordinary
-//! clients of the same addresses write and read.
+//! Hostile clients try to exhaust a cluster's resources. All kinds run at once, while ordinary
+//! clients write and read from the same IP addresses.
 //!
 //! | client | action |
 //! |---|---|
@@ -12,7 +12,7 @@
 //! The holder has its own database. Other clients of that database would have to wait for as long
 //! as `timeouts.transaction` allows.
 //!
-//! *Invariant*: requirements are counts, never times. Times are only reported.
+//! *Invariant*: the test checks only counts. Latencies are reported, but never fail the test.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -57,13 +57,13 @@ const FILES_SLACK: usize = 24;
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
     pub slow_readers: usize,
-    /// Clients that run long steps. The comparison replaces them by processes that only spin.
+    /// Number of clients that run long steps. The comparison run uses busy loops instead.
     pub long_steps: usize,
     /// Connections that each send most of a frame of 64 MiB.
     pub unfinished_frames: usize,
     /// Duration of the hostile load, and of the comparison.
     pub lasting: Duration,
-    /// True when the run first measures the same load together with processes that only spin.
+    /// True when a comparison run comes first: ordinary clients, and processes in busy loops.
     pub compare: bool,
 }
 
@@ -87,7 +87,7 @@ fn footprint(cluster: &Cluster, id: usize) -> Result<Footprint> {
 struct Mob {
     leader: String,
     stop: AtomicBool,
-    /// Hostile requests that got an error, and databases that were created.
+    /// Number of hostile requests that got an error.
     refused: AtomicU64,
     created: AtomicU64,
 }

@@ -32,7 +32,7 @@ pub struct Ledger<Op> {
     start: u64,
     clients: AtomicU32,
     events: Mutex<Vec<Event<Op>>>,
-    /// Call and return of the acknowledged write that was called last.
+    /// Call time and return time of the acknowledged write with the latest call.
     newest: Mutex<(u64, u64)>,
     counts: Mutex<BTreeMap<&'static str, u64>>,
     surprises: Mutex<Vec<String>>,
@@ -66,7 +66,7 @@ impl<Op: Clone> Ledger<Op> {
         }
     }
 
-    /// Returns the ledger's beginning on the clock of [`now_nanos`].
+    /// Returns the ledger's start time on the clock of [`now_nanos`].
     pub fn start(&self) -> u64 {
         self.start
     }

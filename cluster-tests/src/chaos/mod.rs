@@ -9,11 +9,11 @@
 //! | [`ledger`] | the answers that clients got |
 //! | [`run`] | a whole run, and its report |
 //! | [`failover`] | the time without writes after a leader stops |
-//! | [`hostile`] | clients that take all they can get |
+//! | [`hostile`] | clients that try to exhaust resources |
 //! | [`files`] | damaged files of stopped nodes |
 //!
-//! *Invariant*: a fault may make an operation fail or its outcome unknown, but never a history
-//! wrong.
+//! *Invariant*: under a fault, an operation may fail or have an unknown outcome. The history must
+//! still pass the checkers.
 
 pub mod clients;
 pub mod failover;

@@ -22,7 +22,7 @@ use super::Chance;
 use super::relay::{CLIENTS, Link, Relay};
 use crate::{Cluster, Options, leader_known_to, wait_for};
 
-/// One of this many victims is the leader by choice. The others are drawn from all members.
+/// One strike in this many targets the leader. The other strikes hit a random member.
 const LEADER_ONE_IN: u64 = 2;
 
 /// Free bytes on a full disk: too few for writes, but enough for the log to continue.
@@ -48,7 +48,7 @@ pub enum Nemesis {
     Slow,
     /// Fills the disk of one node or of most nodes.
     Full,
-    /// Adds a node, and removes another for good.
+    /// Adds a node, and removes another permanently.
     Members,
     /// Kills a node while another is cut off.
     KillInPartition,
@@ -101,12 +101,12 @@ impl Nemesis {
     }
 }
 
-/// A step that takes back a part of a fault.
+/// A step that undoes a part of a fault.
 enum Undo {
     Links,
     Restart(usize),
     Resume(usize),
-    /// Lifts the disk budgets of these nodes.
+    /// Removes the disk limits of these nodes.
     Room(Vec<usize>),
     /// Removes another member, now that this one has joined.
     Shrink(usize),
@@ -136,7 +136,7 @@ impl World {
         let config = dir.path().join("quire.toml");
         write_budget(&config, None)?;
         let relay = Arc::new(Relay::new(seed));
-        // With little log, a node that was away sometimes needs a snapshot.
+        // Nodes keep only a short log, so a node that was down sometimes needs a snapshot.
         let options = Options::new(nodes)
             .relay(&relay)
             .config(&config)
@@ -163,7 +163,7 @@ impl World {
         known.iter().copied().max_by_key(|id| known.iter().filter(|other| *other == id).count())
     }
 
-    /// Chooses a member to hit, often the leader, but none of `but`.
+    /// Chooses a member to hit, often the leader. Skips the members in `but`.
     async fn victim(&self, but: &[usize]) -> Result<usize> {
         let leader = self.leader().await.filter(|leader| !but.contains(leader));
         if let Some(leader) = leader
@@ -280,7 +280,7 @@ impl World {
     async fn kill(&mut self) -> Result<Fault> {
         let first = self.victim(&[]).await?;
         let most = match self.members.len() {
-            // All at once, now and then.
+            // Sometimes kills all members.
             len if self.chance.one_in(6) => len,
             len => 1 + self.chance.below((len as u64 - 1) / 2) as usize,
         };

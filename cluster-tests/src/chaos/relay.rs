@@ -50,9 +50,9 @@ pub struct Link {
     pub latency: Duration,
     /// Largest additional delay, drawn for each piece.
     pub jitter: Duration,
-    /// Stalled pieces in a thousand.
+    /// Chance that a piece of data stalls, per 1,000.
     pub stalls: u64,
-    /// Pieces in ten thousand that cause a reset.
+    /// Chance that a piece of data causes a reset, per 10,000.
     pub resets: u64,
 }
 
@@ -165,7 +165,7 @@ impl Shared {
         self.sender(from, to).subscribe()
     }
 
-    /// Draws true in `often` of `of` cases.
+    /// Returns true with the probability `often / of`.
     fn happens(&self, often: u64, of: u64) -> bool {
         often > 0 && self.chance.next_u64() % of < often
     }
@@ -188,7 +188,7 @@ async fn accept(listener: TcpListener, to: usize, target: String, shared: Arc<Sh
     }
 }
 
-/// Carries one connection from its first byte to its end. Both sides see the same kind of end.
+/// Forwards one connection until it ends. An error on one side resets both sides.
 async fn carry(mut near: TcpStream, to: usize, target: String, shared: Arc<Shared>) {
     let Ok((from, first)) = who(&mut near).await else { return abort(&near) };
     let (mut forth, mut back) = (shared.link(from, to), shared.link(to, from));
@@ -221,7 +221,7 @@ fn abort(stream: &TcpStream) {
     let _ = stream.set_zero_linger();
 }
 
-/// Waits until the dialling side gives up. Unread data hides that; then this never returns.
+/// Waits until the dialling side closes the connection. Never returns if there is unread data.
 async fn gone(near: &TcpStream) {
     let mut byte = [0];
     if let Ok(1..) = near.peek(&mut byte).await {
@@ -355,7 +355,7 @@ mod tests {
 
     use super::*;
 
-    /// Starts a relay before a server that sends everything back.
+    /// Starts a relay in front of a server that sends everything back.
     async fn echo() -> io::Result<(Relay, String)> {
         let server = TcpListener::bind("127.0.0.1:0").await?;
         let relay = Relay::new(1);

@@ -44,7 +44,7 @@ const TROUBLE: [&str; 5] = [
     "cannot read a part of a large transaction",
 ];
 
-/// Limit of done operations that are offered for a picture.
+/// Approximate limit of done operations that are passed to the timeline picture.
 const BARS_PLAIN: usize = 10_000;
 
 /// A choice of [`Workload`].
@@ -152,7 +152,7 @@ impl Report {
     }
 }
 
-/// Runs a plan. Violations are in the report, and are no errors.
+/// Runs a plan. Violations go into the report, not into an `Err`.
 pub async fn run(plan: &Plan) -> Result<Report> {
     match plan.work {
         Work::Set => Run::<Set>::start(plan).await?.finish().await,
@@ -277,10 +277,11 @@ impl<'a, W: Workload> Run<'a, W> {
         }
     }
 
-    /// Reports a run without faults, idle clients, and a term with two leaders.
+    /// Reports a violation if no fault struck, clients completed nothing, or a term had two
+    /// leaders.
     fn look_for_idlers(&mut self) {
         let counts = &self.report.counts;
-        // This process's clients always count. A language without a count is not installed.
+        // The Rust clients must make progress. A language without a counter is not installed.
         let done = |what| counts.get(what).copied();
         let here = ["acknowledged", "reads"].map(|what| (what, done(what).unwrap_or(0)));
         let others = ["done by Go", "done by Python"].map(|what| (what, done(what).unwrap_or(1)));
@@ -433,7 +434,7 @@ impl<'a, W: Workload> Run<'a, W> {
         .await
     }
 
-    /// Draws the run. Of many operations, some done ones are left out.
+    /// Draws the timeline picture. A long history shows only a sample of its done operations.
     fn draw(&mut self, history: &[Event<W::Op>]) -> Result<()> {
         let every = history.len() / BARS_PLAIN + 1;
         let drawn = |(at, event): &(usize, &Event<W::Op>)| {

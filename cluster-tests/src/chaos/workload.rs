@@ -86,7 +86,7 @@ fn keys_to_read<'a>(found: impl DoubleEndedIterator<Item = &'a u32>) -> impl Ite
     0..found.last().map_or(0, |last| last + 1) + KEYS_BEYOND
 }
 
-/// More keys than come into use while writes are blocked.
+/// Extra keys to read. Clients move on by fewer keys than this while writes are blocked.
 const KEYS_BEYOND: u32 = 1_000;
 
 /// Elements that are added one by one.

@@ -1,5 +1,5 @@
 //! Checks that transactions on lists are strictly serializable, after Adya, and Kingsbury and
-//! Alvaro. They could have run one by one, each between its call and its return.
+//! Alvaro. Some serial order must explain them, with each between its call and its return.
 //!
 //! A transaction appends values, each only once in a history, and reads whole lists. So a list
 //! shows the order of its appends. One transaction comes before another for one of these reasons:
@@ -9,7 +9,7 @@
 //! - rw: the other appended a value that this one had not read yet
 //! - realtime: this one returned before the other was called
 //!
-//! A circle of such reasons is an anomaly. Sound lists have no other anomaly.
+//! A cycle of such reasons is an anomaly. The other anomalies are defects of the lists.
 //!
 //! | name | violation |
 //! |---|---|
@@ -18,13 +18,13 @@
 //! | phantom | a list has a value that no transaction appended |
 //! | G1a | a list has a value of a transaction that was refused |
 //! | G1b | a list has a part of what a transaction appended to it |
-//! | incompatible order | of two lists none begins with the other |
+//! | incompatible order | two reads of a key, and neither is a prefix of the other |
 //! | lost append | the value of a done transaction is missing in lists that were read later |
 //! | G0, G1c, G-single, G2 | a circle of ww; with wr; with one rw; with several rw |
 //! | ...-realtime | a circle that also needs realtime |
 //!
 //! *Invariant*: the check is exact. It accepts a history if some order explains it, and only then.
-//! The work grows with the history and its lists, not with its square.
+//! The work is about linear in the size of the history and its lists.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -132,7 +132,7 @@ fn check_internal(event: &Transaction) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Returns the lists that a transaction read, with the number of values that others had appended.
+/// Returns each key that a transaction read, with the list's length without its own appends.
 fn external_reads(event: &Transaction) -> BTreeMap<u32, usize> {
     let mut reads = BTreeMap::new();
     let mut own: BTreeMap<u32, usize> = BTreeMap::new();
@@ -148,7 +148,7 @@ fn external_reads(event: &Transaction) -> BTreeMap<u32, usize> {
     reads
 }
 
-/// Longest list that was read for each key. All other lists of the key are its beginnings.
+/// Longest list that was read for each key. All other lists of the key are prefixes of it.
 struct Lists<'a> {
     longest: BTreeMap<u32, (&'a [i64], &'a Transaction)>,
 }
@@ -248,7 +248,7 @@ fn check_whole(
     }
 }
 
-/// Checks that no list was read after a done append that is in no list.
+/// Checks for lost appends: a done append is in no list, although its key was read later.
 fn check_lost(history: &[Transaction], lists: &Lists<'_>) -> Result<(), Violation> {
     let mut latest: BTreeMap<u32, &Transaction> = BTreeMap::new();
     for (event, key, _) in reads(history) {
@@ -268,7 +268,7 @@ fn check_lost(history: &[Transaction], lists: &Lists<'_>) -> Result<(), Violatio
     Ok(())
 }
 
-/// Returns the appends that are in no list, with their transactions, but without refused ones.
+/// Returns the appends that no read saw, with their transactions. Skips refused transactions.
 fn unread(history: &[Transaction], lists: &Lists<'_>) -> impl Iterator<Item = (usize, u32, i64)> {
     let longest = lists.longest.iter();
     let values = longest.flat_map(|(key, (list, _))| list.iter().map(|value| (*key, *value)));
@@ -326,8 +326,8 @@ fn dependencies(history: &[Transaction], appends: &Appends, lists: &Lists<'_>) -
     graph
 }
 
-/// Adds the order in time, without an edge for each pair. Each return makes a moment, which follows
-/// the moment before. Each call follows the last moment before the call.
+/// Adds the real-time order, without an edge for each pair. Each return adds a helper node, called
+/// a moment. The moments form a chain. A transaction follows the last moment before its call.
 fn add_times(graph: &mut Graph, history: &[Transaction], happened: &[bool]) {
     let all = history.iter().enumerate().filter(|(at, _)| happened[*at]);
     let mut calls: Vec<(u64, usize)> = all.map(|(at, event)| (event.called, at)).collect();

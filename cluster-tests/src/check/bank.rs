@@ -23,7 +23,7 @@ pub struct Rules {
     pub may_overdraw: bool,
 }
 
-/// Extent of a check.
+/// Counts of the reads that a check covered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Checked {
     pub reads: usize,
@@ -95,7 +95,7 @@ struct Transfers<'a> {
     /// Transfers in the order of their calls. Those from `begun` on were not called yet.
     all: Vec<Transfer<'a>>,
     begun: usize,
-    /// Called transfers that later reads may lack.
+    /// Started transfers that a later read may or may not see.
     pending: Vec<usize>,
     /// Balances after all started transfers that are not in `pending`.
     settled: Vec<i64>,
@@ -183,10 +183,10 @@ impl Transfer<'_> {
     }
 }
 
-/// Search for the transfers that make up a difference.
+/// Search for the transfers that explain the difference between read and settled balances.
 struct Puzzle<'a> {
     possible: Vec<(usize, &'a Transfer<'a>)>,
-    /// Difference that the undecided transfers have to bring to each account.
+    /// Amount that the undecided transfers must still add to each account.
     missing: Vec<i64>,
     taken: Vec<usize>,
     found: Option<Vec<usize>>,

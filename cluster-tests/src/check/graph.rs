@@ -1,7 +1,7 @@
 //! The order of transactions as a graph, and the circles in it.
 //!
-//! Nodes are transactions and, after them, moments. An edge through a moment only says that one
-//! transaction returned before another was called. So the graph needs no edge for each such pair.
+//! The first nodes are transactions. The rest are moments: points in time. A path through moments
+//! says that one transaction returned before another was called. This saves an edge for each pair.
 //!
 //! *Invariant*: a circle is found if one exists. [`VISITS_MAX`] limits the search for a short one.
 
@@ -10,7 +10,7 @@ use std::collections::{HashMap, VecDeque};
 /// Limit of edges to visit for the shortest circle, once any circle is known.
 const VISITS_MAX: usize = 5_000_000;
 
-/// Number of transactions in a circle that a person can follow. A shorter one is not needed.
+/// A circle of at most this many transactions is short enough to report.
 const SHORT: usize = 8;
 
 /// Reason why a transaction comes before another.
@@ -32,7 +32,7 @@ impl Kind {
     }
 }
 
-/// A reason that leads to another node.
+/// An edge to another node, with the reason for the order.
 #[derive(Clone, Copy, Debug)]
 pub struct Edge {
     pub to: usize,
@@ -97,8 +97,8 @@ impl Graph {
         }
     }
 
-    /// Returns a circle, if there is one. Circles without times and with simple kinds of edges come
-    /// first. The first one of at most [`SHORT`] transactions wins, else the shortest.
+    /// Returns a circle, if there is one. Tries simple kinds of edges first, and time edges last.
+    /// Takes the first circle of at most [`SHORT`] transactions, or else the shortest.
     pub fn anomaly(&self) -> Option<Anomaly> {
         let (ww, wr, rw) = (Kind::Ww.bit(), Kind::Wr.bit(), Kind::Rw.bit());
         let mut best: Option<Vec<Step>> = None;
@@ -143,7 +143,7 @@ impl Graph {
         self.shortest(with_first, kinds, components)
     }
 
-    /// Returns the shortest circle through any of these nodes. A given edge is its first one.
+    /// Returns the shortest circle through any of `starts`. A start may fix the first edge.
     fn shortest(
         &self,
         starts: impl Iterator<Item = (usize, Option<Edge>)>,
@@ -159,7 +159,7 @@ impl Graph {
                 best_length = length;
                 best = Some(first.map(|edge| (start, edge)).into_iter().chain(path).collect());
             }
-            // There may be no circle through a given edge. Otherwise the first search finds one.
+            // Without a fixed first edge, the first search always finds a circle.
             if visits > VISITS_MAX && (best.is_some() || first.is_some()) {
                 break;
             }

@@ -1,7 +1,7 @@
 //! Checkers, which verify that a history of operations is one that Quire promises.
 //!
-//! A history comes from real processes or from the simulation, without a difference for the
-//! checkers. Times are nanoseconds on one clock for the whole history. An operation comes before
+//! A history comes from real processes or from the simulation. The checkers treat both in the same
+//! way. Times are nanoseconds on one clock for the whole history. An operation comes before
 //! another if it returned before the other was called. Equal times give no order.
 //!
 //! | checker | operations | verified property |
@@ -26,7 +26,7 @@ pub mod set;
 
 use std::fmt;
 
-/// End of an operation, as far as the client knows.
+/// Outcome of an operation, as far as the client knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Outcome {
     /// The operation was executed and has its answer.

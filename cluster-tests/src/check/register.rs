@@ -10,13 +10,13 @@
 //! Unknown operations stay pending to the end. These rules keep them few, and lose no explanation:
 //!
 //! - unknown reads are ignored
-//! - values that no operation asks for count as one value, and their writes may be ignored
-//! - operations with the same effect are used in the order of their calls, so a number is enough
+//! - values that no operation reads or compares count as one value; their writes may be ignored
+//! - operations with the same effect are used in call order, so a counter is enough
 //! - an unknown operation takes effect directly before an operation that needs it, or never
-//! - of two states that differ only in used operations, the one that used more is dropped
+//! - if two states differ only in the unknown operations used, the one that used more is dropped
 //!
-//! *Invariant*: the check is exact for up to [`STATES_MAX`] states of a key. More states are the
-//! error "undecided", which is neither right nor wrong.
+//! *Invariant*: the check is exact for up to [`STATES_MAX`] states of a key. With more states, the
+//! check returns the error "undecided". The history may then be right or wrong.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -71,7 +71,7 @@ type Value = Option<i64>;
 /// Effect or observation of a done operation.
 #[derive(Clone, Copy)]
 enum Act {
-    /// The operation changed the value. With `from`, it changed only that value.
+    /// The operation changed the value. `from` is the old value that a swap required.
     Change { from: Option<i64>, to: Value },
     /// The operation saw this value.
     Saw(i64),
@@ -100,7 +100,7 @@ impl Act {
     }
 }
 
-/// Possible effect of unknown operations. With `from`, they change only that value.
+/// Possible effect of unknown operations. `from` is the old value that a swap requires.
 struct Effect {
     from: Option<i64>,
     to: Value,
@@ -116,12 +116,12 @@ type Used = Vec<(usize, u32)>;
 #[derive(Clone, Debug)]
 struct State {
     value: Value,
-    /// Pending operations that have taken effect, as bits by their places.
+    /// Bit set of the pending operations that have taken effect. A bit is an index in `places`.
     done: u128,
     used: Used,
 }
 
-/// Different states. Of states that differ only in used operations, the one with fewer is kept.
+/// A set of states. If two states differ only in `used`, the one that used less is kept.
 #[derive(Default)]
 struct States(BTreeMap<(Value, u128), Vec<Used>>);
 
@@ -197,14 +197,14 @@ struct Register<'a> {
     dropped: bool,
 }
 
-/// Values that operations ask for. Only for these values does the writer matter.
+/// Values that operations read or compare. The writer matters only for these values.
 #[derive(Default)]
 struct Needs {
     /// Last time at which an operation asks for the value.
     until: BTreeMap<i64, u64>,
     /// Values that operations distinguish from all others.
     distinct: BTreeSet<i64>,
-    /// Last time at which an operation asks for any value but a certain one.
+    /// Last time at which an operation needs the register to differ from some value.
     other_until: Option<u64>,
 }
 
@@ -224,7 +224,7 @@ impl Needs {
                 Act::Change { from: None, .. } => {}
             }
         }
-        // An unknown swap asks for its old value if another operation asks for its new one.
+        // If the new value of an unknown swap is needed, its old value is needed too.
         while events.iter().filter_map(|event| swap_unknown(event)).any(|(from, to)| {
             let until = needs.until(to);
             needs.add(from, until)
@@ -433,7 +433,7 @@ impl<'a> Register<'a> {
         found
     }
 
-    /// Returns the used operations for each way from a state to the value `wanted`.
+    /// Finds the chains of unknown operations from `state` to `wanted`. Returns `Used` for each.
     fn ways(&mut self, state: &State, wanted: i64) -> Vec<Used> {
         let mut found = Vec::new();
         // The search goes backwards from `wanted`. Each entry has the values on its way.

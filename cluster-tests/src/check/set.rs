@@ -79,8 +79,8 @@ fn check_present(read: &Read<'_>, adds: &Adds<'_>) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Checks that no element is missing that was certainly added. Its add was done before the read, or
-/// before another add that the read includes.
+/// Checks that a read has every element that was certainly added. An add is certain if it was done
+/// before the read, or before another add that the read includes.
 fn check_absent(read: &Read<'_>, adds: &Adds<'_>) -> Result<(), Violation> {
     let present = read.elements.iter().filter_map(|element| adds.get(element));
     let last = present.max_by_key(|add| add.called);
@@ -109,7 +109,7 @@ fn check_chain(mut reads: Vec<Read<'_>>) -> Result<(), Violation> {
             violation(&what, &[small.event, large.event])?;
         }
     }
-    // Larger read that returned first. The loop goes down in size.
+    // The loop goes from large reads to small ones. This is the larger read that returned earliest.
     let mut larger: Option<&Read<'_>> = None;
     for group in reads.chunk_by(|a, b| a.elements.len() == b.elements.len()).rev() {
         for read in group {

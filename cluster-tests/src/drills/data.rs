@@ -1,4 +1,4 @@
-//! Drills in which a data directory is not what its node left.
+//! Drills in which a node's data directory is changed while the node is down.
 
 use std::fs;
 
@@ -46,7 +46,7 @@ pub async fn restored() -> Result<()> {
     let mut drill = Drill::start().await?;
     let ((_, id), yesterday) = (drill.leader_and_follower().await?, drill.cluster.prepare()?);
     copy_running(&mut drill.cluster, id, yesterday)?;
-    // Without the third node, each acknowledged write is on this one.
+    // With the third node down, each acknowledged write must be on node `id`.
     let third = 6 - id - drill.cluster.wait_for_leader().await?;
     drill.cluster.kill(third)?;
     drill.wait_for_writes().await?;
@@ -75,7 +75,7 @@ pub async fn swapped() -> Result<()> {
         let why = format!("the data directory belongs to node {owner}, not {place}");
         drill.exits(place, 2, &why).await?;
     }
-    // With the ids of their directories, the nodes are members that have traded addresses.
+    // Each node starts with the id in its directory. To the cluster, two members swapped addresses.
     for (place, owner) in [(2, 3), (3, 2)] {
         drill.cluster.restart_as(place, owner)?;
         drill.logs(place, "this node has a new address").await?;

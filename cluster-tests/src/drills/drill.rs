@@ -58,7 +58,7 @@ impl Drill {
         Ok(drill)
     }
 
-    /// Replaces the writers by one for each present address.
+    /// Stops all writers, and starts one for each current address.
     pub fn start_writers(&mut self) {
         self.writers.abort_all();
         for address in self.cluster.addresses() {

@@ -1,4 +1,4 @@
-//! Drills in which a disk, a clock or a neighbour fails a node.
+//! Drills with faults of a node's machine: its disk, its clock, or another program.
 
 use std::fs;
 use std::path::PathBuf;
@@ -80,7 +80,7 @@ pub async fn one_disk_full() -> Result<()> {
 pub async fn all_disks_full() -> Result<()> {
     let mut drill = Drill::start_with(short_log().set("limits.disk_budget", SMALL_DISK)).await?;
     let shop = drill.cluster.client()?.database("shop");
-    // A checkpoint frees some space, so the first refusals pass.
+    // A checkpoint frees some space, so the first refusals are temporary.
     let mut refusals = 0;
     wait_for("the disks to stay full", async || {
         let error = shop.execute(MEGABYTE, ()).await.err();

@@ -101,7 +101,7 @@ pub async fn quorum_lost() -> Result<()> {
     drill.finish().await
 }
 
-/// Kills a member for good, and replaces it by a new one.
+/// Kills a member permanently, and replaces it by a new one.
 async fn replace(drill: &mut Drill, gone: usize, disks: usize) -> Result<()> {
     drill.cluster.kill(gone)?;
     drill.wait_for_writes().await?;
@@ -119,7 +119,7 @@ pub async fn member_gone() -> Result<()> {
     drill.finish().await
 }
 
-/// Reads every membership in the log afterwards: no majority may have had fewer than three disks.
+/// Replaces two of five voters. Each membership since then must have a quorum of at least three.
 pub async fn two_of_five_gone() -> Result<()> {
     let mut drill = Drill::start_with(Options::new(5)).await?;
     replace(&mut drill, 2, 3).await?;

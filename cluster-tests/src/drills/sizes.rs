@@ -118,7 +118,7 @@ async fn run_long(drill: &Drill, size: Size, sql: &str) -> Result<()> {
     let took = begun.elapsed();
     println!("{sql}: {took:.1?}; {turns} other writes and reads, the slowest pair {slowest:.0?}");
     ensure!(took < Duration::from_millis(250) || turns >= 5, "{sql} kept the others waiting");
-    // All members share one disk. In CI other tests share it, too.
+    // The limit is generous: all members share one disk, and in CI other tests use it too.
     let wait_max = Duration::from_secs(size.pick(30, 2));
     ensure!(slowest < wait_max, "{sql} stopped the others for {slowest:.1?}");
     Ok(())

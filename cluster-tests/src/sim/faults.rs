@@ -64,7 +64,7 @@ pub struct Faults {
     shared: Rc<Shared>,
     /// True when a member was replaced, which happens once in a run.
     replaced: bool,
-    /// Node that will lose data, and the end of its absence.
+    /// Node that will lose data, and the time when it starts again.
     forgets: Option<(NodeId, Duration)>,
     /// Number of nodes that were started on a copy of another's directory.
     twins: u64,
@@ -424,7 +424,7 @@ impl Faults {
         }
     }
 
-    /// Starts all stopped nodes. A node may have got a request to stop just before the healing.
+    /// Starts all stopped nodes. A node that was asked to stop may stop after the healing.
     pub fn start_all(&self, sim: &mut Sim<'_>) {
         for id in 1..=self.nodes() {
             if !sim.is_host_running(host(id)) {
@@ -435,7 +435,7 @@ impl Faults {
 
     pub fn heal(&mut self, sim: &mut Sim<'_>) {
         for due in [Duration::MAX; 2] {
-            // The first round of an upgrade schedules a start for the second round.
+            // Two passes: an upgrade in the first pass schedules a start, which the second runs.
             self.repair_until(sim, due);
         }
         if self.upgraded {

@@ -77,7 +77,7 @@ pub struct Place {
     /// True when the node was asked to stop since the last start.
     stopping: Cell<bool>,
     starts: Cell<u64>,
-    /// True when the disk failed or was full, until a start after its repair.
+    /// True when the disk failed or was full. The first start after the repair clears the flag.
     struck: Cell<bool>,
     /// True when the disk is whole again. The next start then clears `struck`.
     repaired: Cell<bool>,
@@ -239,8 +239,8 @@ impl Place {
         self.off.store(seconds, Ordering::Relaxed);
     }
 
-    /// Cuts the power: nothing that the node still does reaches the disk. Then the disk holds what
-    /// `cut` leaves, and the host may be crashed.
+    /// Cuts the power: later writes of the node do not reach the disk. `cut` decides what happens
+    /// to unsynced data. The caller may then crash the host.
     pub fn cut(&self, cut: Cut) {
         self.set_member(None);
         let old = self.disk();
@@ -275,7 +275,7 @@ impl Place {
             config.schema.dir = Some(program.0[self.schema.get()].clone());
             config.schema.when_behind = WhenBehind::Wait;
         }
-        // With little log, members that were away for some seconds need a snapshot.
+        // Nodes keep only a short log, so a member that was down for seconds needs a snapshot.
         config.limits.log_keep_bytes = 64 << 10;
         config.limits.overlay_bytes = 256 << 10;
         config.limits.log_segment_bytes = 256 << 10;

@@ -1,6 +1,6 @@
 //! R3: the power fails after any call to a disk. Data that was not synced is lost, kept or torn
 //! into sectors of 512 bytes. Then every node opens, holds the right transactions, and takes
-//! writes. The right transactions are whole, include all acknowledged ones, and were all attempted.
+//! writes. Each transaction is complete and was attempted, and no acknowledged one is missing.
 //!
 //! Three sweeps cut a lone node, three nodes at once, and a follower that receives a snapshot.
 //!
@@ -105,7 +105,7 @@ pub fn receiving(seed: u64, cuts: u64) -> Result<Counts> {
     })
 }
 
-/// Runs all phases of a run, with checkpoints and restarts.
+/// Runs all phases of the workload, with checkpoints and restarts.
 async fn phases(nodes: &mut Trio, ledger: &Ledger, seed: u64) -> Result<()> {
     let (all, sets) = (ledger.scripts[0].ops.len(), 30);
     let dice = Dice::new(seed ^ 0xa11);
@@ -221,7 +221,7 @@ async fn opens(mut nodes: Trio, ledger: &Ledger, bounds: &Bounds) -> Result<()> 
     Ok(())
 }
 
-/// Checks that all content is right and sound.
+/// Checks that the content matches the ledger and passes the integrity checks.
 async fn healthy(
     member: &Arc<quire::member::Member>,
     ledger: &Ledger,

@@ -7,7 +7,7 @@
 //! only if the damage reaches the very end of the log. Such damage looks like a torn write.
 //!
 //! Four sweeps damage a lone node, one of three, a follower that receives a snapshot, and all three
-//! ([`all`]). In the second and third, a node that starts is repaired to the byte.
+//! ([`all`]). In the second and third, a node that starts must become byte-identical to its peers.
 //!
 //! *Invariant*: the right content is read from a copy of the undamaged directory.
 
@@ -268,7 +268,7 @@ async fn judge(
     let found = match reader.compare(ledger, &image.bounds).await {
         Ok(found) => found,
         Err(error) => {
-            // Least content that must be left: the log up to the damage.
+            // At least the log before the damage must be left.
             let least = at_the_end(ledger, image, damage).await?.ok_or(error)?;
             let found = reader.compare(ledger, &least).await?;
             ensure!(
@@ -293,7 +293,7 @@ async fn judge(
     }
 }
 
-/// Returns the least content of a log up to the damage, if the damage reaches the end of the log.
+/// Returns the content that the log holds before the damage. `None` unless the log's end is hit.
 async fn at_the_end(ledger: &Ledger, image: &Image, damage: &Damage) -> Result<Option<Bounds>> {
     let cut = image.disk.cut(quire_fake_disk::Cut::Keep);
     let Some((path, end)) = end_of_log(&cut)? else { return Ok(None) };

@@ -4,7 +4,7 @@
 //!
 //! The disk belongs to a lone node, or to the leader or a follower of three nodes.
 //!
-//! *Invariant*: a transaction without an acknowledgement may be there, but only whole.
+//! *Invariant*: an unacknowledged transaction is either complete or absent.
 
 use std::time::Duration;
 

@@ -134,7 +134,7 @@ impl Ledger {
         all.iter().filter(|noted| noted.acknowledged.is_some()).count() as u64
     }
 
-    /// Returns the bounds if only the first `tick` calls to the disks were made.
+    /// Returns the required and allowed content after the first `tick` calls to the disks.
     pub fn at(&self, tick: u64) -> Bounds {
         let by = |noted: &&Noted| noted.acknowledged.is_some_and(|at| at <= tick);
         let chains = self.chains.lock();

@@ -477,7 +477,7 @@ fn newer(magic: &[u8; 8]) -> Vec<u8> {
     bytes
 }
 
-/// Each kind of file with its own format number. `NAME.db`, `NAME.sum` and received files have the
+/// Covers each file type with a format number. `NAME.db`, `NAME.sum` and received files have the
 /// format of `node.toml`, which the test above covers.
 #[tokio::test]
 async fn files_of_a_newer_format_are_refused_and_left_as_they_are() -> Result<()> {
@@ -555,7 +555,7 @@ fn segments(dir: &Path) -> Result<Vec<(PathBuf, usize)>> {
 /// A damaged byte in the middle of the log is restored from the data around it. For larger damage
 /// see `log_damage.rs`. Damage in the last record looks like an interrupted write, so the node
 /// starts and receives the lost entries again. Past bug: the leader did not accept a shorter log.
-/// It ended in debug builds, and else sent that follower nothing for the rest of its term.
+/// A debug build exited. A release build sent that follower nothing for the rest of the term.
 #[tokio::test]
 async fn a_byte_in_the_middle_of_the_log_is_put_back_and_a_torn_end_is_cut() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;

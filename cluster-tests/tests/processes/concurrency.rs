@@ -25,7 +25,7 @@ static HASTY: Shared = Shared::new(|| {
     options.set("timeouts.idle_writer", "300ms").set("timeouts.transaction", "1500ms")
 });
 
-/// An operation below this time did not wait for [`PATIENT`]'s limits.
+/// An operation that is faster than this did not wait for [`PATIENT`]'s limits.
 const AT_ONCE: Duration = Duration::from_secs(15);
 
 const CLIENTS: i64 = 64;
@@ -312,8 +312,8 @@ async fn a_reader_that_stays_open_blocks_no_writer_and_sees_one_version() -> Res
     Ok(())
 }
 
-/// Log that the nodes of this test keep, and the largest size of their logs. The rest is the log
-/// until the next checkpoint, some segments, and writes during the checkpoint.
+/// Bytes of log that a node keeps. `LOG_MAX` adds room for the log until the next checkpoint, some
+/// segments, and writes during the checkpoint.
 const LOG_KEPT: u64 = 32 << 20;
 const LOG_MAX: u64 = 2 * LOG_KEPT + (160 << 20);
 
@@ -680,13 +680,13 @@ async fn a_socket_that_closes_within_a_transaction_frees_the_slot_at_once() -> R
         gone.run("INSERT INTO t VALUES('gone')").await?;
         drop(gone);
         other.run("INSERT INTO t VALUES('other')").await?;
-        // ... and a client that leaves while its statement runs.
+        // A client disconnects while its statement runs.
         let mut gone = cluster.raw("closed").await?;
         gone.run("BEGIN IMMEDIATE").await?;
         gone.send(&[exec_sql(&format!("INSERT INTO t {ENDLESS} SELECT x FROM c"))]).await?;
         drop(gone);
         other.run("INSERT INTO t VALUES('other')").await?;
-        // ... and a client that leaves while it waits for the slot.
+        // A client disconnects while it waits for the write slot.
         let mut holder = cluster.raw("closed").await?;
         holder.run("BEGIN IMMEDIATE").await?;
         let mut gone = cluster.raw("closed").await?;
@@ -701,7 +701,7 @@ async fn a_socket_that_closes_within_a_transaction_frees_the_slot_at_once() -> R
     Ok(())
 }
 
-/// Past bug: a new database was mistaken for one after a rewind. Writes in *all* databases stopped
+/// Past bug: creating a database was mistaken for a rewind. Writes in *all* databases stopped
 /// until a new confirmation of the leadership, and open transactions were lost.
 #[tokio::test]
 async fn creating_databases_does_not_disturb_transactions() -> Result<()> {
@@ -791,7 +791,7 @@ async fn a_program_that_reads_a_file_holds_up_that_database_alone() -> Result<()
 }
 
 /// Past bug: the node checked `timeouts.transaction` only while it waited for a request. A client
-/// that always had requests ahead kept the write slot without end.
+/// that always had another request queued never lost the write slot.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_that_is_never_idle_has_a_time_limit_too() -> Result<()> {
     let cluster = HASTY.get().await?;

@@ -22,7 +22,7 @@ const IDLE_BYTES_MAX: u64 = 100 << 20;
 const COMING_AND_GOING: usize = 10_000;
 const AT_A_TIME: usize = 100;
 
-/// The allocator may keep this much, including changes by a checkpoint.
+/// Allowed growth of memory, for the allocator's caches and the effects of a checkpoint.
 const LEFT_BYTES_MAX: u64 = 16 << 20;
 
 /// This program needs a socket for each connection, too.
@@ -74,7 +74,7 @@ fn open_files(cluster: &Cluster) -> Result<usize> {
 async fn hostile_clients_do_not_harm_others() -> Result<()> {
     raise_file_limit()?;
     let plan = hostile::Plan {
-        // For a thousand of them run `cluster-tests soak --rung hostile`.
+        // For 1,000 slow readers, run `cluster-tests soak --rung hostile`.
         slow_readers: 520,
         long_steps: 12,
         unfinished_frames: 5,
@@ -93,7 +93,7 @@ async fn a_long_step_keeps_no_other_client_waiting() -> Result<()> {
     let mut other = Raw::open(address, "shop").await?;
     let mut step = hostile::long_step(address).await?;
     for _ in 0..3 {
-        // One new statement for each thread. The node runs a known slow statement elsewhere.
+        // Each thread gets a new SQL text: the node moves known slow statements to other threads.
         let mut steps = Vec::new();
         for _ in 0..std::thread::available_parallelism()?.get() {
             step = format!("SELECT abs(({step}))");
@@ -125,7 +125,7 @@ async fn idle_connections_are_cheap_and_closed_ones_leave_nothing() -> Result<()
     first.ask(&sql(false, "CREATE TABLE t(n); INSERT INTO t VALUES (1)")).await?;
     // The number of files of the log and the databases changes.
     let files = open_files(&cluster)? + 16;
-    // After the first clients, the node keeps some memory for good.
+    // After the first clients, the node keeps some memory permanently.
     drop(clients(&address, AT_A_TIME).await?);
     let closed = async |files: usize| {
         wait_for("the node to close what its clients closed", async || {
@@ -379,7 +379,7 @@ async fn an_operator_sees_who_is_in_the_way_and_ends_it() -> Result<()> {
     Ok(())
 }
 
-/// The same for endless statements.
+/// An operator can also find and end an endless statement.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_ends_a_statement() -> Result<()> {
     let cluster = Cluster::start_with(Options::new(1)).await?;

@@ -40,7 +40,7 @@ fn damage(cluster: &Cluster, id: usize) -> Result<u64> {
     damage_after(cluster, id, 0)
 }
 
-/// Changes a byte some pages behind the middle of the table.
+/// Changes a byte `pages` pages after the middle of the table.
 fn damage_after(cluster: &Cluster, id: usize, pages: u64) -> Result<u64> {
     let path = base(cluster, id);
     let file = std::fs::File::options().read(true).write(true).open(&path)?;
@@ -226,7 +226,7 @@ async fn a_damaged_leader_keeps_leading_without_a_successor() -> Result<()> {
     client.database("other").execute("INSERT INTO t VALUES (1)", params![]).await?;
     ensure!(cluster.leader().await == Some(leader));
 
-    // With a whole copy back, the cluster recovers.
+    // The cluster recovers when the member with the undamaged copy returns.
     cluster.restart(away)?;
     repaired(&cluster, leader).await?;
     repaired(&cluster, damaged).await?;

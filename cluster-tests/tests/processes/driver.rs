@@ -227,7 +227,8 @@ struct Hasty {
 }
 
 impl Hasty {
-    /// Runs a call without a limit, with one of up to 15 ms, or drops it after that (`None`).
+    /// Runs a call in one of three random ways: with a long timeout, with a timeout below 15 ms, or
+    /// dropped within 15 ms. A dropped call returns `None`.
     async fn call<T>(
         &self,
         call: impl AsyncFnOnce(Database) -> Result<T, DriverError>,

@@ -98,8 +98,8 @@ async fn followers_that_stand_still_for_a_moment_cost_a_delay_and_no_error() -> 
     Ok(())
 }
 
-/// Past bug: a voter without much of the log became the successor. The cluster had no leader for a
-/// second, another node took over, and the answer was "done".
+/// Past bug: a voter that was far behind became the successor. The cluster had no leader for a
+/// second, and another node took over. The transfer still reported success.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_goes_only_to_members_with_the_whole_log() -> Result<()> {
     let relay = Arc::new(Relay::new(1));

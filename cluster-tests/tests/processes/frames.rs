@@ -61,7 +61,7 @@ fn node(on: &str, id: usize, address: &str) -> Result<Vec<u8>> {
     Ok([&header.to_bytes()[..], &body].concat())
 }
 
-/// Reads the messages of one answer: as many as `expected` has bytes, but at least one.
+/// Reads the messages of one answer, until it has `expected` bytes. Reads at least one message.
 async fn answer(raw: &mut Raw, expected: usize) -> Result<Option<Vec<u8>>> {
     const ROWS: u8 = 7;
     let mut said = Vec::new();

@@ -156,8 +156,8 @@ async fn planned_handovers_and_stops_are_no_errors_of_the_application() -> Resul
     run(&mut cluster, dir.path(), &["moves"]).await
 }
 
-/// Past bug: after a pause of the leader, INSERTs with an unknown outcome got an error code after
-/// which `database/sql` repeats them. So 69 of 55,609 rows existed twice.
+/// Past bug: after a pause of the leader, INSERTs with an unknown outcome got an error code that
+/// makes `database/sql` retry. So 69 of 55,609 rows existed twice.
 #[tokio::test]
 async fn what_may_have_been_executed_is_an_error_and_never_repeated() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;

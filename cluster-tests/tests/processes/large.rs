@@ -17,7 +17,7 @@ fn scale() -> u64 {
     if std::env::var_os("QUIRE_LONG").is_some() { 10 } else { 1 }
 }
 
-/// Work of a second client meanwhile, with its slowest calls.
+/// Progress and slowest calls of a second client, which runs during the large statements.
 #[derive(Default)]
 struct Others {
     stop: AtomicBool,

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::{Cluster, Options, leader_known_to, wait_for};
 use quire_client::params;
 
-/// Content of a row, which shows its place in the log.
+/// Text of one row. The tests search the log files for it.
 const MARK: &str = "a row that will be lost";
 
 /// Starts nodes with five rows. The middle one contains [`MARK`].
@@ -199,7 +199,7 @@ async fn a_founder_without_its_log_founds_nothing() -> Result<()> {
     cluster.kill(1)?;
     cluster.restart(1)?;
     cluster.wait_for_roles("VVV").await?;
-    // Puts the members into a newer file of its log.
+    // Role changes write the member list into a newer log file of node 1.
     for role in ["spare", "voter"] {
         let assigned = cluster.quire(&["cluster", "assign", "3", role])?;
         ensure!(assigned.status.success(), "{assigned:?}");

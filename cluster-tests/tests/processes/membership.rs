@@ -501,7 +501,7 @@ async fn a_member_that_stops_hands_its_vote_over_first() -> Result<()> {
     cluster.grow()?;
     cluster.wait_for_roles("VVVS").await?;
     for _ in 0..2 {
-        // The first round stops a leader, the second one at most a follower.
+        // Each round stops the current leader.
         let stopped = cluster.wait_for_leader().await?;
         assert_eq!(cluster.stop(stopped)?, Some(0));
         let roles: String = (1..=4).map(|of| if of == stopped { '-' } else { 'V' }).collect();

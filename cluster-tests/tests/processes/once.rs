@@ -72,7 +72,7 @@ async fn statements_with_ids() -> Result<()> {
     let told = once(&mut raw, 4, last.clone()).await?;
     assert_eq!(once(&mut other, 4, last).await?, told);
     assert_eq!(raw.integer("SELECT b FROM t WHERE a = 102").await?, 101);
-    // A read does not use its id, but consumes it.
+    // A read stores no result under its id. The id does not pass on to the next statement.
     assert_eq!(once(&mut raw, 5, query_sql("SELECT count(*) FROM t")).await?.integer(), Some(5));
     raw.run("DELETE FROM t").await?;
     assert_eq!(raw.integer("SELECT count(*) FROM _quire_requests").await?, 4);
@@ -320,7 +320,8 @@ impl AsyncWrite for LosingStream {
     }
 }
 
-/// Returns the number of leader changes. (Nodes refuse unknown `QUIRE_` names but `QUIRE_TEST_`.)
+/// Returns the number of leader changes. The variable begins with `QUIRE_TEST_`, because nodes
+/// refuse other unknown `QUIRE_` variables.
 fn moves() -> usize {
     let asked = std::env::var("QUIRE_TEST_MOVES").ok().and_then(|count| count.parse().ok());
     let long = std::env::var_os("QUIRE_LONG").is_some();

@@ -1,4 +1,4 @@
-//! The quorum is lost for good, and `quire cluster recover` continues with the remaining directory.
+//! The quorum is lost permanently. `quire cluster recover` continues with the remaining directory.
 
 use std::collections::BTreeMap;
 use std::path::Path;

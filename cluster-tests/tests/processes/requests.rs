@@ -392,7 +392,7 @@ async fn the_older_handshake_is_served() -> Result<()> {
 }
 
 /// Past bug: after a loss of leadership before the first rows, the client got SQLite's code 10. So
-/// it did not search for the new leader. A result under way may also end normally.
+/// it did not search for the new leader. A result that has begun may still end normally.
 #[tokio::test]
 async fn rows_in_parts_say_not_leader_when_leadership_is_lost() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;

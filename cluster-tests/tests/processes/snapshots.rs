@@ -197,7 +197,7 @@ async fn a_spare_that_is_removed_before_its_first_snapshot_does_not_join_again()
     Ok(())
 }
 
-/// Returns the received bytes. The files show no progress, because they begin with full length.
+/// Returns the received bytes. File sizes do not help: the files are created at full length.
 fn received_bytes(incoming: &std::path::Path) -> Option<u64> {
     let mut bytes = 0;
     for entry in std::fs::read_dir(incoming).ok()? {

@@ -1,5 +1,5 @@
-//! A killed node starts from its last checkpoint and the log after it. The start does not depend on
-//! the size or number of databases.
+//! A killed node starts from its last checkpoint and the log after it. The start time does not
+//! depend on the size or number of databases.
 
 use std::path::Path;
 use std::process::Command;
@@ -13,7 +13,8 @@ const LARGE_BYTES: usize = 200 << 20;
 
 const ROW_BYTES: usize = 2 << 20;
 
-/// Further bytes that a start with a large database may read: log segments and page hashes.
+/// Extra bytes that a node with a large database may read at its start: log segments and page
+/// hashes.
 const MORE_BYTES_MAX: u64 = 64 << 20;
 
 fn bytes_read(pid: u32) -> Result<u64> {
@@ -30,7 +31,7 @@ async fn restart(cluster: &mut Cluster) -> Result<u64> {
     bytes_read(cluster.pid(1).context("it runs")?)
 }
 
-/// Returns the number after `name=` in the log's last line about the repeated apply.
+/// Returns the number after `name=` in the node's last message about replaying the Raft log.
 fn replayed(cluster: &Cluster, name: &str) -> Result<u64> {
     let log = cluster.log(1);
     let line = log
@@ -148,7 +149,7 @@ async fn names_without_end_do_not_end_a_node() -> Result<()> {
     })
     .await?;
 
-    // A checkpoint writes all of them to files, and they exist after a restart.
+    // A checkpoint writes all databases to files. They still exist after a restart.
     cluster.checkpoint(&name(0)).await?;
     cluster.kill_all()?;
     for id in 1..=3 {
@@ -210,7 +211,7 @@ async fn a_directory_of_an_early_build_opens() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: `quire health` said ok about two clusters at the addresses of one.
+/// Past bug: `quire health` said ok although the addresses belonged to two different clusters.
 #[tokio::test]
 async fn two_leaders_are_not_healthy() -> Result<()> {
     let (one, other) = (Cluster::start(1).await?, Cluster::start(1).await?);

@@ -162,7 +162,7 @@ async fn a_first_node_without_its_data_founds_no_second_cluster() -> Result<()> 
     .await
 }
 
-/// Past bug: one node that could not start ended the other two.
+/// Past bug: when one node could not start, `quire up` stopped the other two.
 #[tokio::test]
 async fn two_of_three_go_on_without_one_that_does_not_start() -> Result<()> {
     let temp = tempfile::tempdir()?;

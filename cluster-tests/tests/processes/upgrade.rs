@@ -52,7 +52,7 @@ async fn three_nodes_are_upgraded_one_at_a_time_while_a_client_writes() -> Resul
     let (_, why) = refused.context("a node that waits let a client in")?;
     let shut = format!("node {leader} lets no clients in yet: {}", waits_for(1));
     ensure!(why == shut, "{why}");
-    // One answer may have been under way.
+    // One write may have been in flight when node 1 stopped.
     ensure!(writer.count() <= written + 1, "rows were acknowledged by a node that waits");
 
     fleet.install(1, &new);
@@ -65,8 +65,9 @@ async fn three_nodes_are_upgraded_one_at_a_time_while_a_client_writes() -> Resul
     fleet.check_migrated(&[2, 3]).await
 }
 
-/// Follows "Give an existing database a gate" in docs/upgrades.md. Past bug: the gate had tables with
-/// these names, and could not begin with an existing database.
+/// Follows "Give an existing database a gate" in docs/upgrades.md. Past bug: the gate's own tables
+/// had the same names as the application's tables below. So the gate could not be added to an
+/// existing database.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_existing_application_gets_a_gate_and_is_upgraded() -> Result<()> {
     let tables = ["tasks", "nodes", "config", "operations"];
@@ -122,7 +123,7 @@ async fn an_old_build_gives_up() -> Result<()> {
     }
     fleet.wait_open(&[1, 2, 3]).await?;
     assert_eq!(fleet.words().await?, ["first"]);
-    // An old build never returns to a newer schema.
+    // After the migration, a node with the old build cannot start.
     let old = fleet.old.clone();
     fleet.upgrade(2, &old)?;
     let why = fleet.gives_up(2).await?;
@@ -232,8 +233,9 @@ async fn an_update_that_fails_is_repaired_by_a_patch() -> Result<()> {
     Ok(())
 }
 
-/// The same failure without a repair. The operator takes the upgrade back, as docs/upgrades.md
-/// describes. Two nodes were upgraded, so each finds the other one's row ahead of the old build.
+/// An update fails, and there is no patch. The operator reverts the upgrade, as docs/upgrades.md
+/// describes. Two nodes were upgraded. So each sees a level above the old build's in the other
+/// node's row.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_that_cannot_be_finished_is_taken_back() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -285,7 +287,7 @@ async fn inconsistent_builds() -> Result<()> {
         seen(3, "Blocked", (3, 1)),
     ];
     fleet.wait_seen(&view).await?;
-    // The right build continues.
+    // With the right build, the upgrade continues.
     fleet.install(2, &only_updates);
     fleet.cluster.restart(2)?;
     fleet.wait_gate(2, &waits_for(1)).await?;
@@ -313,7 +315,7 @@ async fn two_nodes_that_arrive_together_migrate_once() -> Result<()> {
     fleet.check_migrated(&[2, 3]).await
 }
 
-/// Of three nodes of a new cluster, the first creates the schema, and two join at its level.
+/// In a new cluster the first node creates the schema. The other two join at its level.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_cluster_makes_its_schema_once() -> Result<()> {
     let builds = Builds::new()?;
@@ -391,7 +393,7 @@ async fn a_node_that_waits_does_not_keep_the_leadership() -> Result<()> {
     let leads = "this node leads";
     for _ in 0..3 {
         let before = fleet.last_life(3).matches(leads).count();
-        // The node may pass it on before the answer.
+        // The call may fail: node 3 may pass the leadership on before the answer is sent.
         let _ = fleet.client()?.transfer(Some(3)).await;
         wait_for("node 3 to have led, and another one to lead", async || {
             let led = fleet.last_life(3).matches(leads).count() > before;
@@ -489,7 +491,8 @@ async fn a_schema_directory_that_is_none() -> Result<()> {
     Ok(())
 }
 
-/// The last node is killed during its migration, each time later. It must happen exactly once.
+/// The last node is killed several times during its migration, each time a little later. The
+/// migration must take effect exactly once.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_last_node_is_killed_in_the_middle_of_its_migration() -> Result<()> {
     const KILLS: u64 = 8;
@@ -518,7 +521,7 @@ async fn the_last_node_is_killed_in_the_middle_of_its_migration() -> Result<()> 
             Ok(fleet.last_life(1).contains("an update is applied").then_some(()))
         })
         .await?;
-        // A moment within the migration.
+        // Each round kills the node later in the migration.
         tokio::time::sleep(Duration::from_millis(40 * kill)).await;
         fleet.cluster.kill(1)?;
         ensure!(!fleet.last_life(1).contains("the schema gate is open"), "it was over: more steps");

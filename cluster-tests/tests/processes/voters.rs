@@ -1,4 +1,4 @@
-//! Votes after lost data, with a member that never catches up, and without a successor.
+//! Tests of voters: a voter loses its data, a member never catches up, or no successor exists.
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::copy_dir;
@@ -45,8 +45,8 @@ async fn wait_logged(cluster: &Cluster, id: usize, text: &str) -> Result<()> {
     wait_for(&what, async || Ok(cluster.log(id).contains(text).then_some(()))).await
 }
 
-/// Past bug: members refused to let a voter without its data join, but still took its vote. So a
-/// member that had been away was elected, without an acknowledged write.
+/// Past bug: a voter lost its data. The members did not let it join, but still counted its vote. So
+/// they elected a member that had been away and lacked an acknowledged write.
 #[tokio::test]
 async fn a_voter_that_lost_its_data_votes_again_when_it_has_caught_up() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(3)).await?;
@@ -211,8 +211,9 @@ async fn a_member_that_never_catches_up_blocks_no_change() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: of two members the voter stopped. It made the other one a voter, too, and handed over
-/// its leadership. With one of two voters stopped, no write was possible.
+/// Past bug: a cluster had two members, and its only voter stopped. That voter made the other
+/// member a second voter and handed over the leadership. Then one of two voters was down, so no
+/// write was possible.
 #[tokio::test]
 async fn of_two_members_either_may_stop() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(2)).await?;
@@ -223,14 +224,14 @@ async fn of_two_members_either_may_stop() -> Result<()> {
         insert(&patient(&cluster)?, 1).await?;
         cluster.wait_for_roles(left).await?;
         cluster.restart(stopped)?;
-        // Of two members one votes.
+        // In a cluster of two members, only one is a voter.
         cluster.wait_for_roles(roles).await?;
     }
     assert_eq!(count(&cluster.client()?).await?, 2);
     Ok(())
 }
 
-/// A stand-by gets a stopping member's vote only if it answers a request right then.
+/// A stand-by replaces a stopping voter only if the stand-by answers at that moment.
 #[tokio::test]
 async fn a_silent_stand_by_gets_no_vote() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(3)).await?;
@@ -253,8 +254,8 @@ async fn a_silent_stand_by_gets_no_vote() -> Result<()> {
     insert(&patient(&cluster)?, 2).await
 }
 
-/// One of three voters is paused. Without a second one's vote, only one of two voters answers. So
-/// neither that change nor a later one can be committed.
+/// One of three voters is paused. Removing a running voter would leave two voters, and only one
+/// answers. Then no change could be committed, so the leader refuses the removal.
 #[tokio::test]
 async fn a_vote_is_not_taken_where_the_rest_has_no_majority() -> Result<()> {
     let mut cluster = Cluster::start_by_hand(3).await?;
@@ -318,7 +319,7 @@ async fn one_change_is_made_at_a_time() -> Result<()> {
         }
         anyhow::Ok(told?)
     };
-    // Each request may find the other one in progress. The first repeats until it succeeds.
+    // Either request may get SQLITE_BUSY because of the other. `add` is retried while it is busy.
     let added = async {
         loop {
             let answer = first.ask(&add).await?;

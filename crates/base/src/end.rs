@@ -1,4 +1,4 @@
-//! End of one node, shared by all its parts.
+//! Stop signal of one node, shared by all its parts.
 //!
 //! A part that finds a bug or loses a thread ends the node with [`NodeEnd::fail`]. The process
 //! continues: it may be an application that embeds the node.
@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::watch;
 
-/// State of a node's end, with the reason. Clones share it.
+/// Flag that the node has ended, with the reason of a failure. Clones share it.
 #[derive(Clone)]
 pub struct NodeEnd {
     ended: Arc<AtomicBool>,
@@ -35,7 +35,7 @@ impl NodeEnd {
         if first {
             tracing::error!(why, "this node has failed and serves nothing");
             if !tracing::enabled!(tracing::Level::ERROR) {
-                // The application keeps no log.
+                // The application has set up no logging, so the message goes to stderr.
                 eprintln!("quire: this node has ended: {why}");
             }
         }

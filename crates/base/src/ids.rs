@@ -94,7 +94,8 @@ impl fmt::Debug for RequestId {
     }
 }
 
-/// Checked database name: `[A-Za-z0-9][A-Za-z0-9_.-]{0,127}`. Other client texts never name a file.
+/// Checked database name: `[A-Za-z0-9][A-Za-z0-9_.-]{0,127}`. No other text from a client is used
+/// in a file name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DatabaseName(String);
 

@@ -1,7 +1,7 @@
 //! Basics that all other crates use: ids, limits, clock, randomness, threads, and the response to
 //! an error ([`Fate`]).
 //!
-//! Does no I/O and knows neither SQLite nor Raft.
+//! Uses no files or sockets, and knows neither SQLite nor Raft.
 //!
 //! *Invariant*: a node gets its clock, randomness and threads from this crate. Tests and
 //! simulations pass in their own `Env`.

@@ -19,7 +19,8 @@ pub const CLIENTS_MEMORY_BYTES_MAX: u64 = 1 << 30;
 /// Smallest allowed `limits.memory`.
 pub const CLIENTS_MEMORY_BYTES_MIN: u64 = 16 << 20;
 
-/// After the clients' memory has shrunk this much, the allocator returns memory to the system.
+/// When the clients' memory use falls this far below its peak, the node returns freed memory to the
+/// system.
 pub const CLIENTS_MEMORY_LEFT_BYTES: u64 = 32 << 20;
 
 /// Approximate size of the pieces in which a dump is read and sent.
@@ -57,13 +58,13 @@ pub const REFUSAL_READ_MAX: Duration = Duration::from_secs(5);
 /// and clients without an open database.
 pub const SOCKETS_SPARE: usize = 512;
 
-/// When file descriptors run out, a socket that sent something within this time stays open.
+/// Minimum idle time of a socket that the node may close when file descriptors run out.
 pub const SOCKET_SILENCE_MIN: Duration = Duration::from_secs(1);
 
 /// File descriptors reserved for files and members. At most a quarter of the process's limit.
 pub const DESCRIPTORS_RESERVED: u64 = 2 * BASES_OPEN_MAX as u64 + 256;
 
-/// Interval at which repeated reasons of closed connections are logged, with a count.
+/// Interval at which the node logs why connections were closed, with a count for each reason.
 pub const CLOSINGS_LOG_EVERY: Duration = Duration::from_secs(60);
 
 /// Close reasons logged within [`CLOSINGS_LOG_EVERY`]. Further reasons are counted together.
@@ -134,17 +135,17 @@ pub const THREADS_END_MAX: Duration = Duration::from_secs(10);
 /// still hold the directory or the port.
 pub const PREVIOUS_NODE_END_MAX: Duration = Duration::from_secs(30);
 
-/// A transaction with the write slot is rolled back after it was idle this long while a writer
-/// waited. Shorter than the busy timeout, so that one idle writer cannot make all waiting writers
-/// fail.
+/// Longest idle time of a transaction that holds the write slot while another writer waits. Then
+/// the transaction is rolled back. Shorter than the busy timeout, so that one idle writer cannot
+/// make all waiting writers fail.
 pub const IDLE_WRITER_MAX: Duration = Duration::from_secs(3);
 
 /// A transaction with the write slot is rolled back after writers have waited this long in all.
 pub const TRANSACTION_MAX: Duration = Duration::from_secs(30);
 
-/// Longest time that a leader waits for a quorum's answer before an append or a read fails. The
-/// followers may only have slow disks. After a partition, they have elected another leader by then,
-/// and clients must go there.
+/// Longest time that a leader waits for a quorum's answer before an append or a read fails. Long
+/// enough for followers with slow disks. After a partition, the followers have a new leader by
+/// then, and clients must go there.
 pub const QUORUM_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Longest wait for a leader that lost its lease for a moment. Shorter than the time that a
@@ -177,7 +178,7 @@ pub const CLOCK_DRIFT_PARTS: u32 = 100;
 
 const _: () = assert!(REQUEST_RESULT_BYTES_MAX as u64 * 16 < REQUESTS_BYTES_MAX);
 
-/// Pages of one transaction in memory. Further pages go to a file.
+/// Bytes of one transaction's pages that stay in memory. Further pages go to a file.
 pub const TRANSACTION_HEAP_BYTES_MAX: usize = 32 << 20;
 
 /// Pages of transactions and page images in memory, over all databases. Further ones go to files.
@@ -186,9 +187,9 @@ pub const PAGES_HEAP_BYTES_MAX: usize = 128 << 20;
 /// Pages and deltas of large transactions in files, over all databases.
 pub const SPILL_BYTES_MAX: u64 = 16 << 30;
 
-/// Old page images of a database, kept in files for readers of versions older than the base. Such
-/// readers are dumps, reports and transfers to members. Beyond this limit, or when the disk is
-/// nearly full, their snapshot is too old and they fail.
+/// Size limit of a database's old page images. Files keep them for readers of versions older than
+/// the base. Such readers are dumps, reports and transfers to members. Beyond this limit, or when
+/// the disk is nearly full, their snapshot is too old and they fail.
 pub const PRESERVED_BYTES_MAX: u64 = 4 << 30;
 
 /// Memory for each page of a transaction until the next checkpoint: position, hash and maps.
@@ -290,7 +291,7 @@ pub const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Size of all temporary files of SQLite.
 pub const TEMP_BYTES_MAX: u64 = 16 << 30;
 
-/// Proposals without a known result, over all databases.
+/// Limit of Raft proposals that wait for their result, over all databases.
 pub const PROPOSALS_OPEN_MAX: usize = 4096;
 
 /// Size up to which small deltas are collected in one log entry.
@@ -322,7 +323,7 @@ pub const DATABASES_MAX: u32 = 1000;
 /// of the process's limit of open files. Other databases are opened when they are used.
 pub const BASES_OPEN_MAX: usize = 512;
 
-/// Number of open databases at which the node closes the connections of databases without clients.
+/// With this many open databases, the node closes the SQLite connections of the unused ones.
 pub const IDLE_DATABASES_MAX: usize = 128;
 
 /// Idle SQLite connections of each kind that a database keeps.
@@ -372,8 +373,8 @@ pub const SNAPSHOT_FAILURE_WAIT_MAX: Duration = Duration::from_secs(5);
 /// After a snapshot, the log is kept this long for the follower to continue with it.
 pub const LOG_HELD_AFTER_TRANSFER_MAX: Duration = Duration::from_secs(15);
 
-/// Longest time without progress of a member that is to become a voter. Then the change is given
-/// up, and may be repeated after the member's snapshot.
+/// Longest time that a future voter may make no progress in catching up. Then the promotion fails.
+/// The caller may retry when the member has received its snapshot.
 pub const CATCH_UP_STALL_MAX: Duration = Duration::from_secs(30);
 
 /// A client that reads nothing of its answer for this long is disconnected.

@@ -105,7 +105,7 @@ impl Account {
         to.used_bytes.fetch_add(bytes, Ordering::AcqRel);
     }
 
-    /// True when the account has more than idle connections may keep.
+    /// True when the account uses more than the share of idle SQLite connections.
     pub fn is_beyond_idle(&self) -> bool {
         self.used_bytes() > self.memory.bytes_max / IDLE_SHARE
     }

@@ -34,13 +34,13 @@ bugs! {
     SyncErrorIgnored = "sync-error-ignored",
     /// At start, the copy of the last group is durable before the header that makes it valid.
     LastGroupUnsynced = "last-group-unsynced",
-    /// A bad record with a later valid one after it is damage, not the torn end of the log.
+    /// A bad record that is followed by a valid one is damage, not the torn end of the log.
     DamageAsTornTail = "damage-as-torn-tail",
 
     // Files and checkpoints.
     /// After a power cut, a replaced file has its new content.
     RenameNotSynced = "rename-not-synced",
-    /// The log is purged no further than the checkpoint record on the disk covers.
+    /// A log entry is purged only if the checkpoint record on the disk covers it.
     PurgePastRecord = "purge-past-record",
     /// The checkpoint record covers only entries that are durable in this node's own log.
     RecordAheadOfLog = "record-ahead-of-log",
@@ -79,7 +79,7 @@ bugs! {
     StaleRead = "stale-read",
     /// A lease read is answered only while a quorum's last answer is younger than the lease.
     LeaseOutlived = "lease-outlived",
-    /// A restarted node takes no part in elections while a lease that it forgot may be valid.
+    /// A restarted node stays out of elections until any lease from before its restart has expired.
     LeaseForgotten = "lease-forgotten",
     /// An answer is sent only when every version that it depends on is applied.
     AnswerBeforeDebt = "answer-before-debt",
@@ -125,7 +125,7 @@ pub fn planted(bug: Bug) -> bool {
     *PLANTED.get_or_init(from_environment) == Some(bug)
 }
 
-/// Plants a bug in this process. `false` when the process has already decided on a bug or on none.
+/// Plants a bug in this process. `false` when `plant` or `planted` was called before.
 #[cfg(feature = "planted")]
 pub fn plant(bug: Bug) -> bool {
     PLANTED.set(Some(bug)).is_ok()

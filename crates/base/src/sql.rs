@@ -332,7 +332,7 @@ pub fn savepoint(statement: &str) -> Option<String> {
 /// Largest number of a parameter in SQLite.
 pub const PARAMETERS_MAX: usize = 32_766;
 
-/// Number of parameters: the highest that [`parameter_list`] has.
+/// Number of parameters of a statement: the highest number in [`parameter_list`].
 pub fn parameters(statement: &str) -> usize {
     parameter_list(statement).iter().map(|(_, number)| *number).max().unwrap_or_default()
 }
@@ -434,7 +434,7 @@ mod tests {
         assert_eq!(single_bytes("SELECT 1 ;; -- done"), Some(10));
         assert_eq!(single_bytes("SELECT 1 -- done"), Some(16));
         assert_eq!(single_bytes("SELECT 'a';"), Some(11));
-        // Earlier, these texts were cut at a semicolon that looked like the end.
+        // Past bug: these texts were cut at a semicolon that looked like the end.
         for sql in ["SELECT 'Stop; -- now'", "SELECT \"a; -- b\"", "SELECT 1 -- a;\n", "SELECT [;"]
         {
             assert_eq!(single_bytes(sql), None, "{sql}");

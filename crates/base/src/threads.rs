@@ -83,7 +83,7 @@ pub(crate) fn lower_priority() {
     }
 }
 
-/// Makes this client thread wake from its next sleep without interrupting another thread. A program
+/// Asks the kernel not to preempt another thread when this client thread next wakes up. A program
 /// on the same core can then send many requests in a row, and this thread reads them together.
 pub fn expect_requests() {
     EXPECTS_REQUESTS.set(true);
@@ -106,7 +106,7 @@ fn set_batch_policy(is_batch: bool) {
         matches!(std::panic::catch_unwind(get_self_policy), Ok(Ok(Policy::Other)))
     });
     if *IS_DEFAULT {
-        // A refusal only costs speed.
+        // If the system refuses, the node is only slower.
         let _ = set_self_policy(if is_batch { Policy::Batch } else { Policy::Other }, 0);
     }
 }
@@ -258,8 +258,8 @@ fn clients_runtime() -> io::Result<Runtime> {
         .on_thread_park(before_sleep)
         .build()?;
     pipe.serve(reader, clients.handle())?;
-    // A new timer that is due first costs a system call and wakes a thread. This short timer is
-    // always due earlier than the long timers of requests.
+    // Adding a timer that expires before all others costs a system call and wakes a thread. This
+    // short timer always expires before the long timers of requests, which avoids that cost.
     clients.spawn(async {
         loop {
             tokio::time::sleep(TICK).await;
@@ -271,7 +271,7 @@ fn clients_runtime() -> io::Result<Runtime> {
 /// Longest time that client sockets wait while their thread runs a long step.
 const RELIEF: Duration = Duration::from_millis(20);
 
-/// Time after which the reserve thread rests again.
+/// Time after which the reserve thread is blocked again, unless it is still needed.
 const REST_AFTER: Duration = Duration::from_secs(10);
 
 /// Wakes another thread of the clients' runtime when a thread is busy for long. One thread waits
@@ -290,7 +290,7 @@ async fn relieve(clients: Handle, resting: SyncSender<()>) -> Infallible {
             std::mem::replace(seen, turns) == turns && turns.is_multiple_of(2)
         });
         let busy: Vec<bool> = busy.collect();
-        // The reserve counts as busy while it rests.
+        // The reserve thread counts as busy while `rest` blocks it.
         let count = busy.iter().filter(|busy| **busy).count();
         if count > 1 || busy != busy_before {
             clients.spawn(async {});

@@ -1,10 +1,10 @@
-//! Wakes tasks of one runtime from another thread, with one system call for all tasks that are due.
+//! Wakes tasks of one runtime from another thread, with one system call for all ready tasks.
 //!
 //! This saves work: when another thread wakes a task, tokio wakes one thread for it, and that
 //! thread wakes a second one. A task woken by a socket does not cause this. So a pipe wakes the
 //! tasks that wait for consensus.
 //!
-//! *Invariant*: every task that is due is woken.
+//! *Invariant*: every ready task is woken.
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -64,7 +64,7 @@ impl WakePipe {
         PIPE.set(Some(self.clone()));
     }
 
-    /// Starts to wake due tasks on `runtime`.
+    /// Spawns a task on `runtime` that reads the pipe and wakes the ready tasks.
     pub fn serve(self: Arc<WakePipe>, reader: PipeReader, runtime: &Handle) -> io::Result<()> {
         let _inside = runtime.enter();
         let mut reader = Receiver::from_owned_fd(reader.into())?;

@@ -3,7 +3,7 @@
 //! A caller's runtime may end or stop at any moment. With a `static` client in `cargo test`, each
 //! test has its own runtime. So shared tasks must not depend on a caller's runtime.
 //!
-//! Calls stay on their caller's runtime. Through this thread each answer would cost another context
+//! Calls stay on their caller's runtime. On this thread each answer would cost another context
 //! switch, which adds 10 to 20 us to a small read.
 //!
 //! *Invariant*: the thread starts with its first task, and ends after the client and its tasks.

@@ -50,7 +50,8 @@ pub(super) struct Call<'a> {
     pub(super) opens_transaction: bool,
     /// Id of a call that must be executed only once.
     pub(super) once: Option<&'a RequestId>,
-    /// Minimum version of Quire's own requests on the server. 0 allows a dqlite server.
+    /// Lowest version of Quire's protocol extension that the server must support. 0 allows a dqlite
+    /// server.
     pub(super) version_min: u64,
     pub(super) deadline: Instant,
 }

@@ -71,7 +71,7 @@ pub(super) struct Connection {
     /// Prepared statements, least recently used first.
     statements: VecDeque<Prepared>,
     last_answer_at: Instant,
-    /// Deadline of the next answer. Moving one timer is cheap; a new one wakes the runtime.
+    /// Timer for the next answer. Resetting it is cheap; a new timer would wake the runtime.
     timer: Pin<Box<Sleep>>,
     polling: Polling,
     _open: OpenMark,
@@ -325,7 +325,7 @@ impl Connection {
                     Either::Right(_) => None,
                 }
             } else {
-                // The timer's runtime may have ended.
+                // Uses a new timer, because the runtime of the stored timer may have ended.
                 timeout_at(deadline, read).await.ok()
             };
             match read {
@@ -348,7 +348,7 @@ impl Connection {
         for _ in 0..before_statement {
             self.response(deadline).await?;
         }
-        // Only the Interrupt has an Empty as answer. No rows of the query follow that answer.
+        // Reads until Empty, which can only be the answer to the Interrupt. No rows follow it.
         while self.response(deadline).await? != Response::Empty {}
         self.pending_answers = 0;
         self.answer_overdue = false;

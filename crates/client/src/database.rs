@@ -8,8 +8,8 @@
 //! so a clone can have settings for a single call.
 //!
 //! *Invariant*: a statement that begins or ends a transaction is refused here. A script (a text of
-//! several statements) may contain such statements, because the connection of such a script is not
-//! used again.
+//! several statements) may contain BEGIN or COMMIT. The client then closes the connection after the
+//! script.
 
 use std::sync::Arc;
 use std::time::Duration;

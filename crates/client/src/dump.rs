@@ -1,4 +1,4 @@
-//! Copies a database out as one stream, which may be larger than memory.
+//! Downloads a database as one stream, which may be larger than memory.
 //!
 //! A dump takes long, so it has a connection outside the pool. Any dqlite server can answer it.
 //!
@@ -40,8 +40,8 @@ pub struct Dump {
 debug_fields!(Dump { bytes });
 
 impl Client {
-    /// Copies a database out as it is at one moment. A client of one member ([`Client::at`]) may
-    /// get older data than the leader has.
+    /// Downloads a consistent copy of a database. A client of one member ([`Client::at`]) may get
+    /// older data than the leader has.
     pub async fn dump(&self, database: &str) -> Result<Dump, DriverError> {
         callers_runtime()?;
         let options = &self.inner.options;

@@ -163,13 +163,14 @@ pub enum DriverError {
         /// The limit, from [`super::Options`].
         bytes_max: usize,
     },
-    /// The call is wrong in itself, for example a malformed address.
+    /// The call is invalid, for example because of a malformed address.
     #[error("{0}")]
     Invalid(String),
 }
 
 impl DriverError {
-    /// Replaces the reason of `NoLeader` by the leader's reason for letting no clients in.
+    /// Sets the reason of a `NoLeader` error to `shut`, the message of a leader that refuses
+    /// clients.
     pub(super) fn because(self, shut: Option<String>) -> DriverError {
         match (self, shut) {
             (DriverError::NoLeader { attempts, .. }, Some(why)) => {
@@ -215,7 +216,7 @@ impl DriverError {
         matches!(self, DriverError::Sqlite { code: 1555 | 2067 | 2579, .. })
     }
 
-    /// Returns true when the statement may have been executed or not.
+    /// Returns true when it is unknown if the statement was executed.
     pub fn is_outcome_unknown(&self) -> bool {
         matches!(self, DriverError::OutcomeUnknown { .. })
     }

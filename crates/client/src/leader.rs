@@ -157,7 +157,8 @@ impl Leaders {
         }
     }
 
-    /// Lets the next caller begin a new search, also after one that ended with its runtime.
+    /// Clears this search, so that the next caller starts a new one. Also needed when the search's
+    /// runtime has ended.
     fn forget(&self, search: &Search) {
         let mut state = self.state.lock();
         if state.search.as_ref().is_some_and(|current| current.ptr_eq(search)) {
@@ -184,7 +185,8 @@ impl Leaders {
         self.closed.store(true, Ordering::Release);
     }
 
-    /// Returns the next member to read from. `None`: ask the leader. `spares` includes spares.
+    /// Returns the next member to read from, or `None` if the caller must ask the leader. A spare
+    /// is picked only if `spares` is true.
     pub(super) async fn pick(
         self: &Arc<Self>,
         spares: bool,
@@ -195,7 +197,7 @@ impl Leaders {
         }
         let mut state = self.state.lock();
         if !state.members.is_confirmed() && state.current.is_none() {
-            // This read does not wait for the search. Later reads know the members from it.
+            // This read does not wait for the search. The search finds the members for later reads.
             state.search.get_or_insert_with(|| self.clone().start());
         }
         let picked = state.members.next(spares, Instant::now())?;

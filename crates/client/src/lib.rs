@@ -1,5 +1,6 @@
-//! The client of a cluster. It finds the leader and keeps a bounded pool of connections to it. It
-//! repeats only what was certainly not executed. If the outcome of a write is unknown, it says so.
+//! The client of a cluster. It finds the leader and keeps a bounded pool of connections to it. The
+//! client retries reads, writes with a request id, and writes that were certainly not executed. If
+//! the outcome of a write is unknown, the error says so.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), quire_client::DriverError> {
@@ -218,8 +219,8 @@ impl Client {
         Ok(Client::with_target(options, target, Arc::default(), background))
     }
 
-    /// Closes the client and all its clones. New calls fail with [`DriverError::Closed`]. Running
-    /// calls have the time `within` to end. Returns true when all of them ended.
+    /// Closes the client and all its clones. New calls fail with [`DriverError::Closed`]. Waits up
+    /// to `within` for running calls. Returns true when all of them ended.
     ///
     /// Dropping all clones closes idle connections at once, and lent ones after their call.
     pub async fn close(&self, within: Duration) -> bool {
@@ -265,7 +266,8 @@ impl Client {
         self.request(Request::Add { id, address: address.into() }).await.map(drop)
     }
 
-    /// Gives a member a role. A new voter catches up first: see [`Options::call_timeout`].
+    /// Gives a member a role. A new voter must catch up first, so the call may need a longer
+    /// [`Options::call_timeout`].
     pub async fn assign(&self, id: u64, role: Role) -> Result<(), DriverError> {
         self.request(Request::Assign { id, role: Some(role.code()) }).await.map(drop)
     }

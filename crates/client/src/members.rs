@@ -174,7 +174,7 @@ impl Members {
         let asked: Vec<(String, Reachability)> = addresses.into_iter().map(asked).collect();
         let mut why = quorum::no_leader(&asked, known);
         let answering = asked.iter().filter(|(_, voice)| *voice == Reachability::Answers).count();
-        // If enough voters answer, the cause is not visible here. Then the nodes' reports help.
+        // If enough voters answer, the client cannot see the cause. So it adds the nodes' reports.
         let enough = !known || answering >= quorum::votes_needed(asked.len());
         for (address, status) in self.status_reports.iter().filter(|_| enough) {
             if let Some(said) = status.why.as_str().filter(|said| !said.is_empty()) {
@@ -205,7 +205,7 @@ impl Members {
         self.confirmed
     }
 
-    /// Returns the next member to read from, in turn. `spares` includes spares.
+    /// Returns the next member to read from, in turn. Skips spares unless `spares` is true.
     pub(super) fn next(&mut self, spares: bool, now: Instant) -> Option<String> {
         self.avoided.retain(|_, until| *until > now);
         let count = self.known.len();

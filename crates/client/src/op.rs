@@ -23,7 +23,7 @@ use crate::wire::{
 const BEGIN: &str = "BEGIN IMMEDIATE;\n";
 const COMMIT: &str = "COMMIT";
 
-/// A request before it gets the ids of its connection.
+/// A request without the database id and statement id, which depend on the connection.
 #[derive(Clone, Debug)]
 pub(super) enum Op {
     /// A request that needs neither a database id nor a statement id.
@@ -98,8 +98,8 @@ impl Op {
         deadline: Instant,
     ) -> Result<Response, Fault> {
         let database = u64::from(connection.database_id());
-        // A repeated statement may no longer be valid, for example DROP TABLE. Preparing it would
-        // fail. As text it is safe, because the server looks for its id first.
+        // A retry is sent as text, because the server then looks up the request id first. Preparing
+        // could fail, for example for a DROP TABLE that has already run.
         let as_text = once.is_some_and(Sending::is_in_doubt);
         let request = match self {
             Op::Plain(request) => return connection.request(request, deadline).await,

@@ -3,7 +3,8 @@
 //! All other writers wait while a transaction's statements go back and forth. On a fast connection,
 //! waking a thread takes longer than the statement. So client and node poll for a moment first.
 //!
-//! Polling keeps the thread. A yield to tokio would wake its other threads, at the same cost.
+//! Polling blocks the thread. A yield to tokio would wake other threads, which is as slow as
+//! sleeping.
 //!
 //! *Invariant*: at most one thread of a process polls. After a slow answer a connection polls less
 //! often.
@@ -32,7 +33,7 @@ const READS_MAX: u32 = 3;
 /// Size of such a read. The rest of a longer message is read as usual.
 const READ_BYTES_MAX: usize = 1024;
 
-/// Right to poll. With one core, polling would only delay the other side.
+/// Permit to poll. There is none with one core, where polling would only delay the other side.
 static POLLER: LazyLock<Semaphore> = LazyLock::new(|| {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     Semaphore::new(usize::from(cores > 1))
@@ -50,9 +51,9 @@ pub struct Polling {
 }
 
 impl Polling {
-    /// Waits a moment for bytes from `stream`. Returns true if it has given some to `decoder`.
-    /// Otherwise the caller reads as usual, and finds a broken connection closed. A stream that is
-    /// no socket of the system is not polled.
+    /// Waits a moment for bytes from `stream`. Returns true if bytes were added to `decoder`.
+    /// Otherwise the caller reads as usual; that read also detects a broken connection. Only plain
+    /// sockets are polled.
     pub fn poll(&mut self, stream: &dyn Stream, decoder: &mut FrameDecoder) -> bool {
         let Some(socket) = socket_of(stream) else { return false };
         let is_empty = |result: &io::Result<usize>| {

@@ -1,7 +1,7 @@
-//! A bounded pool of connections. Each connection serves one database for its whole life. The pool
-//! lends the idle connection that fits best: first by database and read level, then by database.
-//! Next comes a connection without a database. If none fits and the pool is full, the oldest idle
-//! connection closes to make room.
+//! A bounded pool of connections. A connection never changes its database. The pool lends the idle
+//! connection that fits best: first by database and read level, then by database. Next comes a
+//! connection without a database. If none fits and the pool is full, the oldest idle connection
+//! closes to make room.
 //!
 //! A connection belongs to the runtime that dialled it. Only callers of that runtime can borrow it.
 //!
@@ -226,8 +226,8 @@ impl Lent {
         self.connection = None;
     }
 
-    /// Closes the connection, unless its statement timed out and `drop` can interrupt the
-    /// statement.
+    /// Closes the connection. Keeps it only if a statement timed out and can be interrupted; `drop`
+    /// then interrupts that statement.
     pub(super) fn give_up(&mut self) {
         let late = |c: &mut Box<Connection>| c.is_late() && c.is_interruptible();
         self.connection = self.connection.take_if(late);

@@ -218,7 +218,7 @@ impl<'a> RowStream<'a> {
             Ok(connection) => connection.response(deadline).await,
             Err(fault) => Err(fault),
         };
-        // Set only after the answer. If a caller drops this future earlier, it can call again.
+        // `done` is set only after the answer. So a caller that drops this future can call again.
         self.done = true;
         match answer {
             Ok(Response::Rows(body)) => {

@@ -112,7 +112,7 @@ impl Session {
         self.database = self.database.clone().timeout(timeout);
     }
 
-    /// Moves the session with its transaction out, and leaves a new one.
+    /// Returns this session with its transaction, and replaces `self` with a new session.
     pub(super) fn take(&mut self) -> Session {
         let new = Session::new(self.database.clone());
         std::mem::replace(self, new)
@@ -273,7 +273,7 @@ impl Session {
     ) -> Result<Response, DriverError> {
         let after = self.begun.after(sql);
         let ends = after == OpenTransaction::No;
-        // Even if this fails, the caller has ended the transaction.
+        // If the text ends the transaction, it counts as ended even when the request fails.
         let before = if ends { std::mem::take(&mut self.begun) } else { self.begun.clone() };
         "a statement in it was given up".clone_into(&mut self.cause);
         let commits = |piece: sql::Piece<'_>| match sql::control(piece.text) {

@@ -133,7 +133,7 @@ impl Transaction {
         (self, owner)
     }
 
-    /// Marks the transaction as ended, so that dropping it does not put it back.
+    /// Marks the transaction as ended, so that a drop does not move it into `owner`.
     fn note_ended(&mut self) {
         if let Some(owner) = self.owner.take() {
             *owner.lock() = ClosureTransaction::Ended;
@@ -347,7 +347,7 @@ impl Drop for Savepoint<'_> {
         let transaction = &mut *self.transaction;
         transaction.depth = self.depth.saturating_sub(1);
         if !self.ended {
-            // Inner savepoints are dropped first, so `undo` ends with the outermost depth.
+            // Inner savepoints are dropped first, so the last value of `undo` is the outermost.
             transaction.undo = Some(self.depth);
         }
     }

@@ -244,7 +244,7 @@ impl de::Error for Mismatch {
         Mismatch::new(text.to_string())
     }
 
-    // The default texts of serde contain the value.
+    // Replaces serde's default messages, because they would show the value.
     fn invalid_type(_: Unexpected<'_>, expected: &dyn Expected) -> Mismatch {
         Mismatch::new(format!("expected {expected}"))
     }

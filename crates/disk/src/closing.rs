@@ -78,7 +78,8 @@ mod tests {
 
     use super::*;
 
-    /// A lock shows if a file is still open. The thread ends between the rounds.
+    /// The test uses a lock to see if a file is still open. Each round waits until the closing
+    /// thread has ended.
     #[test]
     fn a_removed_file_is_closed_soon_and_any_other_at_once() {
         let dir = tempfile::tempdir().unwrap();

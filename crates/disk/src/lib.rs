@@ -81,8 +81,8 @@ pub trait DiskFile: Send + Sync + 'static {
         Ok(self.len()? == 0)
     }
 
-    /// Reserves space for `len` bytes, so that writing them cannot meet a full disk. A shorter file
-    /// grows; new bytes read as zeros.
+    /// Reserves space for `len` bytes, so that writing them cannot fail on a full disk. A shorter
+    /// file grows; new bytes read as zeros.
     fn allocate(&self, len: u64) -> io::Result<()>;
 
     /// Takes SQLite's own lock bytes for a checkpoint. So a stock SQLite on the live file cannot

@@ -211,7 +211,7 @@ impl Disk for RealDisk {
 /// the disk for seconds, and the log's syncs would wait for it.
 const UNSYNCED_BYTES_MAX: u64 = 8 << 20;
 
-/// A temporary file up to this size need not reach the disk. A larger one is synced early, too.
+/// Size up to which a temporary file is not synced. A larger one is synced early, like other files.
 /// Otherwise the kernel writes gigabytes of it at once.
 const TEMP_CACHED_BYTES: u64 = 128 << 20;
 
@@ -433,7 +433,7 @@ mod tests {
         assert!(disk.available_bytes().unwrap() > 0);
     }
 
-    /// Earlier, every user of the machine could read every database.
+    /// Past bug: every user of the machine could read every database.
     #[test]
     fn only_the_owner_reads_a_data_directory() {
         use std::os::unix::fs::PermissionsExt as _;

@@ -165,7 +165,7 @@ impl FakeDisk {
         inner.history.iter().flatten().map(ToString::to_string).collect()
     }
 
-    /// Returns the new disk that a power cut after the first `n` mutating calls leaves. For `seed`
+    /// Returns a copy of the disk, as if the power had failed after `n` mutating calls. For `seed`
     /// see [`Cut::from_seed`]. A disk that records no calls is cut at its present state.
     pub fn after_cut(&self, n: u64, seed: u64) -> FakeDisk {
         let inner = self.shared.inner.lock();
@@ -182,7 +182,7 @@ impl FakeDisk {
         FakeDisk::from_state(state.after_cut(Cut::from_seed(seed)), true)
     }
 
-    /// Disk that a power cut leaves now.
+    /// Returns a copy of the disk, as if the power failed now.
     pub fn cut(&self, cut: Cut) -> FakeDisk {
         let inner = self.shared.inner.lock();
         FakeDisk::from_state(inner.state.after_cut(cut), inner.history.is_some())
@@ -394,7 +394,7 @@ impl Inner {
         }
     }
 
-    /// Applies and records the remaining effect of a failed call.
+    /// Applies and records the partial effect of a failed call, such as half of a write.
     fn record_failed(&mut self, op: Op, fault: Fault) {
         let left = match (op, fault) {
             (Op::Sync { inode }, _) => Op::SyncFailed { inode },

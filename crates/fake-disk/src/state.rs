@@ -17,7 +17,7 @@ const SECTOR_BYTES: u64 = 512;
 /// Number of a file, independent of its names.
 pub(super) type InodeId = u64;
 
-/// Mutating call, or the remaining effect of a failed one.
+/// Mutating call, or the partial effect of a failed one.
 #[derive(Clone, Debug)]
 pub(super) enum Op {
     Create { path: String },
@@ -257,7 +257,7 @@ impl State {
         self.set_names(parent, vec![(name.to_owned(), Some(Node::Directory))]);
     }
 
-    /// Drops files that are closed and that no directory can show, even after a power cut.
+    /// Drops closed files that have no name and cannot get one back through a power cut.
     pub(super) fn collect(&mut self, open: &BTreeMap<InodeId, usize>) {
         let State { inodes, dirs, .. } = self;
         inodes.retain(|id, _| {
@@ -363,7 +363,7 @@ impl Inode {
     }
 }
 
-/// Writes a random part of the sectors of a write.
+/// Simulates a torn write: each sector is written or skipped at random.
 fn tear(content: &mut Content, offset: u64, data: &[u8], dice: &mut CutChoices) {
     let mut from = 0;
     while from < data.len() {

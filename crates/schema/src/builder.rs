@@ -76,7 +76,7 @@ pub fn fresh_schema() -> &'static str {
 ///
 /// # Errors
 ///
-/// None: a test checks the files.
+/// Never fails in practice: a test checks the built-in files.
 pub fn standard_module() -> Result<Module, Error> {
     Module::files(OWN_MODULE, STANDARD)
 }
@@ -201,7 +201,7 @@ impl Builder {
         self
     }
 
-    /// Sets the way to notify other nodes of a migration. Without it they find out by themselves.
+    /// Sets the notifier of migrations. Without it, other nodes notice at their next check.
     pub fn notify(mut self, notify: Arc<dyn Notify>) -> Builder {
         self.parts.notify = Some(notify);
         self

@@ -26,7 +26,7 @@ pub enum DatabaseErrorKind {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub struct DatabaseError {
-    /// Kind of the error, which decides the reaction.
+    /// Kind of the error, which decides whether the caller retries.
     pub kind: DatabaseErrorKind,
     /// Message of SQLite or the driver.
     pub text: String,
@@ -95,7 +95,7 @@ pub enum Error {
     /// The levels of two nodes are incomparable: neither lower nor higher nor equal.
     #[error("nodes have inconsistent versions")]
     Inconsistent,
-    /// The check of a schema asks to wait. Everything done before the check is committed.
+    /// The check stopped the migration: this node must wait. Work before the check is committed.
     #[error("schema check gracefully aborted")]
     GracefulAbort {
         /// Number of nodes with a lower level.

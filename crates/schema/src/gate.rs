@@ -1,7 +1,8 @@
-//! EnsureSchema: publishes this node's level, and migrates when all nodes have the same level.
+//! Schema gate: publishes this node's level, and migrates when all nodes have the same level.
 //!
-//! The gate reads all rows first, and ignores pending nodes. An incomparable level is an error.
-//! Otherwise a node ahead of this node is an error. Otherwise this node waits for nodes behind it.
+//! The gate reads all rows first, and ignores pending nodes. An incomparable level is an error. So
+//! is a higher level on another node. If there is no error, this node waits for the nodes with a
+//! lower level.
 //!
 //! *Invariant*: the level of this node and its decision to wait are committed together. A level is
 //! written only if it differs, so that repeated checks write nothing.
@@ -44,7 +45,7 @@ pub(super) struct Own {
 pub(super) struct Tried {
     /// Version of the database before the attempt.
     pub(super) initial: u64,
-    /// True when the table `quire_nodes` is empty: a crash came between the migration and the first row.
+    /// True when `quire_nodes` is empty: a node crashed after migrating, before writing its row.
     pub(super) no_nodes: bool,
 }
 
@@ -69,7 +70,7 @@ pub(super) async fn attempt(
     }));
     let from = (database.clone(), disk.clone());
     schema.hook(Arc::new(move |change, tx| {
-        // Only the first change still sees the old database.
+        // The database has its old content only before the first change.
         let first = !changed.swap(true, Atomic::Relaxed);
         if first {
             on_change();

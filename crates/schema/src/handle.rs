@@ -1,7 +1,7 @@
 //! [`Cluster`]: the handle that an application holds.
 //!
 //! *Invariant*: a failed `open` keeps the previous database. A transaction with an unknown outcome
-//! is never retried, except by [`Cluster::ensure_schema`], which first reads the outcome.
+//! is never retried, except by [`Cluster::ensure_schema`], which first checks what was committed.
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock};

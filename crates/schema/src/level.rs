@@ -1,9 +1,9 @@
 //! Level of a node: the updates and the API extensions of its program.
 //!
 //! Two levels are compared part by part. Modules are compared by version; a missing module counts
-//! as version 0. A list of extensions that continues another list is higher. Lists that differ
-//! earlier are incomparable. The table `quire_nodes` has only a pair: the number of updates and of
-//! extensions. If one side has only a pair, the pairs are compared.
+//! as version 0. A list of extensions is higher than its prefix. If neither list is a prefix of the
+//! other, they are incomparable. The table `quire_nodes` has only a pair: the number of updates and
+//! of extensions. If one side has only a pair, the pairs are compared.
 //!
 //! *Invariant*: comparing has no side effects. A higher level is higher or equal in every part.
 
@@ -129,7 +129,7 @@ pub struct Level {
 }
 
 impl Level {
-    /// Creates a level of which only the pair is known.
+    /// Creates a level from the numbers of updates and extensions, without [`Detail`].
     pub fn pair(schema: u64, api_extensions: u64) -> Level {
         Level { schema, api_extensions, detail: None }
     }

@@ -23,7 +23,7 @@ pub(super) async fn are_used(tx: &mut dyn Tx) -> Result<bool, Error> {
     Ok(count(tx, sql, params![]).await? == 3)
 }
 
-/// Returns a transaction in which the gate's tables have their present names, also in a database of
+/// Returns a transaction in which statements can use the new table names, even in a database of
 /// Quire 0.1. [`Cluster`](super::Cluster) does this for its own transactions.
 ///
 /// # Errors
@@ -33,7 +33,7 @@ pub async fn with_present_names(mut tx: Box<dyn Tx>) -> Result<Box<dyn Tx>, Erro
     Ok(if are_used(&mut *tx).await? { Box::new(Translated(tx)) } else { tx })
 }
 
-/// Notes that a node knows the present names. Returns true when all nodes do.
+/// Records that a node knows the new table names. Returns true when all nodes do.
 pub(super) async fn note_node(
     tx: &mut dyn Tx,
     id: Option<u64>,
@@ -77,7 +77,7 @@ pub(super) async fn rename(tx: &mut dyn Tx, is_named: impl Fn(&str) -> bool) -> 
     tables::create_nodes_view(tx).await
 }
 
-/// Transaction that replaces the present names by the old ones.
+/// Transaction that replaces the new table names in each statement by the old ones.
 struct Translated(Box<dyn Tx>);
 
 fn translate(sql: &str) -> String {

@@ -60,7 +60,7 @@ pub(super) async fn create_nodes_view(tx: &mut dyn Tx) -> Result<(), Error> {
     Ok(())
 }
 
-/// Drops the gate's view `nodes`, so that an update can take the name.
+/// Drops the gate's view `nodes`, so that an update can use that name.
 pub(super) async fn drop_nodes_view(tx: &mut dyn Tx) -> Result<(), Error> {
     if count(tx, "SELECT count(*) FROM sqlite_master WHERE sql = ?", params![NODES_VIEW]).await? > 0
     {

@@ -63,7 +63,7 @@ impl Watch for Signal {
     fn changed(&self, seen: u64) -> BoxFuture<'_, ()> {
         let mut receiver = self.0.subscribe();
         Box::pin(async move {
-            // The sender lives as long as this borrow, so that the wait cannot fail.
+            // The wait cannot fail, because `self` owns the sender.
             let _ = receiver.wait_for(|count| *count > seen).await;
         })
     }

@@ -116,7 +116,7 @@ pub fn run(args: &BenchArgs, log: &LogArgs) -> Result<(), Failure> {
     }
     if args.check {
         let (lines, passed) = report::check(&outcomes);
-        // Programs may read the figures from stdout. The verdict is for people.
+        // The result of the check goes to stderr, because programs may parse stdout.
         for line in &lines {
             let _ = writeln!(std::io::stderr(), "{line}");
         }

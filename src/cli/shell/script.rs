@@ -192,8 +192,8 @@ mod tests {
         );
     }
 
-    /// A dump could not be restored if clients had used request ids. Its second statement creates
-    /// the table of these ids, and the node refused that.
+    /// Past bug: a dump could not be restored if clients had used request ids. The node refused the
+    /// statement that creates the table of these ids.
     #[test]
     fn the_nodes_own_tables_of_a_dump_are_left_out() {
         let dump = "BEGIN TRANSACTION;\nCREATE TABLE _quire_requests(id BLOB);\n\

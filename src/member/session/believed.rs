@@ -94,8 +94,8 @@ fn ended_because(why: &str) -> String {
     format!("the transaction was rolled back because {why}")
 }
 
-/// Returns true if this error may have ended the transaction. SQLite's documentation leaves that
-/// open for these codes. dqlite's Python client assumes that the transaction has ended.
+/// Returns true if this error may have ended the transaction. For these codes SQLite may or may not
+/// roll back. dqlite's Python client assumes that the transaction has ended.
 fn may_end_transaction(failure: &Failure) -> bool {
     const CODES: &[i32] = &[
         ffi::SQLITE_NOMEM,
@@ -119,7 +119,7 @@ pub fn leaves_none(sql: &str, outside: bool) -> bool {
     outside && only_statement(sql).is_ok() || ends_transaction(sql)
 }
 
-/// Returns true if the last statement about transactions is COMMIT or ROLLBACK.
+/// Returns true if the last BEGIN, COMMIT or ROLLBACK in `sql` is a COMMIT or ROLLBACK.
 fn ends_transaction(sql: &str) -> bool {
     let controls = sql::pieces(sql).filter_map(|piece| sql::control(piece.text));
     let last = controls.filter(|it| !matches!(it, Control::Savepoint | Control::Release)).last();

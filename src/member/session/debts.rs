@@ -98,7 +98,7 @@ impl Debts {
         for delta in published {
             match resolve(store, delta.waiting, limit).await {
                 Some(Resolution::Applied) => self.has_applied = true,
-                // The later deltas were dropped with it, unless they are of a later epoch.
+                // This delta was never proposed. Later deltas of its epoch were dropped too.
                 Some(Resolution::Dropped { proposed: false })
                     if Some(delta.epoch) == last_epoch =>
                 {
@@ -114,7 +114,7 @@ impl Debts {
             wait_version(store, seen, limit).await?;
         }
         if any_seen && !any && !self.level_checked {
-            // Without an append, nothing else detects that another node leads now.
+            // The request wrote nothing, so only this check can detect a new leader.
             member.check_level(level).await?;
         }
         Ok(())

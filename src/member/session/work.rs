@@ -41,7 +41,7 @@ pub struct Query {
 }
 
 impl Query {
-    /// Same as [`Work::shape`].
+    /// Returns a hash of the text without literals, like [`Work::shape`].
     pub fn shape(&self) -> u64 {
         sql::fingerprint(&self.sql)
     }

@@ -337,9 +337,9 @@ async fn a_follower_behind_the_log_gets_a_snapshot() {
     cluster.stop().await;
 }
 
-/// A leader with stopped followers kept more than one processor busy. Each connection was refused
-/// at once, and openraft opened the next replication stream. openraft pauses only when its stream
-/// of requests is read, which did not happen.
+/// Past bug: a leader with stopped followers kept more than one processor busy. Each connection was
+/// refused at once, and openraft opened the next replication stream. openraft pauses only when its
+/// stream of requests is read, which did not happen.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_followers_dials_them_now_and_then() {
     /// Pauses grow to 400 ms, and heartbeats come every 100 ms. That makes fewer than 15 dials a

@@ -275,8 +275,8 @@ fn explore(rule: Rule) -> Result<usize, String> {
     Ok(seen.len())
 }
 
-/// A directory restored from a backup voted and acknowledged as before. One term had two leaders,
-/// and acknowledged rows were lost.
+/// Past bug: a node restored from a backup voted and acknowledged as before. One term had two
+/// leaders, and acknowledged rows were lost.
 #[test]
 fn a_member_that_forgot_is_silent_until_its_vote_is_taken_away() {
     assert!(explore(Rule::GoesOn).is_err());

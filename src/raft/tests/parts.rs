@@ -101,7 +101,8 @@ fn pair(history: &mut History) -> [Replica; 2] {
     replicas
 }
 
-/// Executes a transaction that fills `pages` pages, from `first` on. It leaves `page_count` pages.
+/// Executes a transaction that fills `pages` pages, starting at page `first`. Afterwards the
+/// database has `page_count` pages.
 fn execute(store: &Arc<Store>, first: u32, pages: u32, page_count: u32, seed: u64) -> Waiting {
     let random = SplitMix::new(seed);
     let snapshot = store.snapshot_head().unwrap();
@@ -247,8 +248,8 @@ proptest! {
     }
 }
 
-/// While parts arrive, the checkpoint record stays before the first part. The other database
-/// continues.
+/// While parts arrive, the checkpoint record stays before the first part. The other database still
+/// applies its deltas.
 #[test]
 fn the_record_waits_for_the_last_part() {
     let mut history = History::new();

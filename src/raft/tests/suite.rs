@@ -72,9 +72,9 @@ async fn big_entries_are_read_in_pages() {
     assert_eq!(indices, (3..count).collect::<Vec<_>>());
 }
 
-/// The log of a follower failed and refused later entries. The cluster committed them, and openraft
-/// had the state machine apply them. The stream was empty, so they counted as applied. A read that
-/// waited for them did not see them.
+/// Past bug: a follower's log failed and refused later entries. The cluster committed these
+/// entries, and openraft asked the state machine to apply them. The log returned an empty stream,
+/// so they counted as applied. A read then missed their changes.
 #[tokio::test]
 async fn what_a_failed_log_refused_is_not_streamed_as_if_it_were_nothing() {
     let disk = FakeDisk::unrecorded();
@@ -93,8 +93,8 @@ async fn what_a_failed_log_refused_is_not_streamed_as_if_it_were_nothing() {
     assert_eq!(whole.into_iter().filter(|entry| entry.is_ok()).count(), 3);
 }
 
-/// A leader that had lost committed entries made its followers drop them too. Acknowledged rows
-/// were gone, and no log said so.
+/// Past bug: a leader that had lost committed entries made its followers drop them too.
+/// Acknowledged rows were lost, and no node logged an error.
 #[tokio::test]
 async fn committed_entries_are_not_dropped_for_a_leader_that_lost_them() {
     let disk = Arc::new(FakeDisk::unrecorded());
@@ -110,7 +110,7 @@ async fn committed_entries_are_not_dropped_for_a_leader_that_lost_them() {
     assert_eq!(log.state().last, Some(LogId { term: 1, index: 2 }));
 }
 
-/// A stream that belongs to one leader ends when there is another vote.
+/// A stream of entries for one leader ends when the saved vote changes.
 #[tokio::test]
 async fn a_new_vote_ends_a_stream_of_the_old_leader() {
     let executor = Executor::Threads;

@@ -264,8 +264,8 @@ async fn a_full_disk_takes_one_append_at_a_time() {
     assert_eq!(*door.handed.lock(), [1]);
 }
 
-/// A newer member sent an unknown command. The command entered the log, could not be applied, and
-/// ended the node at each start.
+/// Past bug: a newer member sent an unknown command. The command entered the log, could not be
+/// applied, and ended the node at each start.
 #[tokio::test]
 async fn an_unknown_command_does_not_come_into_the_log() {
     let (handler, door, _) = handler(2, CLUSTER, true);
@@ -318,7 +318,8 @@ async fn a_connection_that_broke_idle_is_opened_again() {
     }
 }
 
-/// A pause must delay neither a peer that the quorum needs, nor one that has much to catch up.
+/// A session pauses only after a small request with entries that are already committed. So a pause
+/// delays neither the quorum nor a peer that is far behind.
 #[tokio::test(start_paused = true)]
 async fn only_small_requests_to_a_peer_behind_the_commit_cause_a_pause() {
     for (index, bytes, pauses) in [(4, 10, false), (5, 10, true), (5, 100_000, false)] {
@@ -425,9 +426,9 @@ fn member_knowing(id: u64, role: Role) -> Arc<Identity> {
     identity
 }
 
-/// A voter lost its data and returned with the same id. Any connection made it join the cluster,
-/// and it voted a second time. Now only appends and snapshots make a node join. A node that is
-/// listed as a voter never joins this way.
+/// Past bug: a voter lost its data and returned with the same id. Any connection made it join the
+/// cluster, and it voted a second time. Now only appends and snapshots make a node join. A node
+/// that is listed as a voter never joins this way.
 #[tokio::test]
 async fn a_node_without_a_cluster_neither_votes_nor_joins_as_a_voter() {
     let (handler, door, _) = handler(2, 0, true);
@@ -525,8 +526,8 @@ async fn a_restarted_node_takes_no_part_in_elections() {
     }
 }
 
-/// Any computer that reached the port could ask for votes. A vote with the highest possible term
-/// ended every node.
+/// Past bug: any computer that reached the port could ask for votes. A vote with the highest
+/// possible term ended every node.
 #[tokio::test]
 async fn strangers_ask_for_no_votes_and_no_term_comes_from_nowhere() {
     let ask = |term| {
@@ -578,7 +579,7 @@ async fn a_restarted_node_asks_for_no_vote() {
     }
 }
 
-/// Source of pages that are a function of database and page number.
+/// Snapshot source that computes each page from its database and page number.
 struct Source {
     databases: Vec<DatabaseOffer>,
     reads: AtomicU64,

@@ -52,7 +52,7 @@ unsafe impl<'vtab> VTab<'vtab> for Series {
         Ok((Cow::Borrowed(DECLARATION), Series { base: sqlite3_vtab::default() }))
     }
 
-    /// Selects the arguments that this query plan can supply. The cursor gets a bit for each.
+    /// Selects the arguments that this query plan can supply. The cursor gets them as a bit mask.
     fn best_index(&self, info: &mut IndexInfo) -> Result<bool> {
         let (mut given, mut count) = (0, 0);
         for (bit, column) in ARGUMENTS.into_iter().enumerate() {

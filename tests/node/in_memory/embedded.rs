@@ -135,7 +135,7 @@ fn a_member_that_comes_and_goes_leaves_nothing() {
     run_alone("in_memory::embedded::a_member_comes_and_goes", &[]);
 }
 
-/// The same for a leader with two clients: an endless read and an open transaction.
+/// Like the previous test, for a leader with two clients: an endless read and an open transaction.
 #[test]
 fn a_leader_that_comes_and_goes_leaves_nothing() {
     run_alone("in_memory::embedded::a_leader_comes_and_goes", &[]);

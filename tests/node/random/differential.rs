@@ -124,7 +124,7 @@ async fn ask(session: &mut Session, step: &Step) -> Answer {
 struct Turns {
     /// Session with an open transaction that has written.
     writer: Option<usize>,
-    /// Sessions with a last transaction that failed with 517. Their next one writes from its start.
+    /// True for a session after error 517 (old snapshot). Its next BEGIN counts as a write.
     overtaken: [bool; SESSIONS],
 }
 

@@ -1,4 +1,4 @@
-//! An application takes the gate up: with its own table names, its existing data, and its mistakes.
+//! An existing application starts to use the gate, with its own table names, data and mistakes.
 
 use std::sync::Arc;
 use std::time::Duration;

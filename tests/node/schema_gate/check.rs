@@ -172,7 +172,7 @@ async fn the_initial_row_fails() {
     for on in [On::Begin, On::Commit] {
         let database = Arc::new(Scripted::new());
         migrate(&*database).await;
-        // The first transaction only reads, so the error is for the second.
+        // The first transaction only reads, so the test makes the second one fail.
         database.script.skip_one(on, "boom");
         assert_eq!(ensure(&database).await, Err("boom".to_owned()), "{on:?}");
         assert!(nodes(&*database).await.is_empty());

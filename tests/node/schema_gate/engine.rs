@@ -324,7 +324,7 @@ async fn patch_file() {
     assert!(tables(&database).await.contains(&"patched".to_owned()));
     assert!(!disk.exists("patch.sql").unwrap());
     assert_eq!(select(&database, "SELECT count(*) FROM quire_schema_patches").await, ["1"]);
-    // The same text does not run again. With another comment it does.
+    // The same text does not run again. A text with a different SQL comment does run.
     write(&disk, "patch.sql", "CREATE TABLE t_2(old); DROP TABLE t_2; CREATE TABLE patched(x)");
     patched.ensure(&database).await.unwrap();
     assert!(!disk.exists("patch.sql").unwrap());
@@ -427,7 +427,7 @@ async fn the_engines_own_statements_fail() {
         assert_eq!(fails(&schema(1), &database).await, expected, "{on:?}");
         assert!(tables(&database).await.is_empty(), "{on:?}");
     }
-    // The error also contains a failed rollback.
+    // The error also reports that the rollback failed.
     let database = Scripted::new();
     database.refuse(On::Sql("SELECT version FROM quire_schema"), "boom");
     database.fail(On::Rollback, 1, DatabaseErrorKind::Lost, "gone");

@@ -23,7 +23,7 @@ async fn which_errors_are_transient() {
     // dqlite reports a loss of leadership as "disk I/O error".
     assert!(transient(DriverError::TransactionLost { cause: "leadership lost".to_owned() }));
     assert!(transient(sqlite(10, "disk I/O error")));
-    // A waiting node is a voter, so a full disk, damage or an ended transaction must not end it.
+    // A waiting node is a voter and must keep running. So these errors count as transient, too.
     assert!(transient(sqlite(13, "database or disk is full")));
     assert!(transient(sqlite(11, "database shop is damaged on this member")));
     assert!(transient(sqlite(516, "the transaction was idle for too long")));

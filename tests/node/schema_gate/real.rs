@@ -437,7 +437,8 @@ async fn the_leader_changes_during_the_migration() {
     trio.stop_all().await;
 }
 
-/// `quire_node_levels` has the details of a level. A changed pair in `quire_nodes` takes precedence.
+/// `quire_node_levels` has the details of a level. If the two numbers in `quire_nodes` differ from
+/// these details, the numbers win.
 #[tokio::test]
 async fn side_rows() {
     let database: Arc<dyn Database> = Arc::new(Local::in_memory().unwrap());

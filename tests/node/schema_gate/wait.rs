@@ -57,7 +57,7 @@ impl Watch for Between {
     }
 }
 
-/// Past bug of the originals: a notification before the wait was lost, and the node slept on.
+/// Bug of the original programs: a notification before the wait was lost, so the node kept waiting.
 #[tokio::test(start_paused = true)]
 async fn a_notification_before_the_wait_is_not_lost() {
     let (database, cluster) = waiting().await;

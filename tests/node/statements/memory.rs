@@ -96,7 +96,7 @@ async fn large_texts_are_not_kept() {
     assert_eq!(ask(&mut session, "SELECT count(*) FROM t").await.unwrap(), "40");
 }
 
-/// Repeats `statement`, and fails its first allocation, then its second, until all succeed.
+/// Repeats `statement`. Run number n fails allocation number n, until a run has no failure.
 async fn without_each_allocation(
     session: &mut Session,
     statement: &str,
@@ -172,7 +172,7 @@ async fn a_transaction_without_memory_is_whole_or_gone() {
             let left = fail_allocation(0);
             let mut committed = ran.is_ok();
             if failing == "COMMIT" && !committed {
-                // A client does so, because the transaction may still be open.
+                // A real client also rolls back here, because the transaction may still be open.
                 let _ = exec(&mut session, "ROLLBACK").await;
             }
             if failing != "COMMIT" {

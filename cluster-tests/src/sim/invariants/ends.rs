@@ -1,5 +1,5 @@
-//! A node ends by itself, fails to start or finds damage only after a disk error or a full disk. A
-//! power cut is no reason. A node that was never let in may also end because its schema differs.
+//! A node may exit, fail to start or find damage only after a disk error or a full disk. A power
+//! cut must cause none of these. A node may also exit because the gate refuses its schema.
 
 use quire_base::NodeId;
 
@@ -34,7 +34,7 @@ impl Invariant for Ends {
     }
 }
 
-/// Checks why a node with a whole disk has ended.
+/// Checks the exit reason of a node that had no disk fault.
 fn check(node: NodeId, gated: bool, why: &str) -> Result<(), Violation> {
     match gated && why.starts_with(REFUSED) {
         true => Ok(()),

@@ -55,7 +55,8 @@ fn check(node: NodeId, built_for: u64, version: Option<u64>) -> Result<(), Viola
     }
 }
 
-/// Returns the schema version that this member has applied, or 0 without a schema.
+/// Returns the schema version that this member has applied: 0 without a schema, and `None` without
+/// the database.
 fn version(member: &Member) -> Result<Option<u64>, String> {
     let name = DatabaseName::new("main").map_err(|error| error.to_string())?;
     let Some(store) = member.catalog().by_name(&name) else { return Ok(None) };

@@ -64,7 +64,7 @@ impl Membership {
         Ok(())
     }
 
-    /// Returns the ids without a node, and the ids of nodes that are down for long.
+    /// Returns the unavailable ids: no node has the id, or its node counts as down.
     fn missing(&self, look: &Look<'_>) -> impl Iterator<Item = NodeId> {
         let there: BTreeSet<NodeId> = look
             .places

@@ -1,7 +1,7 @@
-//! R4 without a whole node: each of three stopped nodes has a damaged file.
+//! R4 without an undamaged node: each of three stopped nodes has a damaged file.
 //!
 //! Each node starts, refuses to start and says why, or waits for a peer to repair its log. A
-//! database with damaged copies is refused with an error that says so, or the copies complete each
+//! database with damaged copies is refused with an error that says so, or the copies repair each
 //! other. The other databases are read and written, also after a change of leader.
 //!
 //! The end of a log stays undamaged: [`super::alone`] tests such damage, which looks like a torn
@@ -67,7 +67,7 @@ pub fn all_three(seed: u64, damages: u64) -> Result<Counts> {
     Ok(counts)
 }
 
-/// Damages a file of each node. Returns `None` if one stays the same, or if a log lost its end.
+/// Damages a file of each node. Returns `None` if a file is unchanged, or a log lost its end.
 fn inflict_on_all(
     run: &Run,
     disks: &BTreeMap<NodeId, FakeDisk>,
@@ -115,7 +115,7 @@ fn hurt_by(damages: &Damages) -> Vec<&'static str> {
     all.filter(|name| damages.values().any(|damage| hurts(damage, name))).collect()
 }
 
-/// Returns how the test ended. Wrong answers and refusals of whole databases are errors.
+/// Returns how the test ended. A wrong answer is an error, as is refusing an undamaged database.
 async fn judge(
     mut nodes: Trio,
     ledger: &Ledger,
@@ -174,7 +174,8 @@ fn names_what(error: &NodeError, damage: &Damage) -> Result<&'static str> {
     Ok(what)
 }
 
-/// Checks that a member answers from some earlier state, or not at all.
+/// Checks that a member answers from some earlier state, or not at all. Returns true if the member
+/// reports damage.
 async fn told(reader: &Reader<'_>, ledger: &Ledger) -> Result<bool> {
     match reader.compare(ledger, &ledger.at_least_nothing()).await {
         Ok(found) => Ok(found.contains(&Found::Damaged)),
@@ -249,7 +250,7 @@ async fn compare(
     Err(why.context("no member answered in time"))
 }
 
-/// Writes to a whole database, but not to the tables that the ledger compares.
+/// Writes to an undamaged database, but not to the tables that the ledger compares.
 async fn write(nodes: &Trio, hurt: &[&str]) -> Result<()> {
     let whole = if hurt.contains(&SET) { "later" } else { SET };
     let client = run::client(nodes)?;

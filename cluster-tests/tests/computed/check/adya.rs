@@ -327,7 +327,7 @@ fn what_changes_a_history_is_found_nearly_always() {
         }
         at.is_some()
     });
-    // A read-only transaction returns a much older one's result.
+    // A read-only transaction returns the result of a much older transaction.
     let stale = found_of(400, |_, history| {
         let only_reads = |at: &usize| {
             let event = &history[*at];

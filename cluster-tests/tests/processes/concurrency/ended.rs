@@ -85,13 +85,13 @@ struct Row {
     way: &'static str,
     client: &'static str,
     database: String,
-    /// The first one runs before the pause, the last one after the end of the transaction.
+    /// SQL statements. The first runs before the pause, and the last after the transaction ends.
     statements: [&'static str; 4],
     repeats: bool,
     commits: bool,
 }
 
-/// Errors or empty texts: of the first three statements, the transaction's end, and the last one.
+/// Error texts, empty on success: statements 1 to 3, COMMIT or ROLLBACK, and statement 4.
 type Told = [String; 5];
 
 /// A client in this process after its first statement.
@@ -207,8 +207,8 @@ fn script_told(output: &std::process::Output) -> Result<Told> {
     }))
 }
 
-/// A program in another language. It answers a line of rows with "waiting" when all its clients
-/// pause, and the next line with their errors.
+/// A client program in Go or Python. It reads a line of rows, and prints "waiting" when all its
+/// clients pause. After the next input line, it prints their errors.
 struct Program {
     clients: &'static [&'static str],
     child: Child,
@@ -275,7 +275,7 @@ struct Stage {
 }
 
 impl Stage {
-    /// Returns each client's part in each way, with both ends.
+    /// Returns a test case for each combination of way, client, and COMMIT or ROLLBACK.
     fn rows(&self, ways: &[Way]) -> Vec<Row> {
         let theirs = self.programs.iter().flat_map(|program| program.clients);
         let clients: Vec<&'static str> = OURS.iter().chain(theirs).copied().collect();
@@ -306,7 +306,7 @@ impl Stage {
             let database = self.client.database(&row.database);
             database.execute_batch(&format!("{TABLES}; {more}")).await.map(drop)
         };
-        // All at once would take longer than a statement may.
+        // Creating all tables at once would exceed the statement timeout.
         stream::iter(rows.iter().map(Ok)).try_for_each_concurrent(TABLES_AT_ONCE, make).await?;
         let mut paused = Vec::new();
         for row in rows.iter().filter(|row| OURS.contains(&row.client)) {

@@ -13,7 +13,7 @@ use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
 use quire_client::{Client, Database, Options as ClientOptions, ReadLevel, SchemaStatus, Value};
 use tokio::task::JoinHandle;
 
-/// Database of the builds, because `schema.database` is not set.
+/// Database that gets the schema. This is the default, because `schema.database` is not set.
 pub const DATABASE: &str = "main";
 
 pub const OPEN: &str = "Database is online";
@@ -255,7 +255,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Each call may take [`PATIENCE`], so an error shows a failure beyond the client's retries.
+    /// Starts the writer. The client retries each call for [`PATIENCE`], so any error is real.
     pub async fn start(db: Database) -> Result<Writer> {
         db.execute("CREATE TABLE IF NOT EXISTS written(n INTEGER PRIMARY KEY)", vec![]).await?;
         let acknowledged = Arc::new(Mutex::new(Vec::new()));
@@ -270,7 +270,7 @@ impl Writer {
                 let written = db.execute("INSERT INTO written VALUES (?)", row).await;
                 written.with_context(|| format!("row {n}"))?;
                 to.lock().map_err(|_| anyhow!("a test failed"))?.push(n);
-                // The pace of a client with other work.
+                // Pauses like a client that also has other work.
                 tokio::time::sleep(Duration::from_millis(3)).await;
             }
             Ok(())

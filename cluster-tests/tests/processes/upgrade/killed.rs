@@ -11,7 +11,7 @@ use quire_schema::{self, Module, Registration, Replicated, Status, Update};
 
 const STEPS: u64 = 16;
 
-/// Number of further kills around its COMMIT.
+/// Number of extra kills near the migration's COMMIT.
 const AROUND_COMMIT: u64 = 4;
 
 type Shared = Arc<Mutex<Option<Cluster>>>;
@@ -39,7 +39,7 @@ fn migration(shared: &Shared, leader: usize, point: u64, runs: &Arc<AtomicU64>) 
                 tx.execute("INSERT INTO step VALUES (?)", params![n]).await?;
             }
             if first && point >= STEPS {
-                // Between the last statement and the answer to the commit.
+                // Kills the leader between the last statement and the answer to COMMIT.
                 let delay = Duration::from_millis(point - STEPS);
                 std::thread::spawn(move || {
                     std::thread::sleep(delay);

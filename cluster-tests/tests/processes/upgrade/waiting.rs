@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 
 use super::fleet::{DATABASE, Fleet, OPEN, seen, waits_for};
 
-/// A waiting node checks again after 30 s, so within this time only a notification can wake it.
+/// Time limit for waking a node. The node polls every 30 s, so only a notification is this fast.
 const WAKE_MAX: Duration = Duration::from_secs(10);
 
 /// Reads the new table on one node until the node accepts clients. The first answer must have the
@@ -43,7 +43,7 @@ fn first_read(cluster: &Cluster, id: usize) -> Result<JoinHandle<Result<Instant>
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_that_wait_are_woken_and_a_node_is_replaced_at_its_address() -> Result<()> {
     let mut fleet = Fleet::old().await?;
-    // Large enough to take a replica some time.
+    // The update is large, so a replica needs some time to apply it.
     let update = "CREATE TABLE ballast(b BLOB);\n\
         INSERT INTO ballast WITH RECURSIVE c(n) AS (VALUES (1) UNION ALL SELECT n + 1 FROM c \
         LIMIT 40) SELECT randomblob(200000) FROM c;\n\
@@ -150,7 +150,7 @@ async fn a_full_disk_is_waited_for_and_the_old_leader_is_removed() -> Result<()>
         fleet.wait_gate(id, &waits_for(1)).await?;
     }
 
-    // If another node leads, it passes the leadership on, because it waits.
+    // The other nodes wait at their gates, so they pass the leadership on to node 1.
     wait_for(
         "node 1 to lead",
         async || Ok((fleet.cluster.leader().await == Some(1)).then_some(())),
@@ -224,7 +224,7 @@ async fn a_slow_update_runs_once() -> Result<()> {
     })
     .await?;
     let begun = Instant::now();
-    // Past bug: all nodes were shown as offline, because no heartbeat can be written now.
+    // Past bug: all nodes were shown as offline, because a migration blocks heartbeat writes.
     let mut seen = false;
     while fleet.report(1).await.is_none_or(|report| report.open == 0) {
         let status = String::from_utf8(fleet.cluster.quire(&["schema", "status"])?.stdout)?;

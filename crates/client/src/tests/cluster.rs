@@ -79,7 +79,7 @@ async fn the_client_follows_members_that_all_move() {
     assert_eq!(later.leader().await.unwrap().address, d.address);
 }
 
-/// Without any failure the list still grows old, so the client asks for it again.
+/// The client refreshes the list of members periodically, even if nothing fails.
 #[tokio::test]
 async fn the_list_is_refreshed_while_the_leader_stays() {
     let (leader, other) = (Fake::tcp().await, Fake::tcp().await);

@@ -176,8 +176,8 @@ async fn an_id_on_an_idle_connection_goes_behind_a_fresh_answer() {
     assert_eq!(ids(&fake).len(), 3);
 }
 
-/// Past bug: Alice dropped her INSERT .. RETURNING, and Bob read her rows. The server answers
-/// RequestId separately. The pool treated that answer as the end of Alice's answer, and lent the
+/// Past bug: Alice dropped her INSERT .. RETURNING, and Bob read her rows. The server sends a
+/// separate answer to RequestId. The pool treated that as the end of Alice's answer, and lent the
 /// connection to Bob too early.
 #[tokio::test]
 async fn no_caller_gets_the_answer_to_a_request_that_was_given_up() {

@@ -71,7 +71,7 @@ fn a_place_in_the_pool_does_not_depend_on_the_runtime_that_had_it() {
     assert!(told.is_ok(), "{told:?}");
 }
 
-/// Without a runtime these calls once panicked.
+/// Past bug: these calls panicked without a runtime.
 #[test]
 fn without_a_runtime_there_is_an_error() {
     let (_server, fake) = server();

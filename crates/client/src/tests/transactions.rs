@@ -201,7 +201,7 @@ async fn a_batch_is_one_message_and_one_transaction() {
     assert_eq!(db.batch(statements.clone()).await.unwrap().rows_affected, 1);
     let text = format!("BEGIN IMMEDIATE;\n{INSERT}\n;\nDELETE FROM t;\nCOMMIT");
     assert_eq!(fake.sql(), std::slice::from_ref(&text));
-    // Not executed, so repeated as a whole. The connection is used again.
+    // The batch was not executed, so the client retries all of it. The connection is used again.
     fake.fail_next(kind::EXEC_SQL, code::NOT_LEADER, code::NOT_LEADER_TEXT);
     db.batch(statements.clone()).await.unwrap();
     db.batch(statements.clone()).await.unwrap();

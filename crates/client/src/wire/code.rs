@@ -54,12 +54,13 @@ pub const NOT_LEADER: u64 = 10 | 40 << 8;
 pub const OUTCOME_UNKNOWN: u64 = 10 | 42 << 8;
 /// Code of dqlite and earlier builds for [`OUTCOME_UNKNOWN`]; this build only reads it.
 pub const LEADERSHIP_LOST: u64 = 10 | 41 << 8;
-/// Code of servers with an older SQLite patch for [`NOT_LEADER`]; this build only reads it.
+/// Old code for [`NOT_LEADER`], from servers with an older SQLite patch. This build only reads it.
 pub const NOT_LEADER_OLD: u64 = 10 | 32 << 8;
-/// Code of servers with an older SQLite patch for [`LEADERSHIP_LOST`]; this build only reads it.
+/// Old code for [`LEADERSHIP_LOST`], from servers with an older SQLite patch. This build only reads
+/// it.
 pub const LEADERSHIP_LOST_OLD: u64 = 10 | 33 << 8;
 
-/// True when a request that failed with this code may have been executed or not.
+/// True when this code leaves it unknown if the request was executed.
 pub const fn is_outcome_unknown(code: u64) -> bool {
     matches!(code, OUTCOME_UNKNOWN | LEADERSHIP_LOST | LEADERSHIP_LOST_OLD)
 }

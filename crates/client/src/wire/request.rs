@@ -297,7 +297,7 @@ pub enum Request {
         /// Milliseconds since the id was first sent; 0 for the first time.
         age_ms: u64,
     },
-    /// Sets the data that AlreadyExecuted returns to a repeat of the open transaction. The
+    /// Saves data with the open transaction. A retry gets the data back in AlreadyExecuted. The
     /// transaction must have a request id. Answered by Empty.
     Outcome {
         /// Database id from Db.
@@ -354,7 +354,7 @@ impl Request {
         }
     }
 
-    /// Returns the schema of the layout.
+    /// Returns the message's schema: the version of its layout.
     pub fn schema(&self) -> u8 {
         match self {
             Request::Prepare { tail, .. } => u8::from(*tail),

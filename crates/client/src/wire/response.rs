@@ -307,7 +307,7 @@ impl Response {
         }
     }
 
-    /// Returns the schema of the layout: 1 for Stmt with a tail, else 0.
+    /// Returns the message's schema (the version of its layout): 1 for Stmt with a tail, else 0.
     pub fn schema(&self) -> u8 {
         u8::from(matches!(self, Response::Stmt { tail: Some(_), .. }))
     }

@@ -60,11 +60,11 @@ pub type Finish = Check;
 /// Change for which a [`Hook`] is called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Run of the patch file.
+    /// The patch file is about to run.
     Patch,
-    /// Flattened schema in an empty database.
+    /// The flattened schema is about to run in an empty database.
     Fresh,
-    /// Update that follows this version.
+    /// The update from this version to the next is about to run.
     Update(u64),
 }
 
@@ -171,7 +171,7 @@ impl Schema {
         self.modules.iter().map(|module| (module.name().to_owned(), module.len())).collect()
     }
 
-    /// Keeps the first `version` updates, removes the flattened text and returns the other updates.
+    /// Removes and returns all updates after the first `version`. Also clears the flattened schema.
     pub fn trim(&mut self, version: u64) -> Vec<Update> {
         self.fresh = None;
         let (mut left, mut cut) = (version, Vec::new());
@@ -335,8 +335,8 @@ impl Schema {
     }
 }
 
-/// Lifts the time limits before a change of the schema. A mere check keeps them: a node that
-/// vanishes during its check must not block the writes of all others.
+/// Relaxes the time limits before a change of the schema. A check without changes keeps the limits.
+/// Otherwise a node that crashes during its check would block all other writers.
 async fn allow_long_change(tx: &mut dyn Tx) -> Result<(), Error> {
     tx.exempt().await?;
     tx.set_statement_timeout(STATEMENT_MAX);

@@ -46,9 +46,9 @@ impl Update {
     /// });
     /// ```
     ///
-    /// The function may run more than once, each time in another transaction, of which one is
-    /// committed. So its effects outside of the transaction must be repeatable. The function has no
-    /// time limit, and other writers wait for it.
+    /// The function may run more than once, each time in a new transaction. Only one is committed.
+    /// So its effects outside of the transaction must be repeatable. The function has no time
+    /// limit, and other writers wait for it.
     pub fn function(
         name: &str,
         work: impl for<'t> Fn(&'t mut dyn Tx) -> BoxFuture<'t, Result<(), Error>>

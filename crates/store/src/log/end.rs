@@ -13,8 +13,8 @@ use quire_disk::{self, Disk};
 
 pub(super) const PATH: &str = "log.end";
 
-/// Writes the file. If that fails, the log still works. The old content stays true, but does not
-/// reveal every loss.
+/// Writes the file. If that fails, the log still works. The old content stays valid, but the loss
+/// of a newer segment is then not detected.
 pub(super) fn note(disk: &dyn Disk, segment: u64, bytes: u64) {
     let mut content = [segment.to_le_bytes(), bytes.to_le_bytes()].concat();
     content.extend(crc32c::crc32c(&content).to_le_bytes());

@@ -88,7 +88,7 @@ pub enum LogError {
         /// Position in the segment's file.
         offset: u64,
     },
-    /// The end of the log is lost, and nothing on the disk shows its content.
+    /// The newest segment is too short or missing, so the last records are lost.
     #[error(
         "the end of the Raft log is lost: segment {segment:016x} has {found} of {bytes} bytes, so \
          this node no longer knows its last votes and entries"

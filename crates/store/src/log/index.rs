@@ -56,7 +56,7 @@ impl Index {
             self.first = index;
         }
         debug_assert_eq!(index, self.first + self.slots.len() as u64);
-        // `u32` is enough: there are a few thousand segments, each of a few megabytes.
+        // `u32` is enough: no real log reaches segment `u32::MAX` or has a segment of 4 GiB.
         let segment = u32::try_from(place.segment).unwrap_or(u32::MAX);
         let offset = u32::try_from(place.offset).unwrap_or(u32::MAX);
         self.slots.push_back(Slot { segment, offset, bytes_before: self.bytes_end });

@@ -7,9 +7,9 @@
 //!
 //! Written bytes are never overwritten. After a power cut the last group may be incomplete (a "torn
 //! tail"). It is cut off, because nothing in it was acknowledged. A bad record before later groups
-//! is damage: [`Log::open`] refuses it, and [`repair`] repairs it where the content can be proved.
-//! After an error of a write or a sync, every later call fails, because the state of the disk is
-//! unknown.
+//! is damage: [`Log::open`] refuses it, and [`repair`] repairs it if the hash chain confirms the
+//! restored records. After an error of a write or a sync, every later call fails, because the state
+//! of the disk is unknown.
 //!
 //! The log does not know Raft or the meaning of entries, and does not decide when to purge.
 //! `docs/format.md` describes the files byte by byte.

@@ -4,8 +4,8 @@
 //! chain. [`seal`] completes all records of a full group, when its position is known: group number,
 //! mark on the last record, checksums.
 //!
-//! A checksum includes the position, so a record is valid only there. A misplaced block is not
-//! accepted, nor is client data that looks like a record.
+//! A checksum includes the position, so a record is valid only there. This rejects misplaced
+//! blocks, and client data that looks like a record.
 //!
 //! *Invariant*: no I/O. Any bytes give a record or `None`, never a panic.
 

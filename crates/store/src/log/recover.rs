@@ -4,9 +4,9 @@
 //! names the segment before it and the number of valid bytes there. All records before the head
 //! were acknowledged, so a bad record there is damage.
 //!
-//! In the head, the first bad record is a torn tail, unless a later group exists. A later group can
-//! show itself in three places: further on in the head, in a later segment with a bad header, or in
-//! the head's own header.
+//! In the head, the first bad record is a torn tail, unless a later group exists. Recovery looks
+//! for a later group in three places: further on in the head, in a later segment with a bad header,
+//! or in the head's own header.
 //!
 //! The last group may exist only in the page cache, because the earlier process may have died
 //! before its sync. Earlier groups are durable: each was synced before the next was written. So the
@@ -46,7 +46,7 @@ pub(super) struct Recovered {
     pub chain: u64,
     /// Valid segments, oldest first.
     pub segments: Vec<(u64, Arc<dyn DiskFile>)>,
-    /// Values for the header of the new segment.
+    /// Number of the segment before the new one, for the new segment's header.
     pub previous: u64,
     pub previous_end: u64,
     /// Records of the last group, to be copied.
@@ -69,7 +69,7 @@ pub(super) struct Recovered {
     pub needed: Vec<(Arc<dyn DiskFile>, u64)>,
     /// Number and length of the newest segment.
     pub newest: Option<(u64, u64)>,
-    /// File of the newest segment, and the number of filled bytes.
+    /// File of the head, and the offset at which its valid records end.
     pub filled: Option<(Arc<dyn DiskFile>, u64)>,
 }
 
@@ -139,7 +139,7 @@ pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recover
 }
 
 impl Recovered {
-    /// Applies the last group, now at `offset` of `segment`. Checks that no unpurged entry is lost.
+    /// Applies the last group, now at `offset` of `segment`. Fails if a needed entry is missing.
     pub(super) fn apply_last_group(&mut self, segment: u64, offset: u64) -> Result<(), LogError> {
         let mut replay =
             Replay { state: self.state, index: std::mem::take(&mut self.index), chain: self.chain };

@@ -1,4 +1,4 @@
-//! Repairs a damaged log where its original content can be proved.
+//! Repairs a damaged log if the hash chain proves that the restored records are the original ones.
 //!
 //! A *gap* is the lost part of a segment, between a good record and the next good record or segment
 //! header. The hash chain covers every record, and the good part after the gap shows the value that
@@ -114,7 +114,7 @@ pub fn examine(disk: &dyn Disk, segment: u64, offset: u64) -> Result<Examined, L
     }
 }
 
-/// Newest readable membership entry. It says where peers may be found.
+/// Returns the newest readable membership entry, which has the addresses of the peers.
 pub fn newest_membership(disk: &dyn Disk) -> Result<Option<Entry>, LogError> {
     let mut newest: Option<Entry> = None;
     for number in segments(disk)? {
@@ -133,9 +133,9 @@ pub fn newest_membership(disk: &dyn Disk) -> Result<Option<Entry>, LogError> {
     Ok(newest)
 }
 
-/// Reads consecutive entries from a log with damage elsewhere, starting with the first wanted one.
-/// Returns about `bytes_max` bytes. The entries may have been truncated later, so the receiver must
-/// prove that they fit.
+/// Reads consecutive entries from a damaged log, starting at `wanted.start`. Returns about
+/// `bytes_max` bytes. The entries may have been truncated later, so the receiver must check them
+/// against its hash chain.
 pub fn readable(
     disk: &dyn Disk,
     mut wanted: Range<u64>,
@@ -203,7 +203,7 @@ fn patched_header(bytes: &[u8], number: u64) -> Option<[u8; SEGMENT_HEADER_BYTES
     }
 }
 
-/// All variants of `bytes` with one changed byte that are `good`.
+/// Tries every change of one byte in `bytes`. Returns the results that `good` accepts.
 fn each_patch(bytes: &[u8], good: impl Fn(&[u8]) -> bool) -> Vec<Vec<u8>> {
     let mut work = bytes.to_vec();
     let mut found = Vec::new();
@@ -416,7 +416,7 @@ impl Gap {
     fn filled(&self, records: &[Record<'_>]) -> Option<Vec<u8>> {
         let mut bytes = self.bytes.clone();
         let (mut at, mut chain, mut group) = (self.lost.start, self.chain, self.group);
-        // The number of groups in the gap is known. Their borders do not matter: all was synced.
+        // Only the number of groups must be right. Any split works, because all were synced.
         let next_group = |group: u64| group.max(self.header.group) + 1;
         let mut ends = match self.behind {
             Behind::Segment(_) => 1,
@@ -457,7 +457,7 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    /// Continues after `next` entries. `short` records without payload are still to be placed.
+    /// Searches on from `entries[next]`. `short` is the number of records without payload to add.
     fn run(&mut self, mut next: usize, mut chain: u64, mut state: LogState, short: usize) -> bool {
         let start = self.path.len();
         loop {

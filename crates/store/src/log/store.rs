@@ -20,7 +20,7 @@ const READ_GAP_BYTES_MAX: u64 = 16 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogOptions {
-    /// Size at which a segment is preallocated. A larger record gets a larger segment.
+    /// Preallocated size of a segment. A larger record gets a larger segment.
     pub segment_bytes: u64,
     /// Newest entries kept in memory, in bytes, in addition to those not yet written.
     pub cache_bytes_max: usize,
@@ -49,7 +49,7 @@ pub struct LogMetrics {
     pub group_records_max: AtomicU64,
     /// Number of failures to create the next segment early.
     pub spare_failures: AtomicU64,
-    /// True while the next segment is due but cannot be created. Only the present one is left.
+    /// True while creating the next segment fails. The log can only fill its current segment.
     pub lacks_spare: AtomicBool,
 }
 
@@ -103,7 +103,7 @@ impl Log {
         self.inner.front.lock().durable_last()
     }
 
-    /// Error that every call gets, when the log takes no more calls.
+    /// Returns the error that every call gets after the log has failed or stopped.
     pub fn ended(&self) -> Option<io::Error> {
         self.inner.front.lock().ended().map(|ended| ended.error())
     }

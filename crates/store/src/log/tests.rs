@@ -340,8 +340,8 @@ fn log_speed() {
     }
 }
 
-/// Zeros are written ahead of small groups only. They must never reach the records of a large group
-/// in between, nor make the segment longer.
+/// Zeros are written ahead of small groups only. The zeros must not overwrite a large group that
+/// lies between small ones. They must not make the segment longer.
 #[test]
 fn zeros_ahead_of_small_groups_overwrite_nothing() {
     let disk = FakeDisk::unrecorded();

@@ -44,9 +44,9 @@ struct Segment {
 }
 
 impl Segment {
-    /// Writes zeros behind `end`, the end of the records, if the earlier zeros are used up. The
+    /// Writes zeros after `end`, the end of the records, if the earlier zeros are used up. The
     /// first write to an allocated block changes the file system's metadata, which makes its sync
-    /// slow. This way one sync pays for many blocks.
+    /// slow. With the zeros, one slow sync covers many blocks.
     fn zero_ahead(&mut self, end: u64) -> io::Result<()> {
         if end <= self.zeroed {
             return Ok(());
@@ -158,7 +158,7 @@ pub(super) fn start(
 }
 
 /// Copies the last group to the start of a new segment. The header is written only when the copy is
-/// durable. Until then the old group is valid, afterwards the copy.
+/// durable. Recovery uses the old group until the header is written, and the copy after that.
 fn begin_fresh(
     disk: &dyn Disk,
     options: LogOptions,
@@ -392,7 +392,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Continues in the next segment: writes its header and the group behind it.
+    /// Continues in the next segment: writes its header, then the group.
     fn begin_segment(&mut self, group_bytes: u64) -> io::Result<()> {
         let start = SEGMENT_HEADER_BYTES as u64;
         let bytes = self.options.segment_bytes.max(start + group_bytes);
@@ -446,7 +446,7 @@ impl Writer {
     /// Creates the next segment when a quarter of the present one is full. On a full disk this is
     /// retried with each group, until the segment is needed.
     fn make_spare(&mut self) {
-        // A group may take a quarter of a segment, so the spare is created before half is full.
+        // A group may fill another quarter, so the spare exists when the segment is half full.
         if self.spare.is_some() || self.offset < self.segment.bytes / SEGMENT_PART_PER_GROUP {
             return;
         }

@@ -32,7 +32,7 @@ pub struct Part<'a> {
     pub number: u32,
     /// True for the last part, which completes the delta.
     pub last: bool,
-    /// Whole changed pages. In the first part the delta's header is before them.
+    /// Encoded changed pages; none is split. The first part begins with the delta's header.
     pub bytes: &'a [u8],
 }
 
@@ -40,7 +40,7 @@ pub struct Part<'a> {
 pub(super) struct Stage {
     id: DeltaId,
     next: u32,
-    /// State before the first part. Replay must begin there.
+    /// Applied state before the first part. Replay must begin there.
     before: Applied,
     gathered: Gathered,
 }
@@ -102,8 +102,8 @@ impl Store {
     }
 
     /// Moves applied over all `deltas` of the entry at `index`, if they are the oldest pending
-    /// deltas. Never waits: if a lock is taken, changes nothing and returns `false`. Also refuses
-    /// deltas that were sent in parts, because dropping them may close a file.
+    /// deltas. Never waits: if a lock is taken, changes nothing and returns `false`. Also returns
+    /// `false` for deltas that were sent in parts, because dropping them may close a file.
     pub fn advance_own_at_once(&self, deltas: &[DeltaHeader], index: u64) -> bool {
         if self.damage().is_some() || self.stage.try_lock().is_none_or(|stage| stage.is_some()) {
             return false;
@@ -275,7 +275,7 @@ impl Store {
         })
     }
 
-    /// True when the delta was made on the applied version. Uses replicated facts only. If the
+    /// True when the delta was made on the applied version. All members get the same result. If the
     /// refused delta is this node's own, the versions above applied are dropped.
     fn fence(&self, header: &DeltaHeader) -> bool {
         let passes = self.with_state(|state| {

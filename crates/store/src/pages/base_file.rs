@@ -14,10 +14,10 @@ use super::page::{PageNo, page_hash};
 
 const HASH_BYTES: u64 = 16;
 
-/// Offset in SQLite's header of the two versions of the file format, for writing and for reading.
+/// Offset of two bytes in SQLite's header: the file format's write version and read version.
 const VERSIONS_AT: usize = 18;
 
-/// Two versions that SQLite does not know, so that it refuses the file.
+/// Invalid values for those two bytes, which make SQLite refuse the file.
 const UNKNOWN: [u8; 2] = [0xFF; 2];
 
 /// The files of one copy of a database: its pages and their hashes.

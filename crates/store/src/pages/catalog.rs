@@ -203,8 +203,8 @@ impl Catalog {
         self.node.spill.room()
     }
 
-    /// Measures the free space. The reserve is two segments of the log and a checkpoint of
-    /// everything above the bases. The node needs the reserve even when it accepts no more writes.
+    /// Measures the free space. The reserve is the space for two log segments and the next
+    /// checkpoint. The node needs the reserve even when it accepts no more writes.
     pub fn measure_free_space(&self) -> io::Result<()> {
         let available = self.disk().available_bytes()?;
         let reserve = 2 * limits::LOG_SEGMENT_BYTES + self.checkpoint_bytes();
@@ -232,8 +232,9 @@ impl Catalog {
         }
     }
 
-    /// Returns the state after which replay would begin after a checkpoint now. If a delta is
-    /// unfinished, this is the state before its first part. The caller holds [`Catalog::applied`].
+    /// Returns the applied state that a checkpoint would record now. Replay begins after it. If a
+    /// delta is unfinished, this is the state before its first part. The caller holds
+    /// [`Catalog::applied`].
     pub(crate) fn replay_floor(&self, applied: &Applied) -> Applied {
         let mut floor = applied.clone();
         for store in self.all() {
@@ -253,9 +254,9 @@ impl Catalog {
         self.checkpoint_after_log_sync(&|| Ok(()))
     }
 
-    /// Makes a checkpoint after `log_durable` has waited until this node's log is synced. Applied
-    /// entries are durable on a quorum, but perhaps not yet on this node. A record beyond the end
-    /// of the log would look like a lost log.
+    /// Makes a checkpoint. `log_durable` must block until this node's log is synced. Applied
+    /// entries are durable on a quorum, but perhaps not yet on this node. With a checkpoint record
+    /// beyond the log's end, the log would seem lost.
     pub fn checkpoint_after_log_sync(
         &self,
         log_durable: &dyn Fn() -> io::Result<()>,
@@ -280,7 +281,7 @@ impl Catalog {
         for target in &targets {
             match target.fold() {
                 Ok(is_there) => behind |= !is_there,
-                // Another program reads this file. The log keeps what the base lacks.
+                // Another program reads this file. The log keeps the entries for a later fold.
                 Err(PagesError::Io(error)) if error.kind() == io::ErrorKind::WouldBlock => {
                     target.note_blocked(&error);
                     behind = true;
@@ -336,7 +337,7 @@ fn read_record(disk: &dyn Disk) -> Result<Record, PagesError> {
     }
 }
 
-/// Replaces the copy, then the record. At any time the newer readable one is correct.
+/// Replaces the copy, then the record. After a crash, the newer readable file is correct.
 pub(super) fn write_record(disk: &dyn Disk, record: &Record) -> io::Result<()> {
     let bytes = encode_record(record);
     quire_disk::replace(disk, COPY_PATH, &bytes)?;

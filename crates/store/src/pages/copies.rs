@@ -602,7 +602,7 @@ fn a_part_survives_errors_of_the_disk() {
         };
         follower.disk.heal();
         assert_eq!(traffic.pages, 0, "nothing was damaged after all");
-        // The next checkpoint finishes the install, and its record covers no more than before.
+        // The next checkpoint finishes the install, and records the same log entry as before.
         let recorded = follower.catalog.recorded();
         assert_eq!(follower.catalog.checkpoint().unwrap(), recorded);
         let again = Member::new(follower.disk.clone());

@@ -23,7 +23,7 @@ pub struct DeltaHeader {
     /// Id of the database: the log index of the entry that created it.
     pub database: DatabaseId,
     pub id: DeltaId,
-    /// Id of the delta that made the base version.
+    /// Id of the delta that made `base_version`.
     pub parent: DeltaId,
     /// Version that this delta changes. The delta makes the next one.
     pub base_version: u64,

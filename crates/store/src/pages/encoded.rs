@@ -74,7 +74,7 @@ impl Parts {
 /// Collects the changed pages of a delta. [`Ended::stamp`] adds the header at the end.
 pub(crate) struct Writer {
     space: Arc<SpillSpace>,
-    /// Space for the header, then all pages. With a file: only the pages after the last part.
+    /// Space for the header, then all pages. Once `file` is set: only the unfinished part.
     pending: Vec<u8>,
     /// End offset of each part, not counting the delta's header.
     ends: Vec<u64>,

@@ -11,7 +11,7 @@
 //! base is never needed.
 //!
 //! *Invariant*: a page in the base is overwritten only after its new image is durable in
-//! `NAME.ckpt`. The old image is kept before that, for the readers that still need it.
+//! `NAME.ckpt`. Before the overwrite, the overlay saves the old image for readers that need it.
 
 use std::io;
 use std::sync::Arc;
@@ -107,7 +107,7 @@ impl Store {
         pages.retain(|(page, _)| *page <= point.page_count);
         // The base stays open and locked until all pages are copied.
         let base = self.base()?;
-        // If another program reads the file now, no checkpoint file is written.
+        // Tests the lock first: if another program reads the base, fails before writing a file.
         let free = base.lock(SqliteLock::Exclusive);
         base.lock(SqliteLock::Reserved)?;
         free?;
@@ -234,7 +234,7 @@ impl Store {
                 continue;
             }
             let hash = match self.read_base(page, &mut content) {
-                // The page is damaged for its readers anyway, and the checkpoint replaces it.
+                // The old page is damaged and cannot be kept, so older snapshots become invalid.
                 Err(PagesError::Damaged { .. }) if self.damage().is_none() => {
                     self.give_up_below(point.version);
                     readers.clear();
@@ -319,7 +319,7 @@ struct CheckpointFile<'a> {
 }
 
 impl<'a> CheckpointFile<'a> {
-    /// Checks a file that was to be copied into `base`. Returns `None` if it is unusable.
+    /// Reads and checks a checkpoint file for `base`. Returns `None` if it is unusable.
     fn read(
         file: &'a dyn DiskFile,
         page_size: usize,

@@ -21,8 +21,8 @@ use super::store::snapshot::{Snapshot, StillValid};
 /// Free space is checked each time a transaction has grown by this many bytes.
 const ROOM_LOOK_BYTES: u64 = 1 << 20;
 
-/// Largest space that a transaction still needs on the disk, as a multiple of its size. This is for
-/// the delta in the log, the pages in a checkpoint file, and the growth of the base.
+/// Disk space that a commit may need, as a multiple of the transaction's size. Covers the delta in
+/// the log, the pages in a checkpoint file, and the growth of the base.
 const ROOM_FACTOR: u64 = 3;
 
 /// Pages that a transaction wrote, and the number of pages afterwards.
@@ -145,7 +145,7 @@ impl Store {
             }
             if page <= before.page_count {
                 digest ^= match self.read_page(page, before.version, stands, old) {
-                    // The transaction overwrote the damaged page unread, which repairs the page.
+                    // The old page is damaged. Storing the whole new page repairs it.
                     Err(PagesError::Damaged { .. }) if self.damage().is_none() => {
                         delta::encode_whole(page, new, out.page());
                         self.hash_of(page, before.version, stands)?
@@ -206,7 +206,7 @@ impl Store {
         let [.., high, low, write_version, read_version, reserved] = &page[..21] else {
             return Err(PagesError::Refused("the first page is too short"));
         };
-        // The header contains 1 for 65,536.
+        // SQLite's header stores the page size 65,536 as 1.
         let header_size = match u16::from_be_bytes([*high, *low]) {
             1 => 65_536,
             size => usize::from(size),

@@ -80,7 +80,7 @@ struct Claim {
 }
 
 impl Claim {
-    /// Takes the right to write. If `whole`, even takes it from an incomplete transfer.
+    /// Takes the right to write. If `whole`, cancels an incomplete transfer to get it.
     fn take(claims: &Arc<Claims>, whole: bool) -> io::Result<Claim> {
         let mut state = claims.state.lock();
         if state.ready || state.open && !whole {
@@ -120,7 +120,7 @@ struct Receiving {
     file: Base,
     /// This member's own copy, from which pages can be taken.
     own: Option<Arc<Store>>,
-    /// First page without a received hash.
+    /// Next page for which a hash is expected.
     next: PageNo,
     /// XOR of the received hashes.
     digest: u128,

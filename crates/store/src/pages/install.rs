@@ -15,8 +15,8 @@
 //! Readers of a replaced database keep its old store and files. The files may be closed when other
 //! databases need the file descriptors. Then those readers get `SnapshotTooOld`.
 //!
-//! *Invariant*: after a power cut at any point, either the old state or the new one opens. A base
-//! never gets the position of another base.
+//! *Invariant*: after a power cut at any point, either the old state or the new one opens. The
+//! checkpoint record never pairs an old base with the new version, or the reverse.
 
 use std::io;
 use std::sync::Arc;
@@ -157,7 +157,7 @@ fn put_in_place(disk: &dyn Disk, from: &str, to: &str) -> io::Result<()> {
 
 fn forget(disk: &dyn Disk) -> io::Result<()> {
     remove(disk, &record_path())?;
-    // Without this sync, a power cut could bring back the record with its old checkpoint record.
+    // Otherwise a power cut could restore the install record, and so an outdated checkpoint record.
     disk.sync_dir(DIR)
 }
 

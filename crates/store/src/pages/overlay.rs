@@ -3,8 +3,8 @@
 //! Each page has a chain of entries in ascending order of their versions. A reader uses the newest
 //! entry at or below its version. If there is none, the reader uses the base. One entry may be a
 //! mark: from its version on, the base has the page. Without a mark, the base's content is older
-//! than the whole chain. The mark sends newer readers to the base while an older reader still needs
-//! an image.
+//! than the whole chain. With a mark, newer readers use the base while the chain keeps an image for
+//! an older reader.
 //!
 //! *Invariant*: versions ascend in a chain. A chain has at most one mark, which is never the first
 //! entry. An image that a snapshot still uses is never dropped.
@@ -121,7 +121,7 @@ impl Overlay {
         // Saves memory: most pages have one image, and a large transaction has many pages.
         let chain = self.chains.entry(page).or_insert_with(|| Vec::with_capacity(1));
         debug_assert!(chain.last().is_none_or(|(last, _)| *last < version));
-        // Entries up to the last version in `keep`. If there is only one, a reader needs it.
+        // Counts the entries up to the last version in `keep`. A single entry is always needed.
         let prefix = keep.last().map_or(0, |last| chain.partition_point(|(at, _)| at <= last));
         if prefix > 1 {
             self.held.sub(prune(chain, prefix, keep));

@@ -1,7 +1,7 @@
 //! Unlinked temporary files for page images and encoded deltas that do not fit into memory. A file
 //! is freed when its last user is dropped.
 //!
-//! Nothing here is durable: the log contains it, or it can be computed again.
+//! These files need not survive a crash: their data is in the log, or can be computed again.
 //!
 //! *Invariant*: the files of a node contain at most the bytes that its [`SpillSpace`] has granted.
 //! A file returns its bytes when it is dropped.
@@ -154,7 +154,7 @@ impl SpillFile {
         Ok(offset)
     }
 
-    /// Overwrites bytes that only the caller reads.
+    /// Overwrites bytes. The caller must be their only reader.
     pub fn overwrite(&self, data: &[u8], offset: u64) -> io::Result<()> {
         self.file.write_at(data, offset)
     }
@@ -208,7 +208,7 @@ impl Spill {
         Ok(Body::File { file, offset })
     }
 
-    /// Stores a page in memory if no file can take it: committed pages must be applied.
+    /// Stores a page, and falls back to memory if the file fails. Committed pages must be applied.
     pub(crate) fn keep_or_use_memory(&mut self, content: &[u8]) -> Body {
         let kept = self.keep(content);
         kept.unwrap_or_else(|_| Body::Heap(HeapPage::new(&self.space, content)))

@@ -6,7 +6,7 @@
 //! - *fold* (`fold.rs`): the base moves up.
 //!
 //! Locks are always taken in this order: stage, publish permit, overlay, state. No lock is held
-//! during a write to the disk. A reader holds none while it reads the base file. Consensus takes
+//! during a write to the disk. A reader holds none while it reads the base file. Raft also needs
 //! the state's lock, so no thread holds that lock while processing the pages of a transaction.
 //!
 //! *Invariant*: base <= applied <= head. `pending` contains exactly the versions above applied, in
@@ -42,7 +42,7 @@ use super::spill::{PendingBytes, SpillSpace};
 
 use snapshot::{Snapshot, StillValid};
 
-/// Number of rewinds for which the store remembers which old snapshots are still valid.
+/// Number of rewinds remembered. A version seen before those counts as dropped.
 const REWINDS_REMEMBERED: usize = 64;
 
 /// Result of a delta that Raft committed. All undamaged members get the same result.
@@ -123,7 +123,7 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Frees the memory of an empty queue. Returns true when the base file has everything.
+    /// Frees the memory of an empty queue. Returns true when the base is at the head.
     pub(super) fn free_unused(&mut self) -> bool {
         if self.pending.is_empty() {
             self.pending = VecDeque::new();
@@ -164,8 +164,8 @@ impl State {
         }
     }
 
-    /// Notes that the first delta for which `which` is true will never be applied. The fence then
-    /// refuses all later ones, too. Returns false if there is no such delta.
+    /// Marks the first pending delta that matches `which` as one that will never be applied. The
+    /// fence then refuses all later ones, too. Returns false if there is no such delta.
     fn mark_unappliable_from(&mut self, which: impl Fn(DeltaId) -> bool) -> bool {
         let Some(at) = self.pending.iter().position(|pending| which(pending.point.delta)) else {
             return false;
@@ -478,8 +478,8 @@ impl Store {
         self.state.lock().open
     }
 
-    /// Opens the slot of a new database for the first time. This is safe because no executed
-    /// transaction can have been dropped yet. Returns true if the slot is open in `term` now.
+    /// Opens the slot of a new database for the first time. This is safe because no rewind has
+    /// happened yet. Returns true if the slot is open in `term` now.
     pub fn open_new(&self, term: u64) -> bool {
         if self.open_term() == Some(term) {
             return true;
@@ -646,7 +646,7 @@ impl Store {
         self.node.changed.lock().insert(self.id());
     }
 
-    /// Removes this database from the list of changed ones if its base file has everything.
+    /// Removes this database from the list of changed ones if its base is up to date.
     pub(super) fn rest(&self) {
         if self.is_at_rest() {
             self.node.changed.lock().remove(&self.id());

@@ -31,7 +31,7 @@ impl ViewedDatabase {
     pub fn hashes(&self, first: PageNo, count: u32) -> Result<Vec<u128>, PagesError> {
         self.snapshot.check()?;
         let hashes = (0..count).map(|at| self.snapshot.hash(first + at)).collect();
-        // The hashes count only if the snapshot is still valid now.
+        // Checks again: the snapshot may have become invalid during the read.
         self.snapshot.check()?;
         hashes
     }

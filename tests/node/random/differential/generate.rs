@@ -127,7 +127,7 @@ impl Maker {
         self.pick(&["id", "a", "b", "c", "a", "b", "d", "rowid"])
     }
 
-    /// Returns a small key. Next to the largest possible key, SQLite picks random ones.
+    /// Returns a small key. After the largest possible key, SQLite would pick random keys.
     fn id(&mut self) -> String {
         match self.below(16) {
             0 => "NULL".to_owned(),
@@ -362,8 +362,8 @@ impl Maker {
         match self.below(30) {
             0 => self.create_table(&name),
             24..30 => self.create_table(&format!("IF NOT EXISTS {name}")),
-            // For a table with a foreign key, DROP may set `changes()` to its rows. A node does so
-            // only when there are some, so this sets `changes()` to 0 first.
+            // DROP of a table with a foreign key may set `changes()` to the number of deleted rows.
+            // A node does that only if there are rows. So the UPDATE first sets `changes()` to 0.
             4 => format!("UPDATE {table} SET a = 1 WHERE false; DROP TABLE {table}"),
             5 => self.create_table("IF NOT EXISTS x").replacen("CREATE", "CREATE TEMP", 1),
             6 => self.create_table("x").replacen("CREATE", "CREATE TEMP", 1),

@@ -33,13 +33,14 @@ impl Store {
         PagesError::Damaged { database: self.name.to_string(), what }
     }
 
-    /// Notes that the fence refused a delta. All replicas refuse it too, unless this copy differs.
+    /// Notes that the fence refused a delta. This copy may differ from the other replicas.
     pub fn note_doubt(&self) {
         self.in_doubt.store(true, Ordering::Release);
         self.note_changed();
     }
 
-    /// True once after [`Store::note_doubt`]. The caller compares this copy with the leader's.
+    /// Returns and clears the flag of [`Store::note_doubt`]. If it was set, the caller compares
+    /// this copy with the leader's.
     pub fn take_doubt(&self) -> bool {
         self.in_doubt.swap(false, Ordering::AcqRel)
     }

@@ -2,8 +2,8 @@
 //!
 //! No write passes through this module, and no lock is held while a file is read.
 //!
-//! *Invariant*: a snapshot is registered and its version read under one lock. Bytes count only if
-//! the snapshot was still valid after they were copied.
+//! *Invariant*: a snapshot is registered and its version read under one lock. A read succeeds only
+//! if the snapshot is still valid after the bytes are copied.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -46,8 +46,8 @@ impl Store {
     }
 
     /// Reads a page at `version` into `out` (one page long) and returns its hash. A wrong hash in
-    /// the base counts as damage only if `stands` says that the version is still valid. The base
-    /// need not hold the pages of a dropped version.
+    /// the base counts as damage only if `stands` says that the version is still valid. For a
+    /// dropped version, a mismatch in the base is normal.
     pub(in crate::pages) fn read_page(
         &self,
         page: PageNo,
@@ -180,7 +180,7 @@ impl Snapshot {
             let part = whole.get(offset..end).ok_or(crosses)?;
             out.copy_from_slice(part);
         }
-        // The bytes count only if the snapshot is still valid now.
+        // Checks again: the snapshot may have become invalid during the read.
         self.check()?;
         Ok(true)
     }
