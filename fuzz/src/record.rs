@@ -45,9 +45,10 @@ fn write(disk: &FakeDisk, path: &str, bytes: &[u8]) {
 fn check(disk: &FakeDisk) {
     let _ = newer_format(disk);
     let recorded = Catalog::recorded_on(disk);
+    let installs = disk.exists("incoming/install").is_ok_and(|exists| exists);
     let Ok(catalog) = Catalog::open(Arc::new(disk.clone())) else { return };
     let whole = catalog.installed_at_start().is_some();
-    assert!(recorded.is_ok() || disk.exists("incoming/install").is_ok(), "it was read once");
+    assert!(recorded.is_ok() || installs, "it was read once");
     let mut bad = false;
     for store in catalog.all() {
         let point = store.applied();

@@ -33,8 +33,6 @@ pub enum Failure {
     /// The request has more parameters than its statements take.
     #[error("bind parameters")]
     BindParameters,
-    #[error("rows yielded when none expected for EXEC request")]
-    RowsYielded,
     #[error("{}", code::NONEMPTY_TAIL)]
     NonemptyTail,
     #[error("{}", code::EMPTY_STATEMENT)]

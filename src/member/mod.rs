@@ -15,6 +15,7 @@
 //! | [`diagnosis`] | reasons why there is no leader |
 //! | `options`, `failure` | settings; reasons why a request fails |
 //! | `entry` | admission of clients |
+//! | `places`, `sql_threads` | shares of the threads: for short statements; for all others |
 //! | [`database`] | slot and connections of one database |
 //! | [`session`] | statements, transactions and answers of one client |
 //!
@@ -37,6 +38,7 @@ pub(crate) mod roles;
 mod room;
 mod rounds;
 pub mod session;
+mod sql_threads;
 mod start;
 mod state;
 pub(crate) mod write;
@@ -46,7 +48,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
 use crate::raft::lease::LeaseGuard;
@@ -63,6 +65,7 @@ pub use failure::Failure;
 pub use options::{MemberOptions, RoleOptions};
 use places::Places;
 pub use session::Session;
+use sql_threads::SqlThreads;
 pub use start::MemberParts;
 pub use state::Leadership;
 
@@ -126,8 +129,7 @@ pub struct Member {
     tasks: Mutex<Vec<JoinHandle<()>>>,
     /// Free places for short statements on the threads that serve clients.
     places: Places,
-    /// Limits how many queries read the next part of their result at the same time.
-    reading: Semaphore,
+    sql_threads: SqlThreads,
 }
 
 impl Member {
@@ -137,6 +139,11 @@ impl Member {
 
     pub fn env(&self) -> &Env {
         &self.env
+    }
+
+    /// Reads all pages of `store` and checks their hashes. The store records any damage.
+    pub async fn verify(&self, store: Arc<Store>) {
+        self.sql_threads.scan(move || drop(store.verify())).await;
     }
 
     pub fn options(&self) -> &MemberOptions {

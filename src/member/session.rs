@@ -14,6 +14,7 @@
 //! one, slot and connection follow SQLite's own autocommit flag. The holder of the write slot also
 //! has the connection that belongs to it.
 
+mod aside;
 mod batch;
 mod believed;
 mod debts;
@@ -34,6 +35,7 @@ use crate::sqlite::{
 use quire_base::memory::Account;
 use quire_base::sql::{self, Verb};
 use quire_base::{Freshness, limits};
+use quire_client::wire::code;
 
 use super::database::{Borrowed, Database};
 use super::places::Place;
@@ -66,11 +68,12 @@ impl RowSink for NoRows {
         if self.of_setting {
             return Ok(());
         }
-        Err(SqlError::new(ffi::SQLITE_ERROR, ROWS_YIELDED))
+        Err(SqlError::new(ffi::SQLITE_ERROR, code::ROWS_YIELDED))
     }
 }
 
-const ROWS_YIELDED: &str = "rows yielded when none expected for EXEC request";
+/// Reason for the rollback of a transaction that has reached one of its time limits.
+pub const WAITED_TOO_LONG: &str = "other sessions waited too long for it";
 
 /// Answer to a query, with the sink that holds its rows.
 pub enum Answer<S> {
@@ -256,10 +259,6 @@ impl Session {
             Ok(()) => self.exec_all(sql, params, cancel, &mut debts).await,
             Err(failure) => Err(failure),
         };
-        let result = result.map_err(|failure| match failure {
-            Failure::Sql(error) if error.message == ROWS_YIELDED => Failure::RowsYielded,
-            other => other,
-        });
         match self.finish(result, debts).await {
             Ok(ran) => Ok(self.with_counters(ran)),
             Err(failure) => Err(self.after_failure(leaves_none(sql, outside), failure)),
@@ -296,6 +295,9 @@ impl Session {
             let given = std::mem::replace(&mut params, rest);
             let work =
                 Work::new(piece.text, given, surplus, self.request, cancel, NoRows::of(piece.text));
+            if self.is_overdue() {
+                self.expire(WAITED_TOO_LONG);
+            }
             ran = self.run(work, debts).await?.ran();
         }
         Ok(ran)
@@ -483,42 +485,6 @@ impl Session {
         Ok(Next::Answer(Answer::Done(ran?, work.sink)))
     }
 
-    /// Reads the next slice of a query from a pooled reader. `query` begins a new query.
-    async fn read_on<S: RowSink + Send + 'static>(
-        &mut self,
-        reader: Borrowed,
-        query: Option<work::Query>,
-        cancel: &Cancel,
-        mut sink: S,
-    ) -> Result<Answer<S>, Failure> {
-        let (cancel, clock) = (cancel.clone(), self.member.env().clock.clone());
-        let shape = query.as_ref().map(work::Query::shape);
-        let slice = move || {
-            let began = clock.monotonic();
-            let read = work::read_slice(&reader.connection, query, &cancel, &mut sink);
-            (reader, sink, read, clock.monotonic().saturating_sub(began))
-        };
-        let (reader, sink, read, took) = self.aside_in_turn(slice).await?;
-        if let (Some(shape), Ok(Some(_))) = (shape, &read) {
-            self.note_short(took, || shape);
-        }
-        self.busy_timeout = reader.connection.notes().busy_timeout.unwrap_or(self.busy_timeout);
-        match read {
-            Ok(None) => {
-                self.reading = Some(Reading::Pooled(reader));
-                Ok(Answer::More(sink))
-            }
-            Ok(Some(ran)) => {
-                self.database.return_reader(reader);
-                Ok(Answer::Done(ran, sink))
-            }
-            Err(error) => {
-                self.database.return_reader(reader);
-                Err(error.into())
-            }
-        }
-    }
-
     async fn run_in_slot<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Work<S>,
@@ -544,14 +510,14 @@ impl Session {
                 (work, done)
             }
             None => {
-                let clock = self.member.env().clock.clone();
+                let (clock, cancel) = (self.member.env().clock.clone(), work.cancel.clone());
                 let write = move || {
                     let began = clock.monotonic();
                     let done = work.write(&connection);
                     slot.keep_warm(epoch, connection);
-                    (work, done, clock.monotonic().saturating_sub(began))
+                    (done, (work, clock.monotonic().saturating_sub(began)))
                 };
-                let (work, done, took) = self.aside(write).await?;
+                let (done, (work, took)) = self.write_aside(&cancel, write).await?;
                 self.note_short(took, || work.shape());
                 (work, done)
             }
@@ -598,15 +564,15 @@ impl Session {
         let shape = work.shape();
         let is_quick = if writes { self.database.is_quick(shape) } else { !self.is_long };
         let is_quick = is_quick && work.is_small();
-        let clock = self.member.env().clock.clone();
+        let (clock, cancel) = (self.member.env().clock.clone(), work.cancel.clone());
         let write = move || {
             let began = clock.monotonic();
             let done = work.write(&own.borrowed.connection);
-            (own, work, done, clock.monotonic().saturating_sub(began))
+            (done, (own, work, clock.monotonic().saturating_sub(began)))
         };
-        let (own, work, done, took) = match self.member.places.take().filter(|_| is_quick) {
+        let (done, (own, work, took)) = match self.member.places.take().filter(|_| is_quick) {
             Some(_place) => write(),
-            None => self.aside(write).await?,
+            None => self.write_aside(&cancel, write).await?,
         };
         self.own = Some(own);
         let was_quick = took <= limits::SHORT_STATEMENT_MAX;
@@ -620,32 +586,6 @@ impl Session {
             self.give_back_slot();
         }
         Ok(Answer::Done(done.result?, work.sink))
-    }
-
-    /// Like [`Session::read_on`], from the session's own connection.
-    async fn read_own<S: RowSink + Send + 'static>(
-        &mut self,
-        own: Own,
-        query: Option<work::Query>,
-        cancel: &Cancel,
-        mut sink: S,
-    ) -> Result<Answer<S>, Failure> {
-        let cancel = cancel.clone();
-        let slice = move || {
-            let read = work::read_slice(&own.borrowed.connection, query, &cancel, &mut sink);
-            (own, sink, read)
-        };
-        let (own, sink, read) = self.aside_in_turn(slice).await?;
-        self.own = Some(own);
-        // SQLite also rolls back a reading transaction if memory or disk space is short.
-        self.believed.follow("", self.in_transaction(), read.as_ref().err());
-        match read? {
-            None => {
-                self.reading = Some(Reading::Own);
-                Ok(Answer::More(sink))
-            }
-            Some(ran) => Ok(Answer::Done(ran, sink)),
-        }
     }
 
     /// Updates settings, debts, counters and transaction after a statement on the own connection.
@@ -800,28 +740,6 @@ impl Session {
         if took <= limits::SHORT_STATEMENT_MAX {
             self.database.note_slow(shape(), false);
         }
-    }
-
-    /// Runs a slice of a query like [`Session::aside`]. A limit keeps some threads free for writes.
-    async fn aside_in_turn<T: Send + 'static>(
-        &mut self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, Failure> {
-        let member = self.member.clone();
-        // The semaphore is never closed.
-        let _turn = member.reading.acquire().await;
-        self.aside(work).await
-    }
-
-    /// Runs `work` on a thread for SQL, where it may take long.
-    async fn aside<T: Send + 'static>(
-        &mut self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, Failure> {
-        // Without the box, the future of every short statement would be larger.
-        let done = Box::pin(self.member.env().executor.blocking(work)).await;
-        // The node is stopping, or the statement panicked.
-        done.ok_or(Failure::LeadershipLost)
     }
 
     async fn room(&mut self, cancel: &Cancel) -> Result<(), Failure> {

@@ -4,18 +4,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use parking_lot::Mutex;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, watch};
 
 use crate::raft::Core;
 use crate::raft::lease::LeaseGuard;
 use crate::raft::network::Network;
 use crate::sqlite::TempSpace;
-use quire_base::{Env, Memory, NodeId, Worker, limits};
+use quire_base::{Env, Memory, NodeId, Worker};
 use quire_store::log::Log;
 use quire_store::pages::Catalog;
 
 use super::places::Places;
 use super::rounds::Rounds;
+use super::sql_threads::SqlThreads;
 use super::state::{Entry, Keeper, Leadership};
 use super::{Member, MemberOptions, diagnosis, keeper, lead, propose, read, repair, room};
 
@@ -41,6 +42,7 @@ impl Member {
         let MemberParts { id, env, core, log, network, catalog, space, .. } = parts;
         let MemberParts { options, disturbed, apply, lease, memory, .. } = parts;
         let (weight, run) = (AtomicU64::new(options.weight), env.random.next_u64());
+        let sql_threads = SqlThreads::new(env.executor);
         let member = Arc::new(Member {
             id,
             env,
@@ -74,7 +76,7 @@ impl Member {
             removed: AtomicBool::new(false),
             tasks: Mutex::default(),
             places: Places::default(),
-            reading: Semaphore::new(limits::READING_THREADS_MAX),
+            sql_threads,
         });
         let [proposer, outcomes] = propose::spawn_proposer(&member);
         let recovery = read::spawn_recovery(&member);

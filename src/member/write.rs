@@ -210,7 +210,7 @@ impl WriteSlot {
     ) -> Result<SlotGuard, Failure> {
         let (sender, mut receiver) = oneshot::channel();
         let turn = Turn { session, since: self.shared.clock.monotonic() };
-        let place = {
+        let queued = {
             let mut line = self.shared.line.lock();
             if line.holder.is_none() {
                 line.holder = Some(turn);
@@ -220,7 +220,7 @@ impl WriteSlot {
             let number = line.tickets;
             line.waiting.push_back(Ticket { number, turn, sender });
             line.follow_waiting(turn.since);
-            Place { shared: &self.shared, number }
+            Queued { shared: &self.shared, number }
         };
         self.shared.contended.notify_waiters();
         let failure = tokio::select! {
@@ -229,19 +229,19 @@ impl WriteSlot {
             () = cancel.cancelled() => Failure::Interrupted,
             () = tokio::time::sleep(timeout) => Failure::Busy,
         };
-        drop(place);
+        drop(queued);
         // The slot may have arrived at the last moment. Then the session takes it.
         receiver.try_recv().ok().flatten().ok_or(failure)
     }
 }
 
 /// Entry in the queue. Dropping it removes the session from the queue.
-struct Place<'a> {
+struct Queued<'a> {
     shared: &'a Arc<Shared>,
     number: u64,
 }
 
-impl Drop for Place<'_> {
+impl Drop for Queued<'_> {
     fn drop(&mut self) {
         let mut line = self.shared.line.lock();
         line.waiting.retain(|ticket| ticket.number != self.number);

@@ -191,7 +191,10 @@ impl Hooks {
         {
             founding.take_part(asked.cluster).await.map_err(Refusal::new)?;
         }
-        Ok(self.status_for(&asked.address).encode())
+        let own = self.status_for(&asked.address);
+        // Any computer may ask. Only founders need the cluster's id, and only until there is a leader.
+        let cluster = if agrees && own.standing == Standing::Founds { own.cluster } else { 0 };
+        Ok(NodeStatus { cluster, ..own }.encode())
     }
 
     /// Notes durably that this node has founded `cluster` alone.

@@ -158,7 +158,7 @@ async fn give_vote_up(
         let mut what = "this node knows no other member: name one with --join".to_owned();
         for address in peers.keys() {
             let client = CallClient::new(dialer.clone(), identity.clone(), 0, address.clone());
-            let body = calls::encode_join(stored.id, Past::Forgot, &config.address);
+            let body = calls::encode_join(stored.id, Past::Forgot, &config.listed_address());
             let request = Request::of(Question::Join, body);
             what = match client.ask_patiently(request, limits::JOIN_TIMEOUT).await {
                 Ok(answer) => match calls::decode_joined(&answer) {

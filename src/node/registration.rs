@@ -39,7 +39,16 @@ pub async fn found(
     // An empty log proves nothing: a damaged log is set aside and replaced by an empty one.
     let has_belonged =
         hooks.has_joined() || identity.cluster() != 0 && hooks.entries_needed().is_some();
-    if !config.bootstrap || !config.join.is_empty() || has_belonged {
+    if !config.bootstrap || !config.join.is_empty() {
+        return Ok(());
+    }
+    if has_belonged {
+        if config.cluster.is_empty() && core.view().members.len() > 1 {
+            tracing::warn!(
+                "`bootstrap` is still set, so this node would found a second cluster if it lost its \
+                 directory: replace it by `cluster` with the addresses of all members"
+            );
+        }
         return Ok(());
     }
     if identity.cluster() == 0 {

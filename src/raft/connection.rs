@@ -24,10 +24,10 @@ use tokio::net::TcpStream;
 
 use super::config::Timeouts;
 use super::frames::{
-    Admission, Channel, Frame, FrameQueue, HEADER_BYTES, HELLO_BYTES_MAX, Header, Hello, PREAMBLE,
-    Standing, VERSION, kind,
+    Admission, Cause, Channel, Frame, FrameQueue, HEADER_BYTES, HELLO_BYTES_MAX, Header, Hello,
+    PREAMBLE, Rejection, Standing, VERSION, kind,
 };
-use super::promises::Promises;
+use super::promises::{Promise, Promises};
 use quire_base::{MemberInfo, NodeId, address, limits};
 use quire_client::{Dial, PlainDial, Stream};
 
@@ -167,14 +167,14 @@ impl Identity {
     }
 
     /// Records a member's answer to a hello. Logs a refusal if its reason is new.
-    fn note_answer(&self, node: NodeId, address: &str, refusal: Option<&str>) {
+    fn note_answer(&self, node: NodeId, address: &str, refusal: Option<&Rejection>) {
         let mut known = self.members.lock();
-        let Some(reason) = refusal else {
+        let Some(Rejection { cause, reason }) = refusal else {
             known.refusals.remove(&node);
             return;
         };
         let new = known.refusals.get(&node).is_none_or(|before| before != reason);
-        if new && reason != NOT_LISTED && known.standings.contains_key(&node) {
+        if new && *cause != Cause::NotListedYet && known.standings.contains_key(&node) {
             known.refusals.insert(node, reason.to_owned());
             tracing::warn!(node, address, reason, "a member refuses connections from this node");
         }
@@ -401,26 +401,29 @@ pub fn connect(
                 let _ = identity.promises.hear(identity.node(), promise);
                 Ok(connection)
             }
-            Ok((_, Admission::Refused { reason })) if reason == WRONG_CLUSTER => {
+            Ok((_, Admission::Refused(Rejection { cause: Cause::WrongCluster, .. }))) => {
                 Err(ConnectError::WrongCluster { address })
             }
-            Ok((_, Admission::Refused { reason })) => {
-                identity.note_answer(to, &address, Some(&reason));
-                Err(ConnectError::Refused { address, reason })
+            Ok((_, Admission::Refused(rejection))) => {
+                identity.note_answer(to, &address, Some(&rejection));
+                Err(ConnectError::Refused { address, reason: rejection.reason })
             }
             Err(error) => Err(ConnectError::Unreachable { address, error }),
         }
     }
 }
 
+/// Earlier builds recognise this refusal by its text, so the text must not change.
 const WRONG_CLUSTER: &str = "wrong cluster: this node belongs to another one";
 
-/// Reason for a temporary refusal. This node sends the refusal in two cases:
+/// Returns a temporary refusal. This node sends the refusal in two cases:
 ///
 /// - This node has no cluster yet, and the connecting peer does not list it as a member.
 /// - This node is creating a cluster and has not begun its log.
-pub const NOT_LISTED: &str =
-    "this node belongs to no cluster yet, or is not listed as a member yet";
+pub fn not_listed_yet() -> Rejection {
+    let reason = "this node belongs to no cluster yet, or is not listed as a member yet";
+    Rejection { cause: Cause::NotListedYet, reason: reason.to_owned() }
+}
 
 /// Returns the refusal text of a voter that restarted with an empty data directory. Every voter
 /// once had a log, so this node has lost acknowledgements and votes.
@@ -432,25 +435,27 @@ pub fn lost_its_data(node: NodeId) -> String {
 }
 
 /// Returns the channel for the sender of `hello`, or the reason why it is refused.
-pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, String> {
+pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
     let ours = identity.cluster();
     if hello.version != VERSION {
-        return Err(format!("unknown protocol version {}, expected {VERSION}", hello.version));
+        return Err(
+            format!("unknown protocol version {}, expected {VERSION}", hello.version).into()
+        );
     }
     // This check comes first, because other clusters use the same node ids.
     if hello.cluster != 0 && ours != 0 && hello.cluster != ours {
-        return Err(WRONG_CLUSTER.to_owned());
+        return Err(Rejection { cause: Cause::WrongCluster, reason: WRONG_CLUSTER.to_owned() });
     }
     let Some(channel) = hello.channel() else {
-        return Err(format!("unknown channel {}", hello.channel));
+        return Err(format!("unknown channel {}", hello.channel).into());
     };
     // A member's schema gate asks the leader, which may be the member itself.
     let asks_itself = channel == Channel::Client;
     if hello.from == 0 || (hello.from == identity.node() && !asks_itself) {
-        return Err(format!("node {} cannot connect to itself", identity.node()));
+        return Err(format!("node {} cannot connect to itself", identity.node()).into());
     }
     if hello.to != identity.node() && hello.to != 0 {
-        return Err(format!("this is node {}, not node {}", identity.node(), hello.to));
+        return Err(format!("this is node {}, not node {}", identity.node(), hello.to).into());
     }
     let known = match channel {
         Channel::Requests => true,
@@ -463,20 +468,25 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, String> {
     };
     if !known {
         let why = "only members may append entries, send snapshots or use the clients' channel";
-        return Err(why.to_owned());
+        return Err(why.to_owned().into());
     }
     let appends = matches!(channel, Channel::Append | Channel::Snapshot);
-    if let Err(silent) = identity.promises.hear(identity.node(), hello.promise)
+    // A caller that does not name the cluster is no member, so it knows no promise.
+    if hello.cluster != 0
+        && let Err(silent) = identity.promises.hear(identity.node(), hello.promise)
         && appends
     {
-        return Err(silent.to_string());
+        return Err(silent.to_string().into());
     }
     // A new member stores its cluster durably before it becomes a voter.
     match hello.standing {
-        Standing::Votes if ours == 0 => Err(lost_its_data(identity.node())),
-        Standing::Unknown if ours == 0 && channel != Channel::Requests => {
-            Err(NOT_LISTED.to_owned())
+        Standing::Votes if ours == 0 => {
+            // Without a promise, this node may be a founder that has not heard of the founding yet.
+            let is_new = channel == Channel::Requests && hello.promise == Promise::default();
+            let cause = if is_new { Cause::NotListedYet } else { Cause::Other };
+            Err(Rejection { cause, reason: lost_its_data(identity.node()) })
         }
+        Standing::Unknown if ours == 0 && channel != Channel::Requests => Err(not_listed_yet()),
         _ => Ok(channel),
     }
 }
@@ -491,7 +501,6 @@ pub async fn read_hello(connection: &mut Connection) -> io::Result<Hello> {
 #[cfg(test)]
 mod tests {
     use super::super::frames::FrameBuilder;
-    use super::super::promises::Promise;
     use super::*;
     use quire_base::Role;
 
@@ -516,7 +525,7 @@ mod tests {
             (hello(77, 1, 3, 9), "unknown channel"),
             (Hello { version: 2, ..hello(77, 1, 3, 1) }, "protocol version 2"),
         ] {
-            let reason = admit(&member, &bad).unwrap_err();
+            let reason = admit(&member, &bad).unwrap_err().reason;
             assert!(reason.contains(why), "{bad:?}: {reason}");
         }
         let joining = Identity::new(4, 0);
@@ -524,7 +533,7 @@ mod tests {
         for channel in 1..=3 {
             let standing = Standing::Votes;
             let voter = Hello { standing, ..hello(77, 1, 4, channel) };
-            let reason = admit(&joining, &voter).unwrap_err();
+            let reason = admit(&joining, &voter).unwrap_err().reason;
             assert!(reason.contains("node 4 has voted"), "{reason}");
             let unknown = Hello { standing: Standing::Unknown, ..voter };
             assert_eq!(admit(&joining, &unknown).is_ok(), channel == 2);

@@ -335,10 +335,31 @@ pub enum Admission {
         /// Lease that the answering node grants a leader, in milliseconds; 0 if not known.
         lease_ms: u32,
     },
-    Refused {
-        /// Reason, as text for the operator.
-        reason: String,
-    },
+    Refused(Rejection),
+}
+
+/// Refusal of a hello.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rejection {
+    pub cause: Cause,
+    /// Text for the operator.
+    pub reason: String,
+}
+
+/// Code of a [`Rejection`]. The numbers must never change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub enum Cause {
+    Other = 0,
+    WrongCluster = 1,
+    /// The receiver is still joining or founding its cluster. This passes by itself.
+    NotListedYet = 2,
+}
+
+impl From<String> for Rejection {
+    fn from(reason: String) -> Rejection {
+        Rejection { cause: Cause::Other, reason }
+    }
 }
 
 impl Admission {
@@ -352,9 +373,10 @@ impl Admission {
                 frame.fields().put_u32_le(*lease_ms);
                 frame.finish()
             }
-            Admission::Refused { reason } => {
-                let mut frame = FrameBuilder::new(kind::REFUSED, reason.len() + 2);
+            Admission::Refused(Rejection { cause, reason }) => {
+                let mut frame = FrameBuilder::new(kind::REFUSED, reason.len() + 3);
                 put_text(frame.fields(), reason);
+                frame.fields().put_u8(*cause as u8);
                 frame.finish()
             }
         }
@@ -372,7 +394,17 @@ impl Admission {
                 let lease_ms = rest.try_get_u32_le().unwrap_or_default();
                 Ok(Admission::Admitted { cluster, node, promise, lease_ms })
             }
-            kind::REFUSED => Ok(Admission::Refused { reason: reader.text()? }),
+            kind::REFUSED => {
+                let reason = reader.text()?;
+                let cause = match reader.u8() {
+                    Ok(1) => Cause::WrongCluster,
+                    Ok(2) => Cause::NotListedYet,
+                    // Earlier builds send no code. Their text can no longer change.
+                    Err(_) if reason.starts_with("wrong cluster") => Cause::WrongCluster,
+                    _ => Cause::Other,
+                };
+                Ok(Admission::Refused(Rejection { cause, reason }))
+            }
             _ => Err(Malformed::expected("a valid answer to a hello")),
         }
     }
@@ -419,7 +451,8 @@ mod tests {
         }
         for answer in [
             Admission::Admitted { cluster: 9, node: 3, promise, lease_ms: 450 },
-            Admission::Refused { reason: "wrong cluster".to_owned() },
+            Admission::Refused(Rejection { cause: Cause::WrongCluster, reason: "no".to_owned() }),
+            Admission::Refused("wrong cluster".to_owned().into()),
         ] {
             let (frame_kind, body) = parse(&answer.encode().to_bytes()).unwrap();
             assert_eq!(Admission::decode(frame_kind, body).unwrap(), answer);

@@ -22,8 +22,8 @@ use openraft::EntryPayload;
 use openraft::storage::RaftStateMachine;
 use parking_lot::Mutex;
 
-use super::connection::{Connection, Identity, NOT_LISTED, admit, lost_its_data, read_hello};
-use super::frames::{Admission, Channel, Hello, Standing, kind};
+use super::connection::{Connection, Identity, admit, lost_its_data, not_listed_yet, read_hello};
+use super::frames::{Admission, Cause, Channel, Hello, Rejection, Standing, kind};
 use super::lease::LeaseGuard;
 use super::messages::{
     Question, Refusal, Request, decode_append, decode_request, encode_answer, encode_appended,
@@ -222,9 +222,11 @@ async fn admit_peer(
             }
             Ok(Some((hello, channel)))
         }
-        Err(reason) => {
-            handler.note_refused(hello.from, &reason);
-            connection.send(Admission::Refused { reason }.encode()).await?;
+        Err(rejection) => {
+            if rejection.cause != Cause::NotListedYet {
+                handler.note_refused(hello.from, &rejection.reason);
+            }
+            connection.send(Admission::Refused(rejection).encode()).await?;
             Ok(None)
         }
     }
@@ -267,7 +269,7 @@ impl PeerHandler {
 
     fn note_refused(&self, from: NodeId, reason: &str) {
         // A starting node connects to all addresses of its `cluster` list, including its own.
-        if reason == NOT_LISTED || from == self.identity.node() {
+        if from == self.identity.node() {
             return tracing::debug!(from, reason, "refused a connection from another node");
         }
         let mut last = self.refused.lock();
@@ -278,14 +280,14 @@ impl PeerHandler {
     }
 }
 
-async fn enter(handler: &PeerHandler, hello: &Hello) -> Result<Channel, String> {
+async fn enter(handler: &PeerHandler, hello: &Hello) -> Result<Channel, Rejection> {
     let channel = admit(&handler.identity, hello)?;
     if hello.standing == Standing::Votes && !handler.hooks.has_history() {
         if handler.hooks.is_founding() {
-            return Err(NOT_LISTED.to_owned());
+            return Err(not_listed_yet());
         }
         // This node knows its cluster, but has lost its acknowledgements and votes.
-        return Err(lost_its_data(handler.identity.node()));
+        return Err(lost_its_data(handler.identity.node()).into());
     }
     if channel != Channel::Requests && handler.identity.cluster() == 0 {
         let (hooks, cluster) = (handler.hooks.clone(), hello.cluster);
@@ -293,9 +295,9 @@ async fn enter(handler: &PeerHandler, hello: &Hello) -> Result<Channel, String> 
         match joined {
             Some(Ok(())) if handler.identity.join(cluster) => {}
             Some(Err(error)) => {
-                return Err(format!("this node cannot join a cluster now: {error}"));
+                return Err(format!("this node cannot join a cluster now: {error}").into());
             }
-            _ => return Err("this node cannot join a cluster now".to_owned()),
+            _ => return Err("this node cannot join a cluster now".to_owned().into()),
         }
     }
     Ok(channel)
@@ -390,6 +392,12 @@ async fn serve_appends(
     }
 }
 
+/// True for the requests that a node needs before it belongs to a cluster.
+fn is_open_to_all(request: &Request) -> bool {
+    let open = [Question::Join, Question::Found, Question::Ping];
+    matches!(request, Request::Call { kind, .. } if open.iter().any(|it| *it as u8 == *kind))
+}
+
 async fn serve_requests(
     mut connection: Connection,
     handler: &Arc<PeerHandler>,
@@ -408,9 +416,9 @@ async fn serve_requests(
             frame = connection.reader.next(), if room => match frame? {
                 Some((kind::REQUEST, body)) => {
                     let (id, request) = decode_request(body)?;
-                    if !names_cluster && !matches!(request, Request::Call { .. }) {
+                    if !names_cluster && !is_open_to_all(&request) {
                         // A node that has joined meanwhile connects again and names the cluster.
-                        return Err(io::Error::other("only members may ask for votes"));
+                        return Err(io::Error::other("only members may send this request"));
                     }
                     let handler = handler.clone();
                     at_work.push(async move { (id, answer(&handler, from, request).await) });
@@ -435,7 +443,7 @@ pub async fn lend_entries(
     if hello.cluster != identity.cluster() || hello.channel() != Some(Channel::Requests) {
         let reason =
             "this node repairs its log and only lends log entries: try again later".to_owned();
-        return connection.send(Admission::Refused { reason }.encode()).await;
+        return connection.send(Admission::Refused(reason.into()).encode()).await;
     }
     let (cluster, node) = (identity.cluster(), identity.node());
     let promise = Promise::default();

@@ -369,9 +369,14 @@ async fn answer_requests(
             }
             continue;
         };
-        place.keep(true);
         socket.running_bytes = frame_bytes(&frame);
-        answer(socket, client, record, frame).await?;
+        // A socket without a database is not counted as a client, so it may lose its place.
+        let may_close = !client.has_database();
+        tokio::select! {
+            biased;
+            sent = answer(socket, client, record, frame) => sent?,
+            () = place.closed(), if may_close => return Ok(Ended::ClosedForAnother),
+        }
         answered += 1;
         interrupted = record.is_asked_to_end();
         socket.running_bytes = 0;
@@ -405,7 +410,7 @@ async fn answer(
     };
     loop {
         match said {
-            Said::All => return socket.send(&out, limits::WRITE_STALL_MAX).await,
+            Said::All => return send_part(socket, client, record, &cancel, &out).await,
             Said::Part => {}
             // The Empty that answers the Interrupt also ends the query.
             Said::Interrupted => return Ok(()),

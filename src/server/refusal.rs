@@ -24,7 +24,7 @@ impl From<Failure> for Refusal {
             Failure::Busy => code::BUSY,
             Failure::EmptyStatement => code::NONE,
             Failure::Interrupted => code::INTERRUPT,
-            Failure::BindParameters | Failure::RowsYielded | Failure::NonemptyTail => code::ERROR,
+            Failure::BindParameters | Failure::NonemptyTail => code::ERROR,
             Failure::Once(_) | Failure::AlreadyExecuted { .. } => code::ERROR,
             Failure::TooManyDatabases(_) => code::ERROR,
             Failure::Damaged(_) => code::CORRUPT,

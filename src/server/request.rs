@@ -389,6 +389,7 @@ impl Client {
                     return Said::BrokenOff("the database was closed".to_owned());
                 };
                 let read = open.session.next_rows(cancel, sink).await;
+                open.waited = open.session.waited();
                 match self.rows(read, cancel, out) {
                     Ok(said) => said,
                     Err(refusal) => self.refuse(&refusal, out),
@@ -413,8 +414,11 @@ impl Client {
     fn dump(&mut self, name: &Text, out: &mut BytesMut) -> Result<Served, Refusal> {
         self.check_lets_in()?;
         self.record.begin(&format!("(a copy of {})", name.as_str().unwrap_or_default()));
+        let piece = self.account.hold(limits::DUMP_PIECE_BYTES as u64);
+        let piece = piece.map_err(|why| Refusal::new(code::NOMEM, &why.to_string()))?;
         match Dumping::begin(&self.member, name) {
             Ok((dumping, head)) => {
+                self.sending = Some(piece);
                 *out = head;
                 self.more = Some(More::Dump(dumping));
                 Ok(Served::Written(Said::Part))
@@ -674,9 +678,7 @@ impl Client {
         }
         let store = self.known_store(database)?;
         if flags & DIGEST_DEEP != 0 {
-            let deep = store.clone();
-            // The store records any damage that this finds.
-            let _ = self.member.env().executor.blocking(move || deep.verify()).await;
+            self.member.verify(store.clone()).await;
         }
         let point = store.applied();
         let (low, high) = (point.digest & u128::from(u64::MAX), point.digest >> 64);

@@ -29,6 +29,7 @@ pub struct Cancel(Arc<Cancelled>);
 #[derive(Debug, Default)]
 struct Cancelled {
     asked: AtomicBool,
+    displaced: AtomicBool,
     /// Waker of the waiting statement. A statement waits for only one thing at a time.
     waiting: AtomicWaker,
 }
@@ -39,6 +40,12 @@ impl Cancel {
     pub fn cancel(&self) {
         self.0.asked.store(true, Ordering::Release);
         self.0.waiting.wake();
+    }
+
+    /// Stops the statement because the node needs its thread, or ends that state. Returns the
+    /// previous state.
+    pub fn set_displaced(&self, is_displaced: bool) -> bool {
+        self.0.displaced.swap(is_displaced, Ordering::AcqRel)
     }
 
     pub fn is_cancelled(&self) -> bool {
@@ -123,7 +130,7 @@ impl Stop {
         }
         let watched = self.watched.lock();
         let Some(Watched { cancel, until }) = &*watched else { return false };
-        if cancel.is_cancelled() {
+        if cancel.is_cancelled() || cancel.0.displaced.load(Ordering::Acquire) {
             return true;
         }
         let late = self.limit.as_ref().is_some_and(|limit| limit.clock.monotonic() > *until);

@@ -570,7 +570,7 @@ fn a_batch_that_fails_leaves_nothing_and_names_its_statement() {
                     [(INSERT, &[1, 1], None), (sql, &[], changes)];
                 let error = batch(&writer, request.as_ref(), &statements).unwrap_err();
                 assert!(error.message.contains(text), "{sql}: {error}");
-                assert_eq!(error.code == BatchStatement::OTHER_CHANGES, changes.is_some());
+                assert_eq!(error.code == 1102, changes.is_some());
                 assert_eq!(writer.is_autocommit(), !begun, "{sql}");
             }
         }

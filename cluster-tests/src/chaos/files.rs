@@ -21,7 +21,7 @@ use quire_client::{Client, Options as ClientOptions, Value};
 use super::Chance;
 use crate::{Cluster, Options, PATIENCE, wait_for};
 
-const FILES: [&str; 10] = [
+const FILES: [&str; 11] = [
     "node.toml",
     "checkpoint",
     "checkpoint.copy",
@@ -32,7 +32,11 @@ const FILES: [&str; 10] = [
     "databases/shop.db",
     "databases/shop.sum",
     "log",
+    CHECKPOINT_FILE,
 ];
+
+/// This file exists only during a checkpoint.
+const CHECKPOINT_FILE: &str = "databases/shop.ckpt";
 
 const HOWS: [&str; 4] = ["flipped", "cut", "emptied", "removed"];
 
@@ -136,7 +140,7 @@ async fn drill(node: &str, file: &str, how: &str, seed: u64) -> Result<&'static 
         "all" => (1..=nodes).collect(),
         _ => vec![leader],
     };
-    hurt.iter().try_for_each(|id| drill.cluster.kill(*id))?;
+    kill_with_file(&mut drill, &hurt, file).await?;
     for id in &hurt {
         hurt_file(drill.cluster.dir(*id), file, how, &Chance::new(seed * 10 + *id as u64))?;
     }
@@ -224,6 +228,25 @@ async fn until_well(
     }
 }
 
+/// Kills nodes at a time when they have `file`.
+async fn kill_with_file(drill: &mut Drill, ids: &[usize], file: &str) -> Result<()> {
+    let dirs: Vec<PathBuf> = ids.iter().map(|id| drill.cluster.dir(*id).to_owned()).collect();
+    // A node cannot write its checkpoint record while a directory has the name of the new record.
+    // So the checkpoint never ends, and its file stays.
+    let obstacles = dirs.iter().filter(|_| file == CHECKPOINT_FILE);
+    let obstacles: Vec<PathBuf> = obstacles.map(|dir| dir.join("checkpoint.copy.new")).collect();
+    for obstacle in &obstacles {
+        wait_for("the end of a checkpoint", async || Ok(fs::create_dir(obstacle).ok())).await?;
+    }
+    drill.insert(1).await?;
+    if file == CHECKPOINT_FILE || file == "promises" && drill.cluster.all().count() > 1 {
+        let all_have_it = async || Ok(dirs.iter().all(|dir| dir.join(file).exists()).then_some(()));
+        wait_for(file, all_have_it).await?;
+    }
+    ids.iter().try_for_each(|id| drill.cluster.kill(*id))?;
+    Ok(obstacles.iter().try_for_each(fs::remove_dir)?)
+}
+
 fn path_of(dir: &Path, file: &str) -> Result<PathBuf> {
     let mut segments = Vec::new();
     for entry in fs::read_dir(dir.join("log"))? {
@@ -248,8 +271,8 @@ fn hurt_file(dir: &Path, file: &str, how: &str, chance: &Chance) -> Result<()> {
         // A directory is always removed, regardless of `how`.
         return Ok(fs::remove_dir_all(path)?);
     }
-    if !path.exists() {
-        // `promises` is written only every few seconds, so the file may be missing.
+    if file == "promises" && !path.exists() {
+        // A lone node has no promises of other voters.
         return Ok(());
     }
     let opened = fs::File::options().read(true).write(true).open(&path)?;

@@ -112,12 +112,15 @@ impl Mob {
         }
     }
 
-    /// Requests about 20 MB and reads nothing.
+    /// Requests about 20 MB and reads nothing. Connects again when the node's timeout is over.
     async fn read_slowly(self: Arc<Mob>, number: usize) -> Result<()> {
-        let mut raw = self.open(number, "shop").await?;
-        raw.send(&[crate::raw::query_sql("SELECT id, hex(filling) FROM big")]).await?;
         while self.goes_on() {
-            tokio::time::sleep(Duration::from_millis(100)).await;
+            let mut raw = self.open(number, "shop").await?;
+            raw.send(&[crate::raw::query_sql("SELECT id, hex(filling) FROM big")]).await?;
+            let began = Instant::now();
+            while self.goes_on() && began.elapsed() < quire_base::limits::WRITE_STALL_MAX {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
         }
         Ok(())
     }

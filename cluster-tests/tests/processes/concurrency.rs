@@ -1,6 +1,7 @@
 //! Many sessions at once: transactions that wait, open ones, interrupts, and slow readers.
 
 mod ended;
+mod greedy;
 mod refused;
 
 use std::time::{Duration, Instant};

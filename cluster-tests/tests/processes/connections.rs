@@ -4,17 +4,19 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use bytes::BytesMut;
 use cluster_tests::chaos::hostile;
 use cluster_tests::raw::{Raw, Said, exec_sql, open, query_sql};
 use cluster_tests::{Cluster, Options, wait_for};
 use quire::raft::connection::Connection;
 use quire::raft::frames::{Channel, Hello, PREAMBLE, Standing, VERSION};
+use quire::raft::messages::{Question, Request as PeerRequest, decode_answer, encode_request};
 use quire::raft::promises::Promise;
 use quire_client::DriverError;
-use quire_client::wire::{Params, Request, Response};
+use quire_client::wire::{Handshake, Params, Request, Response};
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit, setrlimit};
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpSocket, TcpStream};
 
 const IDLE: usize = 1000;
 const IDLE_BYTES_MAX: u64 = 100 << 20;
@@ -78,7 +80,7 @@ async fn hostile_clients_do_not_harm_others() -> Result<()> {
         slow_readers: 520,
         long_steps: 12,
         unfinished_frames: 5,
-        lasting: Duration::from_secs(15),
+        lasting: Duration::from_secs(if std::env::var_os("CI").is_some() { 60 } else { 15 }),
         compare: false,
     };
     println!("{:?}", hostile::run(plan).await?);
@@ -219,16 +221,59 @@ async fn leaked_connections_shut_out_their_own_program_alone() -> Result<()> {
 }
 
 /// Opens a connection as a joining node, which never sends a request.
-async fn silent_peer(address: &str) -> Result<Connection> {
+async fn stranger(address: &str, promise: Promise) -> Result<Connection> {
     let mut stream = TcpStream::connect(address).await?;
     stream.write_all(&PREAMBLE).await?;
     let mut connection = Connection::new(Box::new(stream));
     let (channel, standing) = (Channel::Requests as u8, Standing::Unknown);
-    let promise = Promise::default();
     let hello = Hello { version: VERSION, cluster: 0, from: 99, to: 0, channel, standing, promise };
     connection.send(hello.encode()).await?;
     connection.expect().await?;
     Ok(connection)
+}
+
+/// Past bug: any computer could tell a node that it had forgotten a promise, and the node stayed
+/// silent. It could also ask for the cluster's id, and send all requests of a member but votes.
+#[tokio::test]
+async fn a_stranger_is_not_believed_and_learns_no_cluster_id() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let call = async |question: Question, body: &'static [u8]| {
+        let promise = Promise { term: u64::MAX, entries: u64::MAX };
+        let mut connection = stranger(cluster.address(1), promise).await?;
+        connection.send(encode_request(0, &PeerRequest::of(question, body.into()))).await?;
+        anyhow::Ok(decode_answer(connection.expect().await?.1)?.1?)
+    };
+    // The answer: the node belongs to a cluster (2), then the id of that cluster.
+    assert_eq!(call(Question::Found, &[0; 17]).await?[..9], [2, 0, 0, 0, 0, 0, 0, 0, 0]);
+    for question in [Question::Describe, Question::ReadIndex] {
+        ensure!(call(question, b"").await.is_err(), "{question:?} was answered");
+    }
+    cluster.raw("shop").await?.run("CREATE TABLE t(n)").await?;
+    ensure!(!cluster.log(1).contains("silent"), "{}", cluster.log(1));
+    answers_an_operator(&cluster, 1)
+}
+
+/// Past bug: a socket could not be closed while the node answered it. So dumps that were never read
+/// took all places, and health checks and members could not connect.
+#[tokio::test]
+async fn unread_dumps_shut_out_no_operator() -> Result<()> {
+    raise_file_limit()?;
+    let cluster = Cluster::start_with(Options::new(1).set("limits.connections", "8")).await?;
+    let fill = "CREATE TABLE t(b); INSERT INTO t VALUES(zeroblob(10000000))";
+    cluster.raw("shop").await?.run(fill).await?;
+    let mut request = BytesMut::from(&Handshake::Current.bytes()[..]);
+    Request::Dump { name: "shop".into() }.encode(&mut request)?;
+    let mut unread = Vec::new();
+    for _ in 0..8 + quire_base::limits::SOCKETS_SPARE {
+        let socket = TcpSocket::new_v4()?;
+        socket.set_recv_buffer_size(4096)?;
+        let mut stream = socket.connect(cluster.address(1).parse()?).await?;
+        stream.write_all(&request).await?;
+        stream.read_u64().await?;
+        unread.push(stream);
+    }
+    ensure!(Raw::connect(cluster.address(1)).await?.ask(&Request::Leader).await.is_ok());
+    answers_an_operator(&cluster, 1)
 }
 
 /// Past bug: silent connections stayed open, until the node had no file descriptor for its log.
@@ -256,7 +301,7 @@ async fn silent_connections_are_closed() -> Result<()> {
 
     let mut silent = Vec::new();
     for _ in 0..2 * SPARE {
-        silent.push(silent_peer(address).await?);
+        silent.push(stranger(address, Promise::default()).await?);
     }
     answers_an_operator(&cluster, 1)?;
     wait_for("the bound on all sockets", async || {

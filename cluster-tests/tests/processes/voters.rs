@@ -337,3 +337,37 @@ async fn one_change_is_made_at_a_time() -> Result<()> {
     }
     Ok(())
 }
+
+async fn wait_for_line(cluster: &Cluster, id: usize, text: &str) -> Result<()> {
+    wait_for(text, async || Ok(cluster.log(id).contains(text).then_some(()))).await
+}
+
+/// Two of three founders lose their directories while the third is away. If the two founded a
+/// cluster, it would have a quorum, and clients would write to an empty database.
+#[tokio::test]
+async fn emptied_founders_wait_for_the_one_that_has_the_data() -> Result<()> {
+    let mut cluster = Cluster::start_with(Options { listed: true, ..Options::new(3) }).await?;
+    cluster.kill_all()?;
+    for id in [1, 2] {
+        std::fs::remove_dir_all(cluster.dir(id))?;
+        std::fs::remove_file(cluster.dir(id).with_extension("log"))?;
+        cluster.restart(id)?;
+    }
+    let waits = format!("no answer yet from {}", cluster.address(3));
+    for id in [1, 2] {
+        wait_for_line(&cluster, id, &waits).await?;
+        let stored = std::fs::read_to_string(cluster.dir(id).join("node.toml"))?;
+        ensure!(!stored.lines().any(|line| line.starts_with("cluster =")), "{stored}");
+    }
+    Ok(())
+}
+
+/// Operators of version 0.1 left `bootstrap` in the first node's configuration.
+#[tokio::test]
+async fn a_member_with_bootstrap_is_warned() -> Result<()> {
+    let mut cluster = Cluster::start(2).await?;
+    ensure!(!cluster.log(1).contains("is still set"));
+    cluster.kill(1)?;
+    cluster.restart(1)?;
+    wait_for_line(&cluster, 1, "`bootstrap` is still set").await
+}

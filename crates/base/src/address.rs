@@ -116,3 +116,11 @@ pub fn check_listen(address: &str) -> Result<(), String> {
 pub fn has_host_name(address: &str) -> bool {
     Kind::of(address) == Kind::Tcp && ip_of(address).is_none()
 }
+
+/// True when traffic to this address stays on the machine.
+pub fn is_local(address: &str) -> bool {
+    let is_localhost = |(host, _): (&str, _)| host.eq_ignore_ascii_case("localhost");
+    Kind::of(address) != Kind::Tcp
+        || ip_of(address).is_some_and(|ip| ip.is_loopback())
+        || address.rsplit_once(':').is_some_and(is_localhost)
+}

@@ -121,6 +121,24 @@ pub const SQL_THREADS_MAX: usize = 32;
 /// Threads for SQL that large queries may occupy. The rest stays free for writers.
 pub const READING_THREADS_MAX: usize = SQL_THREADS_MAX / 4 * 3;
 
+/// A statement on a thread for SQL counts as long after this time.
+pub const LONG_STATEMENT_AFTER: Duration = Duration::from_secs(1);
+
+/// Long statements that run at the same time.
+pub const LONG_STATEMENTS_MAX: usize = 20;
+
+/// Long writes that may run in addition to [`LONG_STATEMENTS_MAX`].
+pub const LONG_WRITES_MORE: usize = 6;
+
+/// Longest time that a long query waits for the end of another long statement.
+pub const LONG_QUERY_WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// Deep digests that run at the same time.
+pub const SCANS_MAX: usize = 2;
+
+const _: () = assert!(LONG_STATEMENTS_MAX < READING_THREADS_MAX);
+const _: () = assert!(LONG_STATEMENTS_MAX + LONG_WRITES_MORE + SCANS_MAX < SQL_THREADS_MAX);
+
 /// A statement that kept a socket thread longer than this runs on the SQL threads the next time.
 pub const SOCKETS_HELD_UP_MAX: Duration = Duration::from_millis(20);
 

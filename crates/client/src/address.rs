@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio::net::UnixStream;
 
 use super::error::DriverError;
-use quire_base::address::Kind;
+use quire_base::address::{Kind, check_listen};
 
 /// A connection that reads and writes.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Sync + Unpin + Any {}
@@ -61,18 +61,7 @@ impl Dial for PlainDial {
 
 /// Refuses a malformed address, so that a typing error shows at once.
 pub(super) fn check(address: &str) -> Result<(), DriverError> {
-    let good = match Kind::of(address) {
-        Kind::Path(rest) | Kind::Abstract(rest) => !rest.is_empty() && !rest.contains('\0'),
-        Kind::Tcp => address
-            .rsplit_once(':')
-            .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok()),
-    };
-    if good {
-        return Ok(());
-    }
-    Err(DriverError::Invalid(format!(
-        "`{address}` is no address: expected host:port, /path/of/socket or @name"
-    )))
+    check_listen(address).map_err(DriverError::Invalid)
 }
 
 #[cfg(test)]

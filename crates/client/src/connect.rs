@@ -99,7 +99,7 @@ mod tests {
             ("a:1/shop", "write quire://host:port"),
             ("quire://a:1", "write quire://host:port"),
             ("quire://a:1/", "write quire://host:port"),
-            ("quire://a/shop", "`a` is no address"),
+            ("quire://a/shop", "\"a\" has no port"),
             ("quire://a:1/shop?timeuot=5s", "`timeuot` is no setting; there are: read"),
             ("quire://a:1/shop?timeout=5", "`timeout=5` has no valid value: read"),
             ("quire://a:1/shop?read=strong", "`read=strong` has no valid value"),

@@ -128,7 +128,7 @@ impl Dump {
             FilesPiece::File { size: 0, .. } => self.end().await,
             FilesPiece::File { name, .. } => {
                 let what = format!(
-                    "the server sent {name} beside the database: without it the copy is not whole"
+                    "the server sent {name} with the database: without it the copy is not whole"
                 );
                 Err(DriverError::Invalid(what))
             }

@@ -113,7 +113,11 @@ impl Session {
     ) -> Result<T, Failure> {
         match self.member.places.take() {
             Some(_place) => Ok(work()),
-            None => self.aside(work).await,
+            None => {
+                // Without the box, the future of every short statement would be larger.
+                let done = Box::pin(self.member.env().executor.blocking(work)).await;
+                done.ok_or(Failure::LeadershipLost)
+            }
         }
     }
 }

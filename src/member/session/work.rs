@@ -34,6 +34,7 @@ pub struct Work<S> {
 }
 
 /// Start of a query that is read slice by slice.
+#[derive(Clone)]
 pub struct Query {
     sql: Arc<str>,
     params: Vec<Value>,

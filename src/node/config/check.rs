@@ -2,7 +2,6 @@
 //!
 //! *Invariant*: the result depends on the configuration alone, not on files, names or sockets.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use super::{Config, ConfigError};
@@ -89,7 +88,7 @@ impl Config {
             ));
         }
         for (key, address) in [("address", &*self.address), ("listen", self.listens_at())] {
-            if !self.insecure && !is_local(address) {
+            if !self.insecure && !address::is_local(address) {
                 return wrong(format!(
                     "{key}: {address} is not a loopback address, and there is no TLS yet: use a \
                      loopback address, or allow plain text on the network with --insecure \
@@ -212,18 +211,6 @@ fn is_log_level(text: &str) -> bool {
     let word = !text.contains(['=', ',', ':', '[']);
     let level = text.parse::<tracing::level_filters::LevelFilter>().is_ok();
     !text.is_empty() && (level || !word) && tracing_subscriber::EnvFilter::try_new(text).is_ok()
-}
-
-/// True when traffic to this address stays on the machine.
-fn is_local(address: &str) -> bool {
-    if address.starts_with('@') || address.contains('/') {
-        return true;
-    }
-    let Some((host, _)) = address.rsplit_once(':') else { return false };
-    match host.trim_matches(['[', ']']).parse::<IpAddr>() {
-        Ok(ip) => ip.is_loopback(),
-        Err(_) => host.eq_ignore_ascii_case("localhost"),
-    }
 }
 
 /// Checks that other nodes can use `address`.

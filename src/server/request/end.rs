@@ -3,6 +3,7 @@
 use bytes::BytesMut;
 
 use super::{Client, Refusal, Said, failure, put};
+use crate::member::session::WAITED_TOO_LONG;
 use crate::server::sessions::Ended;
 use quire_client::wire::code;
 
@@ -25,7 +26,7 @@ impl Client {
     /// Rolls back the open transaction, because other sessions have waited too long for it.
     pub fn expire(&mut self) {
         if let Some(open) = &mut self.open {
-            open.session.expire("other sessions waited too long for it");
+            open.session.expire(WAITED_TOO_LONG);
             self.record.finish(false);
         }
     }

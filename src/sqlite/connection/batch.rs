@@ -2,6 +2,7 @@
 //!
 //! *Invariant*: after an error nothing of the batch is kept, and the error names its statement.
 
+use quire_client::wire::code;
 use rusqlite::ffi;
 
 use super::once::fingerprint;
@@ -153,16 +154,11 @@ fn check(changed: u64, expected: Option<u64>, keeps_connection: bool) -> Result<
         && expected != changed
     {
         let text = format!("it changed {changed} rows, not {expected}; nothing was kept");
-        return Err(SqlError::new(BatchStatement::OTHER_CHANGES, &text));
+        return Err(SqlError::new(code::WRONG_ROW_COUNT as i32, &text));
     }
     if keeps_connection {
         let text = "it changes a setting or a temporary table of the connection: run it alone";
         return Err(SqlError::new(ffi::SQLITE_ERROR, text));
     }
     Ok(())
-}
-
-impl BatchStatement {
-    /// Error code for a statement that changed the wrong number of rows.
-    pub const OTHER_CHANGES: i32 = 1102;
 }

@@ -66,18 +66,18 @@ fn read(path: &Path) -> io::Result<Vec<Server>> {
 
 fn write(path: &Path, servers: &[Server]) -> io::Result<()> {
     let text = serde_saphyr::to_string(&servers).map_err(|error| named(path, error))?;
-    let mut beside = path.as_os_str().to_owned();
-    beside.push(".tmp");
-    let beside = PathBuf::from(beside);
+    let mut temporary = path.as_os_str().to_owned();
+    temporary.push(".tmp");
+    let temporary = PathBuf::from(temporary);
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(true);
     #[cfg(unix)]
     options.mode(0o600);
-    let mut file = options.open(&beside).map_err(|error| named(&beside, error))?;
+    let mut file = options.open(&temporary).map_err(|error| named(&temporary, error))?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
     drop(file);
-    fs::rename(&beside, path).map_err(|error| named(path, error))?;
+    fs::rename(&temporary, path).map_err(|error| named(path, error))?;
     if cfg!(windows) {
         // Windows cannot sync a directory.
         return Ok(());
@@ -126,7 +126,7 @@ mod tests {
             assert_eq!(YamlStore::new(&path).get().await.unwrap(), list);
         }
         let names: Vec<_> = fs::read_dir(dir.path()).unwrap().map(|e| e.unwrap().path()).collect();
-        assert_eq!(names, [path], "nothing is left beside it");
+        assert_eq!(names, [path], "no other file is left");
     }
 
     /// The file's text is what gopkg.in/yaml.v2 writes for go-dqlite's list.

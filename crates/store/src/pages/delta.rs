@@ -176,7 +176,11 @@ pub fn encode_changed(number: PageNo, old: &[u8], new: &[u8], out: &mut Vec<u8>)
 /// run ends where at least [`GAP_BYTES_MIN`] equal bytes follow.
 fn next_run(old: &[u8], new: &[u8], from: usize) -> Option<(usize, usize)> {
     let start = first_difference(old, new, from)?;
-    let mut end = start + 1;
+    // No gap fits between two words that both differ, so such words are skipped quickly.
+    const WORD: usize = GAP_BYTES_MIN / 2;
+    let words = old[start..].as_chunks::<WORD>().0.iter().zip(new[start..].as_chunks::<WORD>().0);
+    let differing = words.take_while(|(old, new)| old != new).count();
+    let mut end = start + differing.saturating_sub(1) * WORD;
     while let Some(last) = last_difference_near(old, new, end) {
         end = last + 1;
     }

@@ -1,0 +1,124 @@
+//! Clients that keep a thread or the write slot for as long as they can.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use cluster_tests::raw::{INTERRUPT, Raw, Said, exec_sql, query_sql};
+use cluster_tests::{Cluster, Options, wait_for};
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use quire_base::limits::{READING_THREADS_MAX, SQL_THREADS_MAX};
+use quire_client::wire::Response;
+
+use super::{HASTY, TRANSACTION_ENDED};
+
+const NUMBERS: &str = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)";
+
+/// Returns a query that counts to `limit`, or without an end if `limit` is negative.
+fn count_to(limit: i64) -> String {
+    format!("{NUMBERS} SELECT count(*) FROM (SELECT x FROM c LIMIT {limit})")
+}
+
+/// Past bug: 24 endless queries took all threads for queries. Every read that was not tiny waited
+/// without an end, in all databases. An Interrupt did not reach the waiting queries.
+#[tokio::test]
+async fn endless_queries_leave_threads_to_other_clients() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let (mut long, mut other) = (cluster.raw("shop").await?, cluster.raw("other").await?);
+    let mut endless = Vec::new();
+    for number in 0..SQL_THREADS_MAX {
+        if number == READING_THREADS_MAX {
+            long.send(&[query_sql(&count_to(2_000_000))]).await?;
+        }
+        let mut raw = cluster.raw("shop").await?;
+        raw.send(&[query_sql(&count_to(-1))]).await?;
+        endless.push(raw);
+    }
+    assert_eq!(other.integer(&count_to(5_000)).await?, 5_000);
+    let large = other.query(&format!("{NUMBERS} SELECT zeroblob(9000) FROM c LIMIT 50")).await?;
+    ensure!(matches!(&large, Said::Rows(rows, 2..) if rows.len() == 50), "{:?}", large.failure());
+    // The last queries wait for a permit, and the first ones run.
+    for raw in endless.iter_mut().rev() {
+        assert_eq!(raw.ask(&INTERRUPT).await?, Said::Message(Response::Empty));
+    }
+    assert_eq!(long.answer().await?.integer(), Some(2_000_000), "it has only waited");
+    Ok(())
+}
+
+/// Past bug: endless writes in 32 databases took all threads for SQL.
+#[tokio::test]
+async fn endless_writes_leave_threads_to_other_clients() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let mut writers = Vec::new();
+    for number in 0..=SQL_THREADS_MAX {
+        let mut raw = cluster.raw(&format!("shop{number}")).await?;
+        raw.run("CREATE TABLE t(n)").await?;
+        writers.push(raw);
+    }
+    let mut other = writers.pop().context("a client")?;
+    for raw in &mut writers {
+        raw.send(&[exec_sql(&format!("INSERT INTO t {}", count_to(-1)))]).await?;
+    }
+    let mut answers: FuturesUnordered<_> = writers.iter_mut().map(Raw::answer).collect();
+    let (code, text) = answers.next().await.context("a writer")??.failure().context("an error")?;
+    ensure!(code == 9 && text.contains("too many long statements"), "{code} {text}");
+    other.run(&format!("INSERT INTO t {}", count_to(5_000))).await?;
+    Ok(())
+}
+
+/// Waits until a session of `database` holds the write slot.
+async fn wait_for_holder(cluster: &Cluster, database: &str) -> Result<()> {
+    let client = cluster.client()?;
+    wait_for("a holder of the write slot", async || {
+        let mut sessions = client.sessions().await?.sessions.into_iter();
+        Ok(sessions
+            .find(|it| it.database.as_str() == Some(database) && it.holds_slot_ms != u64::MAX))
+    })
+    .await
+    .map(drop)
+}
+
+/// Past bug: the node checked the time limit only between two requests. So one text with a whole
+/// transaction kept the write slot without a limit.
+#[tokio::test]
+async fn a_transaction_in_one_text_reaches_its_time_limit() -> Result<()> {
+    let cluster = HASTY.get().await?;
+    let (mut script, mut other) = (cluster.raw("script").await?, cluster.raw("script").await?);
+    script.run("CREATE TABLE t(n)").await?;
+    let statements = format!("INSERT INTO t {};", count_to(50_000)).repeat(20_000);
+    script.send(&[exec_sql(&format!("BEGIN IMMEDIATE; {statements} COMMIT"))]).await?;
+    wait_for_holder(&cluster, "script").await?;
+    other.run("INSERT INTO t VALUES(0)").await?;
+    assert_eq!(script.answer().await?.failure().map(|(code, _)| code), Some(TRANSACTION_ENDED));
+    assert_eq!(script.integer("SELECT count(*) FROM t").await?, 1);
+    Ok(())
+}
+
+/// Past bugs: a transaction counted as idle while its client read a large result. And a client that
+/// did not read the rows of a RETURNING kept the write slot for 30 s.
+#[tokio::test]
+async fn a_transaction_is_idle_only_while_its_client_does_not_read() -> Result<()> {
+    const IDLE: Duration = Duration::from_secs(2);
+    let options = Options::new(1).set("timeouts.busy", "20s").set("timeouts.idle_writer", "2s");
+    let cluster = Cluster::start_with(options).await?;
+    let (mut holder, mut other) = (cluster.raw("shop").await?, cluster.raw("shop").await?);
+    holder.run("CREATE TABLE t(n); BEGIN IMMEDIATE").await?;
+    holder.send(&[query_sql(&format!("{NUMBERS} SELECT zeroblob(60000) FROM c"))]).await?;
+    other.send(&[exec_sql("INSERT INTO t VALUES(0)")]).await?;
+    let began = Instant::now();
+    while began.elapsed() < 2 * IDLE {
+        ensure!(matches!(holder.response().await?, Response::Rows(_)));
+        // The client is slower than the node, so the socket is often full.
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    drop(holder);
+    assert_eq!(other.answer().await?.failure(), None);
+
+    let mut holder = cluster.raw("shop").await?;
+    holder.run("BEGIN IMMEDIATE").await?;
+    let returning = "INSERT INTO t SELECT x FROM c LIMIT 30 RETURNING zeroblob(1000000)";
+    holder.send(&[query_sql(&format!("{NUMBERS} {returning}"))]).await?;
+    other.run("INSERT INTO t VALUES(0)").await?;
+    assert_eq!(other.integer("SELECT count(*) FROM t").await?, 2);
+    Ok(())
+}

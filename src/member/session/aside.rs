@@ -1,0 +1,119 @@
+//! Runs statements on the threads for SQL: a write as a whole, a query slice by slice.
+//!
+//! *Invariant*: between two slices a query holds its connection, but no thread.
+
+use std::time::Duration;
+
+use rusqlite::ffi;
+
+use crate::sqlite::{Cancel, Ran, RowSink, SqlError};
+
+use super::super::Failure;
+use super::super::database::Borrowed;
+use super::super::sql_threads::{Job, explain_displaced};
+use super::work::{self, Done, Query};
+use super::{Answer, Own, Reading, Session};
+
+/// Result of reading a query until its sink was full.
+struct Slice<S> {
+    own: Own,
+    sink: S,
+    /// `Ok(None)` if more rows follow.
+    read: Result<Option<Ran>, SqlError>,
+    took: Duration,
+}
+
+impl Session {
+    /// Runs `write`, which returns its result and the things that it has borrowed.
+    pub(super) async fn write_aside<T: Send + 'static>(
+        &mut self,
+        cancel: &Cancel,
+        write: impl FnOnce() -> (Done, T) + Send + 'static,
+    ) -> Result<(Done, T), Failure> {
+        // Without the box, the future of every short statement would be larger.
+        let running = Box::pin(self.member.sql_threads.run(Job::Write, None, cancel, write));
+        let ((mut done, rest), is_displaced) = running.await?;
+        if is_displaced {
+            done.result = done.result.map_err(|error| explain_displaced(error, cancel));
+        }
+        Ok((done, rest))
+    }
+
+    /// Reads the next slice of a query from a pooled reader. `query` begins a new query.
+    pub(super) async fn read_on<S: RowSink + Send + 'static>(
+        &mut self,
+        reader: Borrowed,
+        query: Option<Query>,
+        cancel: &Cancel,
+        sink: S,
+    ) -> Result<Answer<S>, Failure> {
+        let shape = query.as_ref().map(Query::shape);
+        let lent = Own { borrowed: reader, slot: None };
+        let Slice { own: Own { borrowed: reader, .. }, sink, read, took } =
+            self.read_slice(lent, query, cancel, sink).await?;
+        if let (Some(shape), Ok(Some(_))) = (shape, &read) {
+            self.note_short(took, || shape);
+        }
+        self.busy_timeout = reader.connection.notes().busy_timeout.unwrap_or(self.busy_timeout);
+        let Some(ran) = read.transpose() else {
+            self.reading = Some(Reading::Pooled(reader));
+            return Ok(Answer::More(sink));
+        };
+        self.database.return_reader(reader);
+        Ok(Answer::Done(ran?, sink))
+    }
+
+    /// Like [`Session::read_on`], from the session's own connection.
+    pub(super) async fn read_own<S: RowSink + Send + 'static>(
+        &mut self,
+        own: Own,
+        query: Option<Query>,
+        cancel: &Cancel,
+        sink: S,
+    ) -> Result<Answer<S>, Failure> {
+        let Slice { own, sink, read, .. } = self.read_slice(own, query, cancel, sink).await?;
+        self.own = Some(own);
+        // SQLite also rolls back a reading transaction if memory or disk space is short.
+        self.believed.follow("", self.in_transaction(), read.as_ref().err());
+        let Some(ran) = read? else {
+            self.reading = Some(Reading::Own);
+            return Ok(Answer::More(sink));
+        };
+        Ok(Answer::Done(ran, sink))
+    }
+
+    /// Reads one slice. If the first slice is displaced, the query waits for a permit and begins
+    /// again: its client has no rows yet. The holder of a write slot does not wait.
+    async fn read_slice<S: RowSink + Send + 'static>(
+        &mut self,
+        mut own: Own,
+        query: Option<Query>,
+        cancel: &Cancel,
+        mut sink: S,
+    ) -> Result<Slice<S>, Failure> {
+        let (threads, clock) = (&self.member.sql_threads, &self.member.env().clock);
+        let job = if own.slot.is_some() { Job::Write } else { Job::Query };
+        let mut permit = None;
+        loop {
+            let (begins, stop, clock) = (query.clone(), cancel.clone(), clock.clone());
+            let read = move || {
+                let began = clock.monotonic();
+                let read = work::read_slice(&own.borrowed.connection, begins, &stop, &mut sink);
+                Slice { own, sink, read, took: clock.monotonic().saturating_sub(began) }
+            };
+            let (slice, is_displaced) = threads.run(job, permit.take(), cancel, read).await?;
+            let is_stopped = |error: &SqlError| error.primary() == ffi::SQLITE_INTERRUPT;
+            if !is_displaced || !slice.read.as_ref().is_err_and(is_stopped) {
+                return Ok(slice);
+            }
+            if query.is_some() && job == Job::Query {
+                permit = threads.wait_for_permit(cancel).await;
+            }
+            if permit.is_none() {
+                let read = slice.read.map_err(|error| explain_displaced(error, cancel));
+                return Ok(Slice { read, ..slice });
+            }
+            (own, sink) = (slice.own, slice.sink);
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! Shares the threads for SQL. SQLite cannot pause a statement, so an endless one keeps its thread.
+//!
+//! A statement is *long* once it has run for [`limits::LONG_STATEMENT_AFTER`]. Then it needs a
+//! permit. Without one it is *displaced*: SQLite stops it at the next check.
+//!
+//! *Invariant*: long statements never hold all threads, and queries never hold those of writers.
+
+use std::sync::Arc;
+
+use rusqlite::ffi;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use crate::sqlite::{Cancel, SqlError};
+use quire_base::{Executor, limits};
+
+use super::Failure;
+
+/// Work that competes for the threads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Job {
+    Query,
+    /// Any statement of a session that holds a write slot.
+    Write,
+}
+
+pub struct SqlThreads {
+    executor: Executor,
+    slices: Semaphore,
+    long: Semaphore,
+    /// Permits that only writes may take, in addition to `long`.
+    long_writes: Semaphore,
+    scans: Arc<Semaphore>,
+}
+
+impl SqlThreads {
+    pub fn new(executor: Executor) -> SqlThreads {
+        SqlThreads {
+            executor,
+            slices: Semaphore::new(limits::READING_THREADS_MAX),
+            long: Semaphore::new(limits::LONG_STATEMENTS_MAX),
+            long_writes: Semaphore::new(limits::LONG_WRITES_MORE),
+            scans: Arc::new(Semaphore::new(limits::SCANS_MAX)),
+        }
+    }
+
+    /// Runs `work`, which `cancel` can stop. Also returns true if the work was displaced. That
+    /// never happens with a `permit` from [`SqlThreads::wait_for_permit`].
+    pub async fn run<T: Send + 'static>(
+        &self,
+        job: Job,
+        mut permit: Option<SemaphorePermit<'_>>,
+        cancel: &Cancel,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<(T, bool), Failure> {
+        let _slice = match job {
+            Job::Query => self.slices.acquire().await.ok(),
+            Job::Write => None,
+        };
+        let mut running = std::pin::pin!(self.executor.blocking(work));
+        let done = match tokio::time::timeout(limits::LONG_STATEMENT_AFTER, &mut running).await {
+            Ok(done) => done,
+            Err(_) => {
+                permit = permit.or_else(|| self.take_permit(job));
+                cancel.set_displaced(permit.is_none());
+                running.await
+            }
+        };
+        // `None`: the node is stopping, or the statement panicked.
+        Ok((done.ok_or(Failure::LeadershipLost)?, cancel.set_displaced(false)))
+    }
+
+    fn take_permit(&self, job: Job) -> Option<SemaphorePermit<'_>> {
+        let reserved = if job == Job::Write { self.long_writes.try_acquire().ok() } else { None };
+        reserved.or_else(|| self.long.try_acquire().ok())
+    }
+
+    /// Waits until a displaced query may run again. `None` after a timeout or `cancel`.
+    pub async fn wait_for_permit(&self, cancel: &Cancel) -> Option<SemaphorePermit<'_>> {
+        tokio::select! {
+            biased;
+            () = cancel.cancelled() => None,
+            permit = self.long.acquire() => permit.ok(),
+            () = tokio::time::sleep(limits::LONG_QUERY_WAIT_MAX) => None,
+        }
+    }
+
+    /// Runs `work`, which reads a whole database and cannot be stopped.
+    pub async fn scan(&self, work: impl FnOnce() + Send + 'static) {
+        let permit = self.scans.clone().acquire_owned().await;
+        // The thread keeps the permit, even if the client goes away.
+        self.executor.blocking(move || (work(), drop(permit))).await;
+    }
+}
+
+/// Adds the reason to the error of a displaced statement, unless its client has stopped it.
+pub fn explain_displaced(error: SqlError, cancel: &Cancel) -> SqlError {
+    if error.primary() != ffi::SQLITE_INTERRUPT || cancel.is_cancelled() {
+        return error;
+    }
+    let text = "the statement was interrupted: too many long statements run on this node; retry \
+                later, or find them with `quire sessions`";
+    SqlError::new(error.code, text)
+}
