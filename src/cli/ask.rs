@@ -11,7 +11,7 @@ use quire_client::wire::response::Status;
 use quire_client::{Client, DriverError, Options};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Member {
+pub struct ListedMember {
     pub id: u64,
     pub address: String,
 }
@@ -21,9 +21,9 @@ pub struct Member {
 /// # Errors
 ///
 /// The node does not answer in time, or does not use this protocol.
-pub async fn leader(address: &str, within: Duration) -> Result<Option<Member>, DriverError> {
+pub async fn leader(address: &str, within: Duration) -> Result<Option<ListedMember>, DriverError> {
     let leader = client(address, within)?.leader().await?;
-    let member = Member { id: leader.id, address: leader.address };
+    let member = ListedMember { id: leader.id, address: leader.address };
     Ok(Some(member).filter(|member| !member.address.is_empty()))
 }
 
@@ -41,10 +41,12 @@ pub async fn status(address: &str, within: Duration) -> Result<Status, DriverErr
 /// # Errors
 ///
 /// The node does not answer in time, or does not use this protocol.
-pub async fn members(address: &str, within: Duration) -> Result<Vec<Member>, DriverError> {
+pub async fn members(address: &str, within: Duration) -> Result<Vec<ListedMember>, DriverError> {
     let nodes = client(address, within)?.cluster().await?;
-    let member =
-        |node: &quire_client::NodeInfo| Member { id: node.id, address: node.address.to_string() };
+    let member = |node: &quire_client::NodeInfo| ListedMember {
+        id: node.id,
+        address: node.address.to_string(),
+    };
     Ok(nodes.iter().map(member).collect())
 }
 
@@ -68,7 +70,7 @@ mod tests {
 
     use quire_client::wire::{FrameDecoder, NodeInfo, Request, Response, code};
 
-    use super::{Member, leader, members};
+    use super::{ListedMember, leader, members};
 
     const SOON: Duration = Duration::from_secs(5);
 
@@ -109,7 +111,7 @@ mod tests {
     #[tokio::test]
     async fn answers_are_understood() {
         let at = server("127.0.0.1:9002").await;
-        let known = Member { id: 2, address: "127.0.0.1:9002".into() };
+        let known = ListedMember { id: 2, address: "127.0.0.1:9002".into() };
         assert_eq!(leader(&at, SOON).await.unwrap(), Some(known.clone()));
         assert_eq!(members(&at, SOON).await.unwrap(), [known]);
         assert_eq!(leader(&server("").await, SOON).await.unwrap(), None);

@@ -53,13 +53,13 @@ pub fn run(args: &DigestArgs, log: &LogArgs) -> Result<(), Failure> {
         say(table(&answers));
     }
     match verdict {
-        Verdict::Equal => Ok(()),
-        Verdict::Bad(why) => Err(anyhow::anyhow!(why).into()),
+        Comparison::Equal => Ok(()),
+        Comparison::Bad(why) => Err(anyhow::anyhow!(why).into()),
     }
 }
 
 #[derive(Clone, Debug)]
-struct Answer {
+struct MemberDigest {
     id: u64,
     address: String,
     leads: bool,
@@ -78,7 +78,7 @@ struct DigestLine<'a> {
     damaged: bool,
 }
 
-impl Answer {
+impl MemberDigest {
     fn line(&self) -> DigestLine<'_> {
         DigestLine {
             member: self.id,
@@ -106,7 +106,7 @@ fn hex(digest: &Digest) -> String {
     format!("{high:016x}{low:016x}")
 }
 
-fn table(answers: &[Answer]) -> String {
+fn table(answers: &[MemberDigest]) -> String {
     let mut table = Table::new();
     table.load_style(presets::UTF8_FULL_CONDENSED);
     table.set_header(["member", "address", "version", "digest", "pages", ""]);
@@ -131,13 +131,13 @@ fn table(answers: &[Answer]) -> String {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Verdict {
+enum Comparison {
     Equal,
     /// The contents differ, or could not be compared. The text says why.
     Bad(String),
 }
 
-async fn compare(args: &DigestArgs) -> Result<(Vec<Answer>, Verdict)> {
+async fn compare(args: &DigestArgs) -> Result<(Vec<MemberDigest>, Comparison)> {
     let deadline = Instant::now() + args.timeout;
     let call_timeout = args.timeout;
     let options = Options { call_timeout, ..Options::default() };
@@ -179,20 +179,20 @@ async fn compare(args: &DigestArgs) -> Result<(Vec<Answer>, Verdict)> {
                      never at one version within {} s; try again when there are fewer writes",
                     args.timeout.as_secs()
                 );
-                return Ok((answers, Verdict::Bad(why)));
+                return Ok((answers, Comparison::Bad(why)));
             }
             None => tokio::time::sleep(PAUSE).await,
         }
     }
 }
 
-fn behind(answers: &[Answer], target: u64, seconds: u64) -> Verdict {
+fn behind(answers: &[MemberDigest], target: u64, seconds: u64) -> Comparison {
     let late: Vec<String> = answers
         .iter()
         .filter(|answer| answer.digest.version < target)
         .map(|answer| format!("{} is at version {}", answer.name(), answer.digest.version))
         .collect();
-    Verdict::Bad(format!(
+    Comparison::Bad(format!(
         "some members did not reach the leader's version {target} within {seconds} s: {}",
         late.join(", ")
     ))
@@ -204,25 +204,25 @@ async fn ask(
     leader: u64,
     database: &str,
     deep: bool,
-) -> Result<Vec<Answer>> {
+) -> Result<Vec<MemberDigest>> {
     let one = async |(id, address): &(u64, String)| {
         let digest = client.at(address)?.digest(database, deep).await;
         let digest =
             digest.with_context(|| format!("member {id} ({address}) did not send its digest"))?;
-        anyhow::Ok(Answer { id: *id, address: address.clone(), leads: *id == leader, digest })
+        anyhow::Ok(MemberDigest { id: *id, address: address.clone(), leads: *id == leader, digest })
     };
     futures::future::try_join_all(members.iter().map(one)).await
 }
 
 /// All answers so far. Under writes two members rarely have the same version at the same moment.
 #[derive(Default)]
-struct History(Vec<Answer>);
+struct History(Vec<MemberDigest>);
 
 impl History {
     /// Adds a round of answers. Returns `None` until every member was compared with the leader.
-    fn judge(&mut self, answers: &[Answer]) -> Option<Verdict> {
+    fn judge(&mut self, answers: &[MemberDigest]) -> Option<Comparison> {
         if let Some(damaged) = answers.iter().find(|answer| answer.damaged()) {
-            return Some(Verdict::Bad(format!("{} is damaged", damaged.name())));
+            return Some(Comparison::Bad(format!("{} is damaged", damaged.name())));
         }
         self.0.extend(answers.iter().cloned());
         let what = |digest: &Digest| (digest.database, digest.digest, digest.pages);
@@ -230,13 +230,13 @@ impl History {
         for answer in answers {
             let mut compared = answer.leads;
             for mine in self.0.iter().filter(|mine| mine.id == answer.id) {
-                let same_version = |other: &&Answer| {
+                let same_version = |other: &&MemberDigest| {
                     other.id != mine.id && other.digest.version == mine.digest.version
                 };
                 for other in self.0.iter().filter(same_version) {
                     compared |= other.leads;
                     if what(&other.digest) != what(&mine.digest) {
-                        return Some(Verdict::Bad(format!(
+                        return Some(Comparison::Bad(format!(
                             "{} and {} disagree at version {}",
                             mine.name(),
                             other.name(),
@@ -247,16 +247,16 @@ impl History {
             }
             all_compared &= compared;
         }
-        all_compared.then_some(Verdict::Equal)
+        all_compared.then_some(Comparison::Equal)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Answer, Digest, History, Verdict, behind};
+    use super::{Comparison, Digest, History, MemberDigest, behind};
 
-    fn answer(id: u64, version: u64, digest: u64) -> Answer {
-        Answer {
+    fn answer(id: u64, version: u64, digest: u64) -> MemberDigest {
+        MemberDigest {
             id,
             address: format!("127.0.0.1:{id}"),
             leads: id == 1,
@@ -267,15 +267,15 @@ mod tests {
     #[test]
     fn equal_at_one_version() {
         let answers = [answer(1, 5, 7), answer(2, 5, 7), answer(3, 5, 7)];
-        assert_eq!(History::default().judge(&answers), Some(Verdict::Equal));
-        assert_eq!(History::default().judge(&answers[..1]), Some(Verdict::Equal));
+        assert_eq!(History::default().judge(&answers), Some(Comparison::Equal));
+        assert_eq!(History::default().judge(&answers[..1]), Some(Comparison::Equal));
     }
 
     #[test]
     fn compared_over_several_rounds() {
         let mut history = History::default();
         assert_eq!(history.judge(&[answer(1, 5, 7), answer(2, 6, 8)]), None);
-        assert_eq!(history.judge(&[answer(1, 6, 8), answer(2, 9, 9)]), Some(Verdict::Equal));
+        assert_eq!(history.judge(&[answer(1, 6, 8), answer(2, 9, 9)]), Some(Comparison::Equal));
     }
 
     #[test]
@@ -283,7 +283,7 @@ mod tests {
         let answers = [answer(1, 5, 7), answer(2, 5, 7), answer(3, 5, 8)];
         assert_eq!(
             History::default().judge(&answers),
-            Some(Verdict::Bad(
+            Some(Comparison::Bad(
                 "member 1 (127.0.0.1:1) and member 3 (127.0.0.1:3) disagree at version 5".into()
             ))
         );
@@ -291,7 +291,7 @@ mod tests {
         damaged.digest.state = 1;
         assert_eq!(
             History::default().judge(&[answer(1, 5, 7), damaged]),
-            Some(Verdict::Bad("member 2 (127.0.0.1:2) is damaged".into()))
+            Some(Comparison::Bad("member 2 (127.0.0.1:2) is damaged".into()))
         );
     }
 
@@ -299,7 +299,7 @@ mod tests {
     fn late_members_are_named() {
         assert_eq!(
             behind(&[answer(1, 5, 7), answer(2, 3, 7)], 5, 30),
-            Verdict::Bad(
+            Comparison::Bad(
                 "some members did not reach the leader's version 5 within 30 s: member 2 \
                  (127.0.0.1:2) is at version 3"
                     .into()

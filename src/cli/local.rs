@@ -21,7 +21,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::args::{LogArgs, NodeArgs};
-use super::ask::{self, Member};
+use super::ask::{self, ListedMember};
 use super::process::{Failure, say};
 use quire_disk::create_private_dir;
 
@@ -148,7 +148,7 @@ impl LocalCluster {
 }
 
 /// Waits until every node is a member and all nodes name the same leader.
-pub async fn leader(addresses: &[String]) -> Member {
+pub async fn leader(addresses: &[String]) -> ListedMember {
     let mut told = Instant::now();
     loop {
         if let Some(leader) = leader_now(addresses).await {
@@ -162,9 +162,9 @@ pub async fn leader(addresses: &[String]) -> Member {
     }
 }
 
-async fn leader_now(addresses: &[String]) -> Option<Member> {
+async fn leader_now(addresses: &[String]) -> Option<ListedMember> {
     let within = Duration::from_secs(1);
-    let mut found: Option<Member> = None;
+    let mut found: Option<ListedMember> = None;
     for address in addresses {
         let leader = ask::leader(address, within).await.ok()??;
         let members = ask::members(address, within).await.ok()?;

@@ -43,11 +43,11 @@ struct Cli {
     #[command(flatten)]
     log: args::LogArgs,
     #[command(subcommand)]
-    command: Command,
+    command: Action,
 }
 
 #[derive(Debug, Subcommand)]
-enum Command {
+enum Action {
     /// Run one node
     Serve(serve::ServeArgs),
     /// Run a whole cluster on this machine, with one process for each node
@@ -87,18 +87,18 @@ fn run(cli: Cli) -> Result<ExitCode, Failure> {
     let log = &cli.log;
     match cli.command {
         // The exit code of `sql` depends on the statements.
-        Command::Sql(args) => return sql(args, log),
-        Command::Serve(args) => serve::run(&args, log)?,
-        Command::Up(args) => up::run(&args, log)?,
-        Command::Cluster(command) => cluster::run(&command, log)?,
-        Command::Schema(command) => schema::run(&command, log)?,
-        Command::Sessions(args) => sessions::run(&args, log)?,
-        Command::Digest(args) => digest::run(&args, log)?,
-        Command::Dump(args) => dump::run(&args, log)?,
-        Command::Salvage(args) => salvage::run(&args, log)?,
-        Command::Bench(args) => bench::run(&args, log)?,
-        Command::Health(args) => health::run(&args, log)?,
-        Command::Config(args) => config::run(&args, log)?,
+        Action::Sql(args) => return sql(args, log),
+        Action::Serve(args) => serve::run(&args, log)?,
+        Action::Up(args) => up::run(&args, log)?,
+        Action::Cluster(command) => cluster::run(&command, log)?,
+        Action::Schema(command) => schema::run(&command, log)?,
+        Action::Sessions(args) => sessions::run(&args, log)?,
+        Action::Digest(args) => digest::run(&args, log)?,
+        Action::Dump(args) => dump::run(&args, log)?,
+        Action::Salvage(args) => salvage::run(&args, log)?,
+        Action::Bench(args) => bench::run(&args, log)?,
+        Action::Health(args) => health::run(&args, log)?,
+        Action::Config(args) => config::run(&args, log)?,
     }
     Ok(ExitCode::SUCCESS)
 }

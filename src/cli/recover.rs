@@ -59,7 +59,7 @@ struct RecoveredLine {
 }
 
 #[derive(Serialize)]
-struct Done<'a> {
+struct RecoveryLine<'a> {
     recovered: &'a str,
     node: NodeId,
     address: &'a str,
@@ -91,7 +91,7 @@ pub fn run(args: &RecoverArgs, log: &LogArgs) -> Result<(), Failure> {
     let (node, address) = (chosen.node(), chosen.address().to_owned());
     let kept = chosen.take_over(&*Env::real().random).map_err(refused)?;
     if args.json {
-        let done = Done { recovered: &dir, node, address: &address, kept: &kept };
+        let done = RecoveryLine { recovered: &dir, node, address: &address, kept: &kept };
         say(serde_json::to_string(&done).context("JSON")?);
         return Ok(());
     }

@@ -22,7 +22,7 @@ use quire_client::wire::sessions::{
 use quire_client::{Client, DriverError, Options, SessionInfo};
 
 use super::args::{LogArgs, ServerArgs};
-use super::ask::{self, Member};
+use super::ask::{self, ListedMember};
 use super::logging;
 use super::process::{Failure, runtime, say};
 
@@ -98,7 +98,7 @@ pub fn run(args: &SessionsArgs, log: &LogArgs) -> Result<(), Failure> {
 }
 
 /// Returns the member list of the first server that has one.
-async fn members(servers: &[String]) -> Result<Vec<Member>> {
+async fn members(servers: &[String]) -> Result<Vec<ListedMember>> {
     let mut failure = anyhow!("no server is given");
     for server in servers {
         match ask::members(server, ANSWER_MAX).await {

@@ -60,7 +60,7 @@ pub struct SqlArgs {
 }
 
 #[derive(Debug)]
-enum Stop {
+enum ScriptEnd {
     Failed {
         line: usize,
         message: String,
@@ -71,9 +71,13 @@ enum Stop {
     Io(io::Error),
 }
 
-impl From<io::Error> for Stop {
-    fn from(error: io::Error) -> Stop {
-        if error.kind() == io::ErrorKind::BrokenPipe { Stop::Quit } else { Stop::Io(error) }
+impl From<io::Error> for ScriptEnd {
+    fn from(error: io::Error) -> ScriptEnd {
+        if error.kind() == io::ErrorKind::BrokenPipe {
+            ScriptEnd::Quit
+        } else {
+            ScriptEnd::Io(error)
+        }
     }
 }
 
@@ -99,14 +103,14 @@ pub async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
     };
     let mut shell = connect(&args, io::BufWriter::new(io::stdout()))?;
     let result = shell.script(&text).await;
-    let flushed = shell.output.flush().map_err(Stop::from);
+    let flushed = shell.output.flush().map_err(ScriptEnd::from);
     match result.and(flushed) {
-        Ok(()) | Err(Stop::Quit) => Ok(ExitCode::SUCCESS),
-        Err(Stop::Failed { line, message }) => {
+        Ok(()) | Err(ScriptEnd::Quit) => Ok(ExitCode::SUCCESS),
+        Err(ScriptEnd::Failed { line, message }) => {
             eprintln!("Error: near line {line}: {message}");
             Ok(ExitCode::FAILURE)
         }
-        Err(Stop::Io(error)) => Err(error).context("cannot write the results"),
+        Err(ScriptEnd::Io(error)) => Err(error).context("cannot write the results"),
     }
 }
 
@@ -142,7 +146,7 @@ fn read(file: &Path) -> anyhow::Result<String> {
 }
 
 impl<W: Write> Shell<W> {
-    async fn script(&mut self, text: &str) -> Result<(), Stop> {
+    async fn script(&mut self, text: &str) -> Result<(), ScriptEnd> {
         let mut steps = Script::new(text);
         let progress = progress_bar(text);
         for step in steps.by_ref() {
@@ -167,9 +171,9 @@ impl<W: Write> Shell<W> {
     }
 
     /// Runs one statement and shows its rows as they arrive.
-    async fn statement(&mut self, piece: Piece<'_>) -> Result<(), Stop> {
+    async fn statement(&mut self, piece: Piece<'_>) -> Result<(), ScriptEnd> {
         let failed =
-            |error: DriverError| Stop::Failed { line: piece.line, message: error.to_string() };
+            |error: DriverError| ScriptEnd::Failed { line: piece.line, message: error.to_string() };
         if !sql::may_yield_rows(piece.text) {
             return self.session.execute(piece.text, params![]).await.map(drop).map_err(failed);
         }
@@ -191,7 +195,7 @@ impl<W: Write> Shell<W> {
     }
 
     /// Runs statements together. If one fails, runs them one by one.
-    async fn batch(&mut self, batch: &[Piece<'_>]) -> Result<(), Stop> {
+    async fn batch(&mut self, batch: &[Piece<'_>]) -> Result<(), ScriptEnd> {
         let text = script::join(batch);
         let (begin, end, undo) = if self.session.in_transaction() {
             ("SAVEPOINT quire_batch", "RELEASE quire_batch", UNDO_SAVEPOINT)
@@ -207,7 +211,7 @@ impl<W: Write> Shell<W> {
             let line = batch.first().map_or(1, |piece| piece.line);
             let last = batch.last().map_or(1, |piece| piece.line);
             let message = format!("{error} (in the statements from here to line {last})");
-            return Err(Stop::Failed { line, message });
+            return Err(ScriptEnd::Failed { line, message });
         }
         for piece in batch {
             self.statement(*piece).await?;
@@ -222,12 +226,12 @@ impl<W: Write> Shell<W> {
         Ok(())
     }
 
-    async fn dot(&mut self, text: &str, line: usize) -> Result<(), Stop> {
-        let failed = |message: String| Stop::Failed { line, message };
+    async fn dot(&mut self, text: &str, line: usize) -> Result<(), ScriptEnd> {
+        let failed = |message: String| ScriptEnd::Failed { line, message };
         let mut words = text.split_whitespace().map(|word| word.trim_end_matches(';'));
         let (command, argument) = (words.next().unwrap_or_default(), words.next());
         match (command, argument) {
-            (".quit" | ".exit", _) => Err(Stop::Quit),
+            (".quit" | ".exit", _) => Err(ScriptEnd::Quit),
             (".help", _) => Ok(self.output.line(HELP.trim_end())?),
             (".mode", Some(mode)) => {
                 self.output.mode = <Mode as clap::ValueEnum>::from_str(mode, true)
@@ -250,8 +254,8 @@ impl<W: Write> Shell<W> {
                 let result = self.script(&text).await;
                 self.depth -= 1;
                 result.map_err(|stop| match stop {
-                    Stop::Failed { line, message } => {
-                        Stop::Failed { line, message: format!("{message} (in {file})") }
+                    ScriptEnd::Failed { line, message } => {
+                        ScriptEnd::Failed { line, message: format!("{message} (in {file})") }
                     }
                     stop => stop,
                 })
@@ -267,9 +271,9 @@ impl<W: Write> Shell<W> {
         pattern: Option<&str>,
         end: &str,
         line: usize,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ScriptEnd> {
         let rows = self.session.query(query, params![pattern.unwrap_or("%")]).await;
-        let rows = rows.map_err(|error| Stop::Failed { line, message: error.to_string() })?;
+        let rows = rows.map_err(|error| ScriptEnd::Failed { line, message: error.to_string() })?;
         for row in rows.rows {
             if let Some(Value::Text(text)) = row.first() {
                 self.output.line(format!("{text}{end}").trim_end_matches('\n'))?;
@@ -362,13 +366,15 @@ async fn interactive<W: Write>(database: &str, mut shell: Shell<W>) -> anyhow::R
         };
         match result {
             Some(Ok(())) => {}
-            Some(Err(Stop::Quit)) => break,
-            Some(Err(Stop::Failed { message, .. })) => {
+            Some(Err(ScriptEnd::Quit)) => break,
+            Some(Err(ScriptEnd::Failed { message, .. })) => {
                 shell.output.flush()?;
                 eprintln!("Error: {message}");
             }
-            Some(Err(Stop::Io(error))) if error.kind() == pager::CLOSED => {}
-            Some(Err(Stop::Io(error))) => return Err(error).context("cannot write the results"),
+            Some(Err(ScriptEnd::Io(error))) if error.kind() == pager::CLOSED => {}
+            Some(Err(ScriptEnd::Io(error))) => {
+                return Err(error).context("cannot write the results");
+            }
             None => {
                 // The connection has an unread answer. Closing it also ends an open transaction.
                 shell.session.abandon();

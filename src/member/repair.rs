@@ -311,7 +311,7 @@ impl Watch {
 }
 
 /// Source of the pages of a repaired copy.
-enum Source {
+enum PageSource {
     /// View of another member's copy.
     View { id: NodeId, address: String, view: u64 },
     /// This member's own base file. The other members send the pages that are damaged here.
@@ -390,7 +390,7 @@ impl Member {
         // All copies may be damaged, but in different pages. Collects the pages one by one.
         if !members.is_empty() {
             let (described, store, members) = (store.described(), store.clone(), members.clone());
-            match self.fetch(&Source::Pieces { store, members }, described).await {
+            match self.fetch(&PageSource::Pieces { store, members }, described).await {
                 Ok(repaired) => return self.readmit(&repaired).await,
                 Err(error) => why = format!("{why}; and {error}"),
             }
@@ -439,7 +439,7 @@ impl Member {
         store: &Arc<Store>,
         id: NodeId,
         address: &str,
-    ) -> Result<(Source, DatabaseDescription), String> {
+    ) -> Result<(PageSource, DatabaseDescription), String> {
         let body = Bytes::copy_from_slice(&store.id().to_le_bytes());
         let asked =
             self.network.call(id, address, Question::View, body, limits::REPAIR_ANSWER_MAX).await;
@@ -459,13 +459,13 @@ impl Member {
         if self.log.state().purged.is_some_and(|purged| index < purged.index) {
             return Err("its copy is older than this member's log".to_owned());
         }
-        Ok((Source::View { id, address: address.to_owned(), view }, described))
+        Ok((PageSource::View { id, address: address.to_owned(), view }, described))
     }
 
     /// Builds the copy `described` from local and fetched pages, and installs it.
     async fn fetch(
         self: &Arc<Member>,
-        source: &Source,
+        source: &PageSource,
         described: DatabaseDescription,
     ) -> Result<Arc<Store>, String> {
         let (catalog, of) = (self.catalog.clone(), described.clone());
@@ -495,11 +495,11 @@ impl Member {
         stores.pop().ok_or("the repaired copy has no database: this is a bug".to_owned())
     }
 
-    async fn hashes(&self, source: &Source, range: PageRange) -> Result<Vec<u128>, String> {
+    async fn hashes(&self, source: &PageSource, range: PageRange) -> Result<Vec<u128>, String> {
         let PageRange { first, count } = range;
         let (id, address, view) = match source {
-            Source::View { id, address, view } => (*id, address, *view),
-            Source::Pieces { store, .. } => {
+            PageSource::View { id, address, view } => (*id, address, *view),
+            PageSource::Pieces { store, .. } => {
                 let store = store.clone();
                 return self.aside(move || store.base_hashes(first, count)).await;
             }
@@ -514,7 +514,7 @@ impl Member {
 
     async fn fetch_pages(
         &self,
-        source: &Source,
+        source: &PageSource,
         described: &DatabaseDescription,
         range: PageRange,
         hashes: &[u128],
@@ -522,20 +522,20 @@ impl Member {
     ) -> Result<Incoming, String> {
         let DatabaseDescription { id, page_size, .. } = *described;
         let pages_max = match source {
-            Source::View { .. } => limits::SNAPSHOT_CHUNK_BYTES_MAX / page_size,
-            Source::Pieces { .. } => 1,
+            PageSource::View { .. } => limits::SNAPSHOT_CHUNK_BYTES_MAX / page_size,
+            PageSource::Pieces { .. } => 1,
         };
         let mut first = range.first;
         for hashes in hashes.chunks(pages_max) {
             let count = u32::try_from(hashes.len()).unwrap_or(1);
             let raw = match source {
-                Source::View { id, address, view } => {
+                PageSource::View { id, address, view } => {
                     let pages = pages_of(*view, PageRange { first, count });
                     let answer = self.ask(*id, address, Question::Pages, pages).await?;
                     let raw = lz4_flex::block::decompress(&answer, count as usize * page_size);
                     raw.map_err(|error| error.to_string())?.into()
                 }
-                Source::Pieces { members, .. } => {
+                PageSource::Pieces { members, .. } => {
                     self.find_piece(members, id, first, hashes[0]).await?
                 }
             };

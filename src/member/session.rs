@@ -90,7 +90,7 @@ enum Where {
     Own,
 }
 
-enum Next<S> {
+enum Attempt<S> {
     Answer(Answer<S>),
     /// The statement has not run: SQLite says that it needs another connection.
     Elsewhere(Where, Work<S>),
@@ -430,8 +430,8 @@ impl Session {
                 Where::Own => return self.run_on_own(work, debts).await,
             };
             match next {
-                Next::Answer(answer) => return Ok(answer),
-                Next::Elsewhere(to, back) => (place, work) = (to, back),
+                Attempt::Answer(answer) => return Ok(answer),
+                Attempt::Elsewhere(to, back) => (place, work) = (to, back),
             }
         }
     }
@@ -440,7 +440,7 @@ impl Session {
         &mut self,
         mut work: Work<S>,
         debts: &mut Debts,
-    ) -> Result<Next<S>, Failure> {
+    ) -> Result<Attempt<S>, Failure> {
         // The statement must see what earlier statements of the same request changed.
         debts.settle(&self.member, self.database.store(), self.level).await?;
         self.member.check_level(self.level).await?;
@@ -458,7 +458,7 @@ impl Session {
         };
         if let Some(place) = belongs {
             self.database.return_reader(reader);
-            return Ok(Next::Elsewhere(place, work));
+            return Ok(Attempt::Elsewhere(place, work));
         }
         let quick = match self.place_for(&work) {
             Some(_place) => {
@@ -473,23 +473,23 @@ impl Session {
             let (query, cancel, sink) = work.into_query();
             return Box::pin(self.read_on(reader, Some(query), &cancel, sink))
                 .await
-                .map(Next::Answer);
+                .map(Attempt::Answer);
         };
         let notes = reader.connection.notes();
         self.busy_timeout = notes.busy_timeout.unwrap_or(self.busy_timeout);
         let needs_own_connection = ran.is_err() && notes.needs_own_connection;
         self.database.return_reader(reader);
         if needs_own_connection {
-            return Ok(Next::Elsewhere(Where::Own, work));
+            return Ok(Attempt::Elsewhere(Where::Own, work));
         }
-        Ok(Next::Answer(Answer::Done(ran?, work.sink)))
+        Ok(Attempt::Answer(Answer::Done(ran?, work.sink)))
     }
 
     async fn run_in_slot<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Work<S>,
         debts: &mut Debts,
-    ) -> Result<Next<S>, Failure> {
+    ) -> Result<Attempt<S>, Failure> {
         self.room(&work.cancel).await?;
         let slot = self.database.slot().take(self.number, self.busy_timeout, &work.cancel).await?;
         let (epoch, connection) = slot.connection(&self.account).ok_or(Failure::NotLeader)?;
@@ -524,11 +524,11 @@ impl Session {
         };
         self.database.wake_proposer();
         if done.needs_own_connection {
-            return Ok(Next::Elsewhere(Where::Own, work));
+            return Ok(Attempt::Elsewhere(Where::Own, work));
         }
         debts.add(done.debts);
         self.count(&work.sql, done.ran);
-        Ok(Next::Answer(Answer::Done(done.result?, work.sink)))
+        Ok(Attempt::Answer(Answer::Done(done.result?, work.sink)))
     }
 
     async fn run_on_own<S: RowSink + Send + 'static>(

@@ -80,7 +80,7 @@ impl Queue {
     }
 }
 
-struct Shared {
+struct SlotState {
     line: Mutex<Queue>,
     store: Arc<Store>,
     connect: Connect,
@@ -90,12 +90,12 @@ struct Shared {
 }
 
 pub struct WriteSlot {
-    shared: Arc<Shared>,
+    shared: Arc<SlotState>,
 }
 
 /// Right to use the slot. Dropping it gives the slot to the next session in the queue.
 pub struct SlotGuard {
-    shared: Arc<Shared>,
+    shared: Arc<SlotState>,
     /// Set while this guard has to return the slot.
     holds: bool,
 }
@@ -108,9 +108,9 @@ impl Drop for SlotGuard {
     }
 }
 
-impl Shared {
+impl SlotState {
     /// Gives the slot to the next session in the queue, or leaves it free.
-    fn pass_to_next(self: &Arc<Shared>) {
+    fn pass_to_next(self: &Arc<SlotState>) {
         loop {
             let next = {
                 let now = self.clock.monotonic();
@@ -185,7 +185,7 @@ impl WriteSlot {
     /// Creates a free slot. `connect` opens a connection that is valid for one epoch of `store`.
     pub fn new(clock: Arc<dyn Clock>, store: Arc<Store>, connect: Connect) -> WriteSlot {
         let (line, contended) = (Mutex::default(), Notify::new());
-        WriteSlot { shared: Arc::new(Shared { line, store, connect, clock, contended }) }
+        WriteSlot { shared: Arc::new(SlotState { line, store, connect, clock, contended }) }
     }
 
     pub fn is_used(&self) -> bool {
@@ -237,7 +237,7 @@ impl WriteSlot {
 
 /// Entry in the queue. Dropping it removes the session from the queue.
 struct Queued<'a> {
-    shared: &'a Arc<Shared>,
+    shared: &'a Arc<SlotState>,
     number: u64,
 }
 

@@ -195,7 +195,7 @@ fn peers(
     Ok(peers)
 }
 
-enum Asked {
+enum RepairAttempt {
     Repaired(Repaired),
     /// The peer answered, but has no suitable entries.
     CannotHelp,
@@ -232,9 +232,9 @@ impl LogRepair<'_> {
             let (mut silent, mut why) = (BTreeSet::new(), Vec::new());
             for (address, client) in &clients {
                 match self.ask(client).await? {
-                    Asked::Repaired(repaired) => return Ok(Ok(repaired)),
-                    Asked::CannotHelp => {}
-                    Asked::NoAnswer(error) => {
+                    RepairAttempt::Repaired(repaired) => return Ok(Ok(repaired)),
+                    RepairAttempt::CannotHelp => {}
+                    RepairAttempt::NoAnswer(error) => {
                         silent.insert((*address).clone());
                         why.push(format!("{address}: {error}"));
                     }
@@ -270,7 +270,7 @@ impl LogRepair<'_> {
         format!("{}, entries {start} to {} are lost, and {asked}", self.place, end - 1)
     }
 
-    async fn ask(&self, client: &CallClient) -> Result<Asked, NodeError> {
+    async fn ask(&self, client: &CallClient) -> Result<RepairAttempt, NodeError> {
         let mut entries: Vec<Entry> = Vec::new();
         let (mut wanted, mut bytes) = (self.gap.needs(), 0);
         while !wanted.is_empty() && bytes < self.gap.bytes_lost() {
@@ -278,7 +278,7 @@ impl LogRepair<'_> {
             let asked = client.ask(Request::of(Question::Entries, body), ANSWER_MAX).await;
             let some = match asked {
                 Ok(answer) => decode_entries(answer).unwrap_or_default(),
-                Err(error) => return Ok(Asked::NoAnswer(error)),
+                Err(error) => return Ok(RepairAttempt::NoAnswer(error)),
             };
             if some.is_empty() {
                 break;
@@ -289,8 +289,8 @@ impl LogRepair<'_> {
         }
         let repaired = self.gap.repair(&**self.disk, &entries);
         match repaired.map_err(|error| NodeError::Failed(format!("the Raft log: {error}")))? {
-            Some(repaired) => Ok(Asked::Repaired(repaired)),
-            None => Ok(Asked::CannotHelp),
+            Some(repaired) => Ok(RepairAttempt::Repaired(repaired)),
+            None => Ok(RepairAttempt::CannotHelp),
         }
     }
 }

@@ -61,7 +61,7 @@ const PAUSE_BYTES_MAX: usize = 32 << 10;
 /// Answer to one append, as openraft expects it.
 pub type Answer = StreamAppendResult<TypeConfig>;
 
-struct Waiting {
+struct SentAppend {
     sequence: u64,
     sent: Instant,
     bytes: usize,
@@ -73,7 +73,7 @@ struct Waiting {
 
 struct AppendLink {
     connection: Connection,
-    waiting: VecDeque<Waiting>,
+    waiting: VecDeque<SentAppend>,
     /// Number of waiting requests that belong to the current session.
     live: usize,
     waiting_bytes: usize,
@@ -171,7 +171,7 @@ impl AppendLink {
 
     /// Begins a pause if the quorum has reached `committed` without this peer.
     fn pause_if_behind(&mut self, committed: Option<RaftLogId>) {
-        if let Some(Waiting { range: Some((acknowledged, _)), .. }) = self.waiting.front()
+        if let Some(SentAppend { range: Some((acknowledged, _)), .. }) = self.waiting.front()
             && *acknowledged < committed
             && self.waiting_bytes < PAUSE_BYTES_MAX
             && let Some(newest) = self.waiting.back()
@@ -193,7 +193,7 @@ impl AppendLink {
         let bytes = frame.bytes();
         self.waiting_bytes += bytes;
         let sent = Instant::now();
-        self.waiting.push_back(Waiting { sequence, sent, bytes, range, promise });
+        self.waiting.push_back(SentAppend { sequence, sent, bytes, range, promise });
         self.connection.writer.push(frame);
     }
 
@@ -325,7 +325,7 @@ fn invalid(what: &'static str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
-enum State {
+enum LinkState {
     Closed,
     /// A separate task, because a session may end before the connection is open.
     Dialing(JoinHandle<Result<Connection, ConnectError>>),
@@ -349,7 +349,7 @@ pub struct AppendClient {
     room_bytes: Arc<AtomicU64>,
     /// One permit for all clients of this node.
     right_to_pause: Arc<Semaphore>,
-    state: State,
+    state: LinkState,
 }
 
 impl AppendClient {
@@ -362,7 +362,7 @@ impl AppendClient {
         room_bytes: Arc<AtomicU64>,
         right_to_pause: Arc<Semaphore>,
     ) -> AppendClient {
-        let (address, state) = (address.into(), State::Closed);
+        let (address, state) = (address.into(), LinkState::Closed);
         AppendClient { dialer, identity, target, address, room_bytes, right_to_pause, state }
     }
 
@@ -377,13 +377,13 @@ impl AppendClient {
         self.open().await?;
         Ok(futures::stream::unfold(Some((self, Some(input))), |session| async move {
             let (client, mut input) = session?;
-            let State::Open(link) = &mut client.state else { return None };
+            let LinkState::Open(link) = &mut client.state else { return None };
             match link.next_answer(&mut input).await {
                 Ok(None) => None,
                 Ok(Some(Ok(last))) => Some((Ok(Ok(last)), Some((client, input)))),
                 Ok(Some(Err(refused))) => Some((Ok(Err(refused)), None)),
                 Err(error) => {
-                    client.state = State::Closed;
+                    client.state = LinkState::Closed;
                     Some((Err(error.into()), None))
                 }
             }
@@ -393,32 +393,32 @@ impl AppendClient {
     async fn open(&mut self) -> Result<(), ConnectError> {
         if let Err(silent) = self.identity.promises().check(self.identity.node()) {
             // A silent leader sends no appends, so its lease is not renewed.
-            self.state = State::Closed;
+            self.state = LinkState::Closed;
             let (address, reason) = (self.address.get(), silent.to_string());
             return Err(ConnectError::Refused { address, reason });
         }
         loop {
             match &mut self.state {
-                State::Open(link) => {
+                LinkState::Open(link) => {
                     if link.begin_session() {
                         return Ok(());
                     }
-                    self.state = State::Closed;
+                    self.state = LinkState::Closed;
                 }
-                State::Closed => {
+                LinkState::Closed => {
                     let (to, address) = (self.target, self.address.get());
                     let dial = connect(&self.dialer, &self.identity, to, &address, Channel::Append);
-                    self.state = State::Dialing(tokio::spawn(dial));
+                    self.state = LinkState::Dialing(tokio::spawn(dial));
                 }
-                State::Dialing(dial) => {
+                LinkState::Dialing(dial) => {
                     let dialed = dial.await;
-                    self.state = State::Closed;
+                    self.state = LinkState::Closed;
                     let connection = dialed.unwrap_or_else(|error| {
                         let error = io::Error::other(error);
                         Err(ConnectError::Unreachable { address: self.address.get(), error })
                     })?;
                     let link = AppendLink::new(connection, self);
-                    self.state = State::Open(Box::new(link));
+                    self.state = LinkState::Open(Box::new(link));
                 }
             }
         }
@@ -427,7 +427,7 @@ impl AppendClient {
 
 impl Drop for AppendClient {
     fn drop(&mut self) {
-        if let State::Dialing(dial) = &self.state {
+        if let LinkState::Dialing(dial) = &self.state {
             dial.abort();
         }
     }

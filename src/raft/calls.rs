@@ -48,15 +48,15 @@ impl CallError {
 
 struct PendingCall {
     request: Request,
-    answer: Waiting,
+    answer: Caller,
 }
 
-struct Waiting {
+struct Caller {
     tell: oneshot::Sender<Result<Bytes, CallError>>,
     deadline: Instant,
 }
 
-impl Waiting {
+impl Caller {
     fn tell(self, result: Result<Bytes, CallError>) {
         // The caller may have stopped waiting.
         let _ = self.tell.send(result);
@@ -96,7 +96,7 @@ impl CallClient {
     pub async fn ask(&self, request: Request, limit: Duration) -> Result<Bytes, CallError> {
         let deadline = Instant::now() + limit;
         let (tell, told) = oneshot::channel();
-        let asked = PendingCall { request, answer: Waiting { tell, deadline } };
+        let asked = PendingCall { request, answer: Caller { tell, deadline } };
         let answer = async {
             if self.asked.send(asked).await.is_err() {
                 // This node is stopping.
@@ -156,7 +156,7 @@ async fn ask(
         tracing::debug!(%error, "the connection for requests to a peer ended");
     }
     for (_, answer) in waiting {
-        let answer: Waiting = answer;
+        let answer: Caller = answer;
         answer.tell(Err(CallError::Lost));
     }
 }
@@ -165,7 +165,7 @@ async fn exchange(
     mut connection: Connection,
     first: PendingCall,
     questions: &mut mpsc::Receiver<PendingCall>,
-    waiting: &mut BTreeMap<u64, Waiting>,
+    waiting: &mut BTreeMap<u64, Caller>,
 ) -> io::Result<()> {
     let mut next_id = 0;
     let mut heard = Instant::now();

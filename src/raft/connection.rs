@@ -83,14 +83,14 @@ impl From<String> for PeerAddress {
 pub struct Identity {
     node: u64,
     cluster: AtomicU64,
-    members: Mutex<Members>,
+    members: Mutex<KnownMembers>,
     promises: Promises,
     /// Lease that this node grants a leader, in milliseconds.
     lease_ms: AtomicU32,
 }
 
 #[derive(Default)]
-struct Members {
+struct KnownMembers {
     standings: BTreeMap<NodeId, Standing>,
     /// Last refusal by each member, so that a repeated reason is logged once.
     refusals: BTreeMap<NodeId, String>,
@@ -156,7 +156,7 @@ impl Identity {
         };
         let mut known = self.members.lock();
         known.standings = members.iter().map(|of| (of.id, standing(of))).collect();
-        let Members { standings, refusals, leases } = &mut *known;
+        let KnownMembers { standings, refusals, leases } = &mut *known;
         refusals.retain(|id, _| standings.contains_key(id));
         leases.retain(|id, _| standings.contains_key(id));
         self.promises.learn(members);

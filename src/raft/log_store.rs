@@ -103,17 +103,17 @@ fn end_of(range: &impl RangeBounds<u64>) -> u64 {
     }
 }
 
-struct Cursor {
+struct LogCursor {
     store: LogStore,
     page: std::vec::IntoIter<RaftEntry>,
     next: u64,
     end: u64,
 }
 
-impl Cursor {
-    fn new(store: &LogStore, range: &impl RangeBounds<u64>) -> Cursor {
+impl LogCursor {
+    fn new(store: &LogStore, range: &impl RangeBounds<u64>) -> LogCursor {
         let (next, end) = store.clamp(range);
-        Cursor { store: store.clone(), page: Vec::new().into_iter(), next, end }
+        LogCursor { store: store.clone(), page: Vec::new().into_iter(), next, end }
     }
 
     /// Returns the next entry; `None` at the end of the range or of the log. With `leader`, that
@@ -147,7 +147,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        let cursor = Cursor::new(self, &range);
+        let cursor = LogCursor::new(self, &range);
         Box::pin(stream::unfold(Some((cursor, leader)), |at| async move {
             let (mut cursor, leader) = at?;
             match cursor.advance(Some(&leader)).await {
@@ -164,7 +164,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        let cursor = Cursor::new(self, &range);
+        let cursor = LogCursor::new(self, &range);
         let end = end_of(&range);
         Box::pin(stream::unfold(Some(cursor), move |cursor| async move {
             let mut cursor = cursor?;

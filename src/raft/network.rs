@@ -43,7 +43,7 @@ use quire_base::{Executor, MemberInfo, NodeId};
 use quire_client::Dial;
 
 type RpcError = RPCError<TypeConfig>;
-type Failure = StreamingError<TypeConfig>;
+type RpcFailure = StreamingError<TypeConfig>;
 type Answers<'s> = BoxStream<'s, Result<Answer, RpcError>>;
 
 /// Pauses between attempts to reach a peer, in milliseconds. The last one repeats.
@@ -62,13 +62,13 @@ struct Shared {
     executor: Executor,
     /// Runtime of all connections to peers.
     runtime: Handle,
-    peers: Mutex<BTreeMap<NodeId, Known>>,
+    peers: Mutex<BTreeMap<NodeId, PeerState>>,
     right_to_pause: Arc<Semaphore>,
 }
 
 /// State of a peer that remains when openraft replaces its client.
 #[derive(Clone)]
-struct Known {
+struct PeerState {
     /// Address in the last known membership.
     listed: String,
     /// Address that is dialed. It differs from `listed` after the peer has reported a move.
@@ -171,11 +171,11 @@ impl Shared {
         CallClient::new(self.dialer.clone(), self.identity.clone(), target, address)
     }
 
-    fn known(&self, target: NodeId, listed: &str) -> Known {
+    fn known(&self, target: NodeId, listed: &str) -> PeerState {
         let mut peers = self.peers.lock();
         let known = peers.entry(target).or_insert_with(|| {
             let address = PeerAddress::from(listed.to_owned());
-            Known {
+            PeerState {
                 listed: listed.to_owned(),
                 calls: self.new_calls(target, address.clone()),
                 address,
@@ -210,7 +210,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 pub struct PeerClient {
     shared: Arc<Shared>,
     target: NodeId,
-    known: Known,
+    known: PeerState,
     append: AppendClient,
     /// Number of consecutive failures to begin a replication stream.
     failures: usize,
@@ -246,7 +246,7 @@ impl PeerClient {
         &self,
         vote: RaftVote,
         snapshot: Snapshot,
-    ) -> Result<SnapshotResponse<TypeConfig>, Failure> {
+    ) -> Result<SnapshotResponse<TypeConfig>, RpcFailure> {
         let SnapshotHandle::Source(source) = snapshot.snapshot else {
             return Err(unreachable("the databases could not be read for the snapshot").into());
         };
@@ -338,7 +338,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
-    ) -> Result<SnapshotResponse<TypeConfig>, Failure> {
+    ) -> Result<SnapshotResponse<TypeConfig>, RpcFailure> {
         tokio::select! {
             biased;
             sent = self.send_snapshot(vote, snapshot) => sent,

@@ -23,16 +23,16 @@ use quire_store::pages::{PageNo, PagesError, Snapshot};
 use super::refusal::Refusal;
 
 /// Reason why a dump failed.
-pub(super) enum Ended {
+pub(super) enum DumpFailure {
     /// The dump failed before the answer began.
     Refused(Refusal),
     /// The dump failed in the middle of the answer.
     BrokenOff(String),
 }
 
-impl From<PagesError> for Ended {
-    fn from(error: PagesError) -> Ended {
-        Ended::Refused(Failure::from(error).into())
+impl From<PagesError> for DumpFailure {
+    fn from(error: PagesError) -> DumpFailure {
+        DumpFailure::Refused(Failure::from(error).into())
     }
 }
 
@@ -43,7 +43,7 @@ pub(super) struct Dumping {
 
 impl Dumping {
     /// Begins a dump of the database `name`, and returns the head of the answer.
-    pub(super) fn begin(member: &Member, name: &Text) -> Result<(Dumping, BytesMut), Ended> {
+    pub(super) fn begin(member: &Member, name: &Text) -> Result<(Dumping, BytesMut), DumpFailure> {
         let snapshot = Arc::new(snapshot(member, name)?);
         let store = snapshot.store();
         let head = head(store.name(), snapshot.point().page_count, store.page_size())?;
@@ -51,7 +51,7 @@ impl Dumping {
     }
 
     /// Returns the next piece, and true if it is the last one.
-    pub(super) async fn next(&mut self, member: &Member) -> Result<(BytesMut, bool), Ended> {
+    pub(super) async fn next(&mut self, member: &Member) -> Result<(BytesMut, bool), DumpFailure> {
         let store = self.snapshot.store();
         let pages = self.snapshot.point().page_count;
         if self.next > pages {
@@ -73,21 +73,21 @@ impl Dumping {
     }
 }
 
-fn broken_off(name: &DatabaseName, why: &str) -> Ended {
+fn broken_off(name: &DatabaseName, why: &str) -> DumpFailure {
     tracing::warn!(database = %name, why, "a dump failed; its connection is closed");
-    Ended::BrokenOff(why.to_owned())
+    DumpFailure::BrokenOff(why.to_owned())
 }
 
-fn snapshot(member: &Member, name: &Text) -> Result<Snapshot, Ended> {
+fn snapshot(member: &Member, name: &Text) -> Result<Snapshot, DumpFailure> {
     let name = name.as_str().and_then(|name| DatabaseName::new(name).ok());
     let store = name.and_then(|name| member.catalog().by_name(&name));
     let unknown = || Refusal::new(code::DUMP_NOTFOUND, code::NO_SUCH_DATABASE);
-    let store = store.ok_or_else(|| Ended::Refused(unknown()))?;
+    let store = store.ok_or_else(|| DumpFailure::Refused(unknown()))?;
     Ok(store.snapshot_applied()?)
 }
 
 /// Returns the start of the answer, up to the first page.
-fn head(name: &DatabaseName, pages: u32, page_size: usize) -> Result<BytesMut, Ended> {
+fn head(name: &DatabaseName, pages: u32, page_size: usize) -> Result<BytesMut, DumpFailure> {
     let bytes = u64::from(pages) * u64::try_from(page_size).unwrap_or(u64::MAX);
     let (name, log) = (name.as_str().as_bytes(), format!("{name}-wal"));
     let mut out = BytesMut::new();
@@ -98,7 +98,7 @@ fn head(name: &DatabaseName, pages: u32, page_size: usize) -> Result<BytesMut, E
             "{name} has {bytes} bytes, but a dump has at most {gib} GiB: stop a member and copy \
              its file"
         );
-        Ended::Refused(Refusal::new(code::TOOBIG, &text))
+        DumpFailure::Refused(Refusal::new(code::TOOBIG, &text))
     })?;
     put_file_head(&mut out, name, bytes);
     Ok(out)
@@ -126,7 +126,9 @@ mod tests {
         let largest = head(&name, 8_388_607, 4096).ok().unwrap();
         assert_eq!(largest[..8], [6, 0xFE, 0xFF, 0xFF, 9, 0, 0, 0], "words");
         let refused = head(&name, 8_388_608, 4096);
-        let Err(Ended::Refused(Refusal { code, text })) = refused else { panic!("not refused") };
+        let Err(DumpFailure::Refused(Refusal { code, text })) = refused else {
+            panic!("not refused")
+        };
         assert_eq!(code, quire_client::wire::code::TOOBIG);
         assert!(text.starts_with("shop has 34359738368 bytes"), "{text}");
     }

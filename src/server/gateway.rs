@@ -81,7 +81,7 @@ fn is_light(frame: &Frame) -> bool {
     )
 }
 
-enum Ended {
+enum ConnectionEnd {
     /// The connection continues on the clients' threads.
     Moves,
     ByClient,
@@ -226,7 +226,7 @@ pub async fn serve(
     let requests_max = context.clients.as_ref().map(|_| REQUESTS_BEFORE_MOVE_MAX);
     let ended =
         answer_requests(&mut socket, &mut client, &record, stopping.clone(), requests_max).await;
-    let (Ok(Ended::Moves), Some(clients)) = (&ended, context.clients.clone()) else {
+    let (Ok(ConnectionEnd::Moves), Some(clients)) = (&ended, context.clients.clone()) else {
         return part(socket, client, ended, &context).await;
     };
     clients.spawn(async move {
@@ -248,14 +248,14 @@ pub async fn serve(
 async fn part(
     mut socket: Socket,
     mut client: Client,
-    ended: io::Result<Ended>,
+    ended: io::Result<ConnectionEnd>,
     context: &ConnectionContext,
 ) {
     match ended {
-        Ok(Ended::ByClient | Ended::Moves) => {}
-        Ok(Ended::Stopping | Ended::ByOperator) => answer_ahead(&mut socket).await,
-        Ok(Ended::ClosedForAnother) => context.closings.note(CLOSED_FOR_ANOTHER),
-        Ok(Ended::Refused) => {
+        Ok(ConnectionEnd::ByClient | ConnectionEnd::Moves) => {}
+        Ok(ConnectionEnd::Stopping | ConnectionEnd::ByOperator) => answer_ahead(&mut socket).await,
+        Ok(ConnectionEnd::ClosedForAnother) => context.closings.note(CLOSED_FOR_ANOTHER),
+        Ok(ConnectionEnd::Refused) => {
             client.close();
             let_read(socket).await;
         }
@@ -320,7 +320,7 @@ async fn answer_requests(
     record: &SessionRecord,
     mut stopping: watch::Receiver<bool>,
     light_max: Option<u32>,
-) -> io::Result<Ended> {
+) -> io::Result<ConnectionEnd> {
     let place = socket.place.clone();
     let mut answered = 0;
     let (mut polling, mut was_polled) = (Polling::default(), false);
@@ -334,7 +334,7 @@ async fn answer_requests(
             let ended = client.end(std::mem::take(&mut interrupted));
             record.tell_ended(ended);
             if ended == sessions::Ended::Connection {
-                return Ok(Ended::ByOperator);
+                return Ok(ConnectionEnd::ByOperator);
             }
         }
         // Checks the time limit here too, because pipelined requests skip the `select!` below.
@@ -345,11 +345,11 @@ async fn answer_requests(
         if let (Some(max), Some(next)) = (light_max, socket.ahead.front())
             && (answered == max || !is_light(next))
         {
-            return Ok(Ended::Moves);
+            return Ok(ConnectionEnd::Moves);
         }
         let Some(frame) = socket.ahead.pop_front() else {
             if socket.ended {
-                return Ok(Ended::ByClient);
+                return Ok(ConnectionEnd::ByClient);
             }
             let stream = socket.stream.stream();
             if was_polled && client.holds_write_slot() {
@@ -362,10 +362,10 @@ async fn answer_requests(
             tokio::select! {
                 biased;
                 read = socket.read_more() => read?,
-                () = stopped_and_quiet(&mut stopping) => return Ok(Ended::Stopping),
+                () = stopped_and_quiet(&mut stopping) => return Ok(ConnectionEnd::Stopping),
                 () = record.asked_to_end() => {}
                 () = client.in_the_way() => client.expire(),
-                () = place.closed() => return Ok(Ended::ClosedForAnother),
+                () = place.closed() => return Ok(ConnectionEnd::ClosedForAnother),
             }
             continue;
         };
@@ -375,13 +375,13 @@ async fn answer_requests(
         tokio::select! {
             biased;
             sent = answer(socket, client, record, frame) => sent?,
-            () = place.closed(), if may_close => return Ok(Ended::ClosedForAnother),
+            () = place.closed(), if may_close => return Ok(ConnectionEnd::ClosedForAnother),
         }
         answered += 1;
         interrupted = record.is_asked_to_end();
         socket.running_bytes = 0;
         if client.is_refused() {
-            return Ok(Ended::Refused);
+            return Ok(ConnectionEnd::Refused);
         }
         place.keep(client.has_database());
     }

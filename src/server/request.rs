@@ -24,7 +24,7 @@ use quire_store::pages::Store;
 use super::admin;
 use super::change::change;
 use super::closings::Closings;
-use super::dump::{self, Dumping};
+use super::dump::{DumpFailure, Dumping};
 use super::listen::ConnectionContext;
 use super::refusal::Refusal;
 use super::schema::SchemaReporter;
@@ -404,8 +404,8 @@ impl Client {
                     self.more = Some(More::Dump(dumping));
                     Said::Part
                 }
-                Err(dump::Ended::Refused(refusal)) => Said::BrokenOff(refusal.text),
-                Err(dump::Ended::BrokenOff(why)) => Said::BrokenOff(why),
+                Err(DumpFailure::Refused(refusal)) => Said::BrokenOff(refusal.text),
+                Err(DumpFailure::BrokenOff(why)) => Said::BrokenOff(why),
             },
             None => Said::BrokenOff("no answer is in progress: this is a bug".to_owned()),
         }
@@ -423,8 +423,8 @@ impl Client {
                 self.more = Some(More::Dump(dumping));
                 Ok(Served::Written(Said::Part))
             }
-            Err(dump::Ended::Refused(refusal)) => Err(refusal),
-            Err(dump::Ended::BrokenOff(why)) => Ok(Served::Written(Said::BrokenOff(why))),
+            Err(DumpFailure::Refused(refusal)) => Err(refusal),
+            Err(DumpFailure::BrokenOff(why)) => Ok(Served::Written(Said::BrokenOff(why))),
         }
     }
 

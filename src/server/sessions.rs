@@ -32,11 +32,11 @@ use quire_client::Stream;
 
 #[derive(Default)]
 pub struct SessionRecords {
-    open: Mutex<Open>,
+    open: Mutex<Registry>,
 }
 
 #[derive(Default)]
-struct Open {
+struct Registry {
     /// Number of the newest record.
     last: u64,
     records: BTreeMap<u64, Weak<SessionRecord>>,

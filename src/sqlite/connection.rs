@@ -242,7 +242,7 @@ struct SeededCounters {
     counted: AtomicBool,
 }
 
-struct Reading {
+struct QueryProgress {
     query: OpenQuery,
     /// True when the sink has received the columns.
     has_columns: bool,
@@ -253,7 +253,7 @@ struct Reading {
 
 pub struct Connection {
     /// Declared before `raw`, so that it is dropped first.
-    query: RefCell<Option<Reading>>,
+    query: RefCell<Option<QueryProgress>>,
     /// Declared before `raw` for the same reason.
     statements: RefCell<StatementCache>,
     raw: rusqlite::Connection,
@@ -755,7 +755,7 @@ impl Connection {
         });
         let query = query.map_err(|error| self.explain(error))?;
         *self.query.borrow_mut() =
-            Some(Reading { query, has_columns: false, rows: 0, until: self.stop.deadline() });
+            Some(QueryProgress { query, has_columns: false, rows: 0, until: self.stop.deadline() });
         Ok(())
     }
 
@@ -786,10 +786,10 @@ impl Connection {
 
     fn read_slice(
         &self,
-        reading: &mut Reading,
+        reading: &mut QueryProgress,
         sink: &mut dyn RowSink,
     ) -> Result<Option<Ran>, SqlError> {
-        let Reading { query, has_columns: told, rows, .. } = reading;
+        let QueryProgress { query, has_columns: told, rows, .. } = reading;
         let statement = query.statement();
         loop {
             let found = statement.step()?;

@@ -37,7 +37,7 @@ pub struct Published {
 }
 
 #[derive(Default)]
-struct Notes {
+struct LinkNotes {
     seen: Option<Seen>,
     /// Last version that the connection held. It is never cleared.
     held: Option<Seen>,
@@ -52,7 +52,7 @@ pub struct Link {
     view: View,
     may_write: AtomicBool,
     transaction_bytes_max: u64,
-    notes: Mutex<Notes>,
+    notes: Mutex<LinkNotes>,
     /// Epoch of `held`, or 0. Each statement checks it without a lock.
     held_epoch: AtomicU64,
     /// Set while the connection's transaction holds a version.
@@ -127,7 +127,7 @@ impl Link {
         self.committed.load(Ordering::Relaxed)
     }
 
-    fn hold(&self, notes: &mut Notes, seen: Seen) {
+    fn hold(&self, notes: &mut LinkNotes, seen: Seen) {
         (notes.seen, notes.held) = (Some(seen), Some(seen));
         self.holds.store(true, Ordering::Relaxed);
         self.held_epoch.store(seen.epoch, Ordering::Relaxed);

@@ -36,7 +36,7 @@ impl Executor {
     /// The system cannot start a thread.
     pub fn lane(self, name: &str, handler: impl FnMut() + Send + 'static) -> io::Result<Lane> {
         let shared = Arc::new(Shared {
-            state: Mutex::new(State { poked: false, running: false, stop: false }),
+            state: Mutex::new(LaneState { poked: false, running: false, stop: false }),
             wake: Condvar::new(),
             inline: Mutex::new(None),
         });
@@ -90,14 +90,14 @@ impl Executor {
     }
 }
 
-struct State {
+struct LaneState {
     poked: bool,
     running: bool,
     stop: bool,
 }
 
 struct Shared {
-    state: Mutex<State>,
+    state: Mutex<LaneState>,
     wake: Condvar,
     inline: Mutex<Option<Box<dyn FnMut() + Send>>>,
 }

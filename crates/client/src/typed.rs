@@ -389,8 +389,8 @@ impl<'r> EnumAccess<'r> for Unit<'r> {
 struct RowDe<'r>(&'r Row);
 
 impl<'r> RowDe<'r> {
-    fn fields(self) -> Fields<'r> {
-        Fields { columns: &self.0.columns, values: &self.0.values, at: 0 }
+    fn fields(self) -> RowFields<'r> {
+        RowFields { columns: &self.0.columns, values: &self.0.values, at: 0 }
     }
 
     /// Converts the value of the only column.
@@ -492,13 +492,13 @@ impl<'r> Deserializer<'r> for RowDe<'r> {
     forward_to_deserialize_any! { <V: Visitor<'r>> map struct ignored_any }
 }
 
-struct Fields<'r> {
+struct RowFields<'r> {
     columns: &'r [String],
     values: &'r [Value],
     at: usize,
 }
 
-impl<'r> Fields<'r> {
+impl<'r> RowFields<'r> {
     fn take<S: DeserializeSeed<'r>>(&mut self, seed: S) -> Result<Option<S::Value>, Mismatch> {
         let (Some(name), Some(value)) = (self.columns.get(self.at), self.values.get(self.at))
         else {
@@ -510,7 +510,7 @@ impl<'r> Fields<'r> {
     }
 }
 
-impl<'r> SeqAccess<'r> for Fields<'r> {
+impl<'r> SeqAccess<'r> for RowFields<'r> {
     type Error = Mismatch;
 
     fn next_element_seed<S: DeserializeSeed<'r>>(
@@ -521,7 +521,7 @@ impl<'r> SeqAccess<'r> for Fields<'r> {
     }
 }
 
-impl<'r> MapAccess<'r> for Fields<'r> {
+impl<'r> MapAccess<'r> for RowFields<'r> {
     type Error = Mismatch;
 
     fn next_key_seed<S: DeserializeSeed<'r>>(

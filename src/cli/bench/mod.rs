@@ -211,7 +211,7 @@ fn cases(args: &BenchArgs) -> Vec<Case> {
 }
 
 #[derive(Default)]
-struct Rounds {
+struct Measurements {
     cluster: Vec<(Case, Figures)>,
     local: Vec<(Case, Figures)>,
     disk: Vec<Figures>,
@@ -229,7 +229,7 @@ async fn measure(args: &BenchArgs, addresses: &[String], scratch: &Path) -> Resu
     let file = Arc::new(LocalFile::create(&scratch.join("local.db"))?);
     remote::prepare(addresses).await?;
     let bar = progress(cases.len() * usize::from(args.rounds));
-    let mut rounds = Rounds::default();
+    let mut rounds = Measurements::default();
     for round in 1..=usize::from(args.rounds) {
         let mut done: Vec<Case> = Vec::new();
         rounds.disk.push(yardstick::fdatasync(&scratch.join("sync"))?);
@@ -256,7 +256,7 @@ async fn measure(args: &BenchArgs, addresses: &[String], scratch: &Path) -> Resu
     rounds.outcomes(&cases)
 }
 
-impl Rounds {
+impl Measurements {
     fn outcomes(&self, cases: &[Case]) -> Result<Measured> {
         let medians = |of: &[(Case, Figures)], case: Case| {
             let rounds: Vec<Figures> =
@@ -293,12 +293,12 @@ fn progress(steps: usize) -> ProgressBar {
 mod tests {
     use clap::Parser;
 
-    use super::super::{Cli, Command};
+    use super::super::{Action, Cli};
     use super::{Case, ReadLevel, Workload, cases};
 
     fn cases_of(words: &[&str]) -> Vec<Case> {
         let words = ["quire", "bench"].iter().chain(words);
-        let Command::Bench(args) = Cli::try_parse_from(words).unwrap().command else {
+        let Action::Bench(args) = Cli::try_parse_from(words).unwrap().command else {
             panic!("not bench")
         };
         cases(&args)

@@ -106,7 +106,7 @@ enum Operation {
     Ping(Client),
 }
 
-struct Done {
+struct WorkerResult {
     sample: Sample,
     errors: u64,
     last_error: Option<DriverError>,
@@ -129,8 +129,8 @@ impl Worker {
         Ok(worker)
     }
 
-    async fn work(mut self, deadline: Instant) -> Result<Done> {
-        let mut done = Done { sample: Sample::new()?, errors: 0, last_error: None };
+    async fn work(mut self, deadline: Instant) -> Result<WorkerResult> {
+        let mut done = WorkerResult { sample: Sample::new()?, errors: 0, last_error: None };
         while Instant::now() < deadline {
             let start = Instant::now();
             match self.operate().await {

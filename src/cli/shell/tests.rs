@@ -164,9 +164,9 @@ impl Server {
         let mut out = Vec::new();
         let mut shell = connect(&args, &mut out).unwrap();
         let error = match shell.script(text).await {
-            Ok(()) | Err(Stop::Quit) => None,
-            Err(Stop::Failed { line, message }) => Some((line, message)),
-            Err(Stop::Io(error)) => panic!("{error}"),
+            Ok(()) | Err(ScriptEnd::Quit) => None,
+            Err(ScriptEnd::Failed { line, message }) => Some((line, message)),
+            Err(ScriptEnd::Io(error)) => panic!("{error}"),
         };
         shell.output.flush().unwrap();
         drop(shell);

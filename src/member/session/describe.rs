@@ -17,7 +17,7 @@ use super::route::{Kind, begins_writing};
 use super::work::Work;
 
 /// SQLite's description of a statement, or its reason to refuse the statement.
-type Description = Result<Described, SqlError>;
+type Prepared = Result<Described, SqlError>;
 
 impl Session {
     /// Prepares the first statement of `sql`. Returns its description and its length in bytes.
@@ -90,7 +90,7 @@ impl Session {
         Ok(described.map_or(work.request.is_some(), |it| !it.readonly && !it.explain))
     }
 
-    async fn describe_on_own(&mut self, statement: &Arc<str>) -> Result<Description, Failure> {
+    async fn describe_on_own(&mut self, statement: &Arc<str>) -> Result<Prepared, Failure> {
         let (own, statement) = (self.own.take().ok_or(Failure::NotLeader)?, statement.clone());
         let describe = move || (own.borrowed.connection.describe(&statement), own);
         let (described, own) = self.here_or_aside(describe).await?;
@@ -102,7 +102,7 @@ impl Session {
     pub(super) async fn reader_for(
         &mut self,
         statement: &Arc<str>,
-    ) -> Result<(Description, Borrowed), Failure> {
+    ) -> Result<(Prepared, Borrowed), Failure> {
         let (reader, statement) = (self.database.reader(&self.account)?, statement.clone());
         self.here_or_aside(move || (reader.connection.describe(&statement), reader)).await
     }

@@ -27,9 +27,9 @@ pub struct BatchStatement {
 }
 
 /// Sink that refuses rows, since a batch returns none.
-struct NoRows;
+struct BatchSink;
 
-impl RowSink for NoRows {
+impl RowSink for BatchSink {
     fn columns(&mut self, _: Columns<'_>) -> Result<(), SqlError> {
         Ok(())
     }
@@ -124,7 +124,7 @@ impl Connection {
                 for BatchStatement { params, changes, .. } in same {
                     number += 1;
                     *running = Some(number);
-                    let ran = self.step(sql, prepared, params, Surplus::Refused, &mut NoRows)?;
+                    let ran = self.step(sql, prepared, params, Surplus::Refused, &mut BatchSink)?;
                     let changed = if counts { ran.changes } else { 0 };
                     check(changed, *changes, self.guard.keeps_connection())?;
                     all.last_insert_rowid = self.raw.last_insert_rowid();

@@ -91,11 +91,11 @@ pub struct Request {
 ///
 /// All connections of a node share the clock.
 #[derive(Debug, Default)]
-pub struct RequestClock(Mutex<BTreeMap<DatabaseId, Watch>>);
+pub struct RequestClock(Mutex<BTreeMap<DatabaseId, Stopwatch>>);
 
 /// Measurement of the time since this node began to lead.
 #[derive(Debug, Default)]
-struct Watch {
+struct Stopwatch {
     /// Epoch of the database in which the measurement began. A later epoch may have other rows.
     epoch: Option<u64>,
     since: Duration,
@@ -152,7 +152,7 @@ fn reused() -> SqlError {
     SqlError::new(ffi::SQLITE_MISUSE, text)
 }
 
-enum Done {
+enum Execution {
     Fresh(Result<Ran, SqlError>),
     Before(Stored),
 }
@@ -222,17 +222,17 @@ impl Connection {
         self.check_valid()?;
         self.run_own_statement(BEGIN, execute)?;
         let done = match self.find(request) {
-            Ok(Some(stored)) => Ok(Done::Before(stored)),
+            Ok(Some(stored)) => Ok(Execution::Before(stored)),
             Ok(None) => self.once_within(request, fingerprint, sink, work).and_then(|ran| {
                 let committed = heap::unlimited(|| self.run_own_statement(COMMIT, execute));
-                self.unless_committed(committed).map(|()| Done::Fresh(ran))
+                self.unless_committed(committed).map(|()| Execution::Fresh(ran))
             }),
             Err(error) => Err(error),
         };
         self.roll_back();
         match done? {
-            Done::Fresh(ran) => ran,
-            Done::Before(stored) => answer_again(stored, fingerprint, sink),
+            Execution::Fresh(ran) => ran,
+            Execution::Before(stored) => answer_again(stored, fingerprint, sink),
         }
     }
 

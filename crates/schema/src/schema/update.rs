@@ -18,11 +18,11 @@ type Function =
 #[derive(Clone)]
 pub struct Update {
     name: String,
-    work: Work,
+    work: UpdateBody,
 }
 
 #[derive(Clone)]
-enum Work {
+enum UpdateBody {
     Sql(Arc<str>),
     Function(Function),
 }
@@ -30,7 +30,7 @@ enum Work {
 impl Update {
     /// Creates an update in SQL. Errors show `name`, which is usually a file name.
     pub fn sql(name: &str, text: &str) -> Update {
-        Update { name: name.to_owned(), work: Work::Sql(text.into()) }
+        Update { name: name.to_owned(), work: UpdateBody::Sql(text.into()) }
     }
 
     /// Creates an update in Rust:
@@ -56,7 +56,7 @@ impl Update {
         + Sync
         + 'static,
     ) -> Update {
-        Update { name: name.to_owned(), work: Work::Function(Arc::new(work)) }
+        Update { name: name.to_owned(), work: UpdateBody::Function(Arc::new(work)) }
     }
 
     /// Returns the name of the update.
@@ -67,8 +67,8 @@ impl Update {
     /// Returns the SQL without a byte order mark; `None` for a function.
     pub(super) fn text(&self) -> Option<&str> {
         match &self.work {
-            Work::Sql(text) => Some(text.trim_start_matches('\u{feff}')),
-            Work::Function(_) => None,
+            UpdateBody::Sql(text) => Some(text.trim_start_matches('\u{feff}')),
+            UpdateBody::Function(_) => None,
         }
     }
 
@@ -80,8 +80,8 @@ impl Update {
 
     pub(super) async fn run(&self, tx: &mut dyn Tx) -> Result<(), Error> {
         match &self.work {
-            Work::Sql(text) => script(tx, &self.name, text).await,
-            Work::Function(work) => work(tx).await,
+            UpdateBody::Sql(text) => script(tx, &self.name, text).await,
+            UpdateBody::Function(work) => work(tx).await,
         }
     }
 }

@@ -12,7 +12,7 @@ pub(super) struct Place {
 }
 
 #[derive(Clone, Copy)]
-struct Slot {
+struct IndexEntry {
     segment: u32,
     offset: u32,
     /// Bytes of all earlier records that were not truncated.
@@ -34,7 +34,7 @@ pub(super) enum Change {
 #[derive(Default)]
 pub(super) struct Index {
     first: u64,
-    slots: VecDeque<Slot>,
+    slots: VecDeque<IndexEntry>,
     bytes_end: u64,
 }
 
@@ -59,7 +59,7 @@ impl Index {
         // `u32` is enough: no real log reaches segment `u32::MAX` or has a segment of 4 GiB.
         let segment = u32::try_from(place.segment).unwrap_or(u32::MAX);
         let offset = u32::try_from(place.offset).unwrap_or(u32::MAX);
-        self.slots.push_back(Slot { segment, offset, bytes_before: self.bytes_end });
+        self.slots.push_back(IndexEntry { segment, offset, bytes_before: self.bytes_end });
         self.bytes_end += place.bytes;
     }
 

@@ -73,7 +73,7 @@ pub(super) struct Recovered {
     pub filled: Option<(Arc<dyn DiskFile>, u64)>,
 }
 
-struct Segment {
+struct FoundSegment {
     header: SegmentHeader,
     file: Arc<dyn DiskFile>,
     bytes: Vec<u8>,
@@ -96,7 +96,7 @@ pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recover
     for number in numbers.iter().rev() {
         let file = disk.open(&segment_path(*number))?;
         if let Some(header) = read_header(&*file, *number)? {
-            head = Some(Segment { header, bytes: read(&*file, None)?, file });
+            head = Some(FoundSegment { header, bytes: read(&*file, None)?, file });
             break;
         }
         recovered.unused.push(*number);
@@ -183,7 +183,7 @@ impl Recovered {
 fn segments_before(
     disk: &dyn Disk,
     numbers: &BTreeSet<u64>,
-    head: &Segment,
+    head: &FoundSegment,
     covered: Option<LogId>,
 ) -> Result<Vec<(SegmentHeader, Arc<dyn DiskFile>, u64)>, LogError> {
     let mut before = Vec::new();
@@ -212,11 +212,11 @@ fn segments_before(
 /// Reads the head. The last group goes to `recovered.last_group`, everything before it to `replay`.
 fn read_head(
     disk: &dyn Disk,
-    head: Segment,
+    head: FoundSegment,
     replay: &mut Replay,
     recovered: &mut Recovered,
 ) -> Result<(), LogError> {
-    let Segment { header, file, bytes } = head;
+    let FoundSegment { header, file, bytes } = head;
     replay.check_header(&header)?;
     let tail = scan(&header, &bytes, &mut |_, _| true)?;
     let kept_end = tail.last_group_start;

@@ -35,12 +35,12 @@ pub(super) struct Slot {
     /// Paths of the pages and of their hashes.
     paths: [String; 2],
     page_size: usize,
-    state: RwLock<State>,
+    state: RwLock<BaseState>,
     /// True when the base was used since the last check by [`NodeWide::close_bases`].
     used: AtomicBool,
 }
 
-struct State {
+struct BaseState {
     open: Option<Arc<BaseFile>>,
     /// True when the files were created. A missing file is then an error.
     is_made: bool,
@@ -57,7 +57,7 @@ impl Base {
         page_size: usize,
         is_made: bool,
     ) -> Base {
-        let state = RwLock::new(State { open: None, is_made, is_replaced: false });
+        let state = RwLock::new(BaseState { open: None, is_made, is_replaced: false });
         let slot = Slot { dir, paths, page_size, state, used: AtomicBool::new(false) };
         Base { slot: Arc::new(slot), node: node.clone() }
     }

@@ -99,10 +99,10 @@ fn write(leader: &Member, name: &str, pages: &[(PageNo, u8)], page_count: u32) -
 /// All entries that the leader has applied. The follower gets only the first ones.
 struct Script {
     leader: Member,
-    entries: Vec<Entry>,
+    entries: Vec<Event>,
 }
 
-enum Entry {
+enum Event {
     Create(&'static str),
     Delta(Vec<u8>),
 }
@@ -114,20 +114,20 @@ impl Script {
 
     fn create(&mut self, name: &'static str) {
         self.leader.create(self.entries.len() as u64 + 1, name);
-        self.entries.push(Entry::Create(name));
+        self.entries.push(Event::Create(name));
     }
 
     fn write(&mut self, name: &str, pages: &[(PageNo, u8)], page_count: u32) {
         let delta = write(&self.leader, name, pages, page_count);
         self.leader.apply(self.entries.len() as u64 + 1, &delta);
-        self.entries.push(Entry::Delta(delta));
+        self.entries.push(Event::Delta(delta));
     }
 
     fn replay(&self, to: &Member, entries: std::ops::Range<usize>) {
         for at in entries {
             match &self.entries[at] {
-                Entry::Create(name) => to.create(at as u64 + 1, name),
-                Entry::Delta(delta) => to.apply(at as u64 + 1, delta),
+                Event::Create(name) => to.create(at as u64 + 1, name),
+                Event::Delta(delta) => to.apply(at as u64 + 1, delta),
             }
         }
     }

@@ -70,11 +70,11 @@ impl DeltaHeader {
 #[derive(Clone, Copy, Debug)]
 pub struct ChangedPage<'a> {
     pub number: PageNo,
-    change: Change<'a>,
+    change: PageChange<'a>,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Change<'a> {
+enum PageChange<'a> {
     Runs { count: u16, bytes: &'a [u8] },
     Whole(&'a [u8]),
 }
@@ -82,7 +82,7 @@ enum Change<'a> {
 impl<'a> ChangedPage<'a> {
     /// True when the delta contains the whole page. Then the old image does not matter.
     pub fn is_whole(&self) -> bool {
-        matches!(self.change, Change::Whole(_))
+        matches!(self.change, PageChange::Whole(_))
     }
 
     pub fn decode(reader: &mut Reader<&'a [u8]>) -> Result<ChangedPage<'a>, Malformed> {
@@ -98,9 +98,9 @@ impl<'a> ChangedPage<'a> {
                     let len = reader.u16()?;
                     reader.take(usize::from(len))?;
                 }
-                Change::Runs { count, bytes: &start[..reader.offset() - before] }
+                PageChange::Runs { count, bytes: &start[..reader.offset() - before] }
             }
-            KIND_WHOLE => Change::Whole(reader.bytes_u32()?),
+            KIND_WHOLE => PageChange::Whole(reader.bytes_u32()?),
             _ => return Err(Malformed { offset, what: "the kind of a changed page" }),
         };
         Ok(ChangedPage { number, change })
@@ -109,9 +109,9 @@ impl<'a> ChangedPage<'a> {
     /// Turns the old image in `page` into the new one. `page` is one page long.
     pub fn patch(&self, page: &mut [u8]) -> Result<(), Malformed> {
         match self.change {
-            Change::Whole(bytes) if bytes.len() == page.len() => page.copy_from_slice(bytes),
-            Change::Whole(_) => return Err(Malformed::expected("a page of this size")),
-            Change::Runs { count, bytes } => {
+            PageChange::Whole(bytes) if bytes.len() == page.len() => page.copy_from_slice(bytes),
+            PageChange::Whole(_) => return Err(Malformed::expected("a page of this size")),
+            PageChange::Runs { count, bytes } => {
                 let mut reader = Reader::new(bytes);
                 for _ in 0..count {
                     let start = usize::from(reader.u16()?);
