@@ -33,7 +33,7 @@ use std::time::Duration;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
@@ -287,6 +287,7 @@ impl Node {
             sessions: Arc::default(),
             sockets: sockets(&config),
             closings: Arc::default(),
+            changes: Arc::new(Semaphore::new(limits::CHANGE_REQUESTS_MAX)),
             frame_bytes_max: usize::try_from(config.limits.frame_bytes).unwrap_or(usize::MAX),
             frame_timeout: config.timeouts.frame,
             clients: clients.clone(),

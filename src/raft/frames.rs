@@ -266,7 +266,7 @@ pub struct Hello {
     pub channel: u8,
     /// Role of the receiver, as the sender knows it.
     pub standing: Standing,
-    /// Promise of the receiver, as the sender remembers it.
+    /// Term and log length of the receiver, as the sender remembers them.
     pub promise: Promise,
 }
 
@@ -330,7 +330,7 @@ pub enum Admission {
         /// Cluster of the answering node; 0 before it joins one.
         cluster: u64,
         node: u64,
-        /// Promise of the connecting node, as the answering node remembers it.
+        /// Term and log length of the connecting node, as the answering node remembers them.
         promise: Promise,
         /// Lease that the answering node grants a leader, in milliseconds; 0 if not known.
         lease_ms: u32,
@@ -399,8 +399,9 @@ impl Admission {
                 let cause = match reader.u8() {
                     Ok(1) => Cause::WrongCluster,
                     Ok(2) => Cause::NotListedYet,
-                    // Earlier builds send no code. Their text can no longer change.
+                    // Earlier builds send no code. Their text is fixed, so it is safe to match it.
                     Err(_) if reason.starts_with("wrong cluster") => Cause::WrongCluster,
+                    Err(_) if reason.contains("not listed as a member") => Cause::NotListedYet,
                     _ => Cause::Other,
                 };
                 Ok(Admission::Refused(Rejection { cause, reason }))

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::Semaphore;
+
 use crate::member::Member;
 use crate::raft::ChangeFailure;
 use quire_base::{Role, address};
@@ -25,7 +27,22 @@ impl From<ChangeFailure> for Refusal {
     }
 }
 
-pub(super) async fn change(member: &Arc<Member>, request: Request) -> Result<(), Refusal> {
+/// Runs a change to its end, even if its connection closes. A handover that stopped half-way would
+/// leave the writes paused. `running` limits the number of such tasks.
+pub(super) async fn change(
+    member: &Arc<Member>,
+    running: &Arc<Semaphore>,
+    request: Request,
+) -> Result<(), Refusal> {
+    let (member, permit) = (member.clone(), running.clone().acquire_owned().await);
+    let task = tokio::spawn(async move {
+        let _permit = permit;
+        run(&member, request).await
+    });
+    task.await.unwrap_or_else(|_| Err(ChangeFailure::LeadershipLost.into()))
+}
+
+async fn run(member: &Arc<Member>, request: Request) -> Result<(), Refusal> {
     match request {
         Request::Add { id, address } => {
             // This comes first, because only the leader checks the address.

@@ -347,6 +347,8 @@ async fn answer_requests(
         {
             return Ok(ConnectionEnd::Moves);
         }
+        // A socket without a database is not counted as a client, so it may lose its place.
+        let may_close = !client.has_database();
         let Some(frame) = socket.ahead.pop_front() else {
             if socket.ended {
                 return Ok(ConnectionEnd::ByClient);
@@ -365,13 +367,11 @@ async fn answer_requests(
                 () = stopped_and_quiet(&mut stopping) => return Ok(ConnectionEnd::Stopping),
                 () = record.asked_to_end() => {}
                 () = client.in_the_way() => client.expire(),
-                () = place.closed() => return Ok(ConnectionEnd::ClosedForAnother),
+                () = place.closed(), if may_close => return Ok(ConnectionEnd::ClosedForAnother),
             }
             continue;
         };
         socket.running_bytes = frame_bytes(&frame);
-        // A socket without a database is not counted as a client, so it may lose its place.
-        let may_close = !client.has_database();
         tokio::select! {
             biased;
             sent = answer(socket, client, record, frame) => sent?,

@@ -21,7 +21,7 @@ use rustix::process::{Resource, getrlimit};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::runtime::Handle;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 
 use crate::member::Member;
 use crate::raft::connection::{Identity, prepare_tcp};
@@ -176,6 +176,8 @@ pub struct ConnectionContext {
     pub sessions: Arc<SessionRecords>,
     pub sockets: Arc<Sockets>,
     pub closings: Arc<Closings>,
+    /// Permits for clients' changes of the membership.
+    pub changes: Arc<Semaphore>,
     /// Size limit of a frame. It applies after the client asks to open a database.
     pub frame_bytes_max: usize,
     /// Time in which a frame must be complete or have grown by [`limits::FRAME_PROGRESS_BYTES`].

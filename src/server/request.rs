@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use tokio::sync::Semaphore;
 
 use crate::member::{Failure, Member, Session, session};
 use crate::sqlite::{Cancel, Ran};
@@ -97,6 +98,7 @@ pub struct Client {
     sessions: Arc<SessionRecords>,
     record: Arc<SessionRecord>,
     closings: Arc<Closings>,
+    changes: Arc<Semaphore>,
     origin: Origin,
     place: SocketPlace,
     /// Set when a limit on clients or file descriptors was reached. The connection is then closed.
@@ -147,6 +149,7 @@ impl Client {
             account: record.account().clone(),
             record,
             closings: context.closings.clone(),
+            changes: context.changes.clone(),
             origin,
             place,
             refused: false,
@@ -251,7 +254,7 @@ impl Client {
             | Request::Remove { .. }
             | Request::Replace { .. }
             | Request::Transfer { .. } => {
-                change(&self.member, request).await.map(|()| Response::Empty)?
+                change(&self.member, &self.changes, request).await.map(|()| Response::Empty)?
             }
             Request::Dump { name } => {
                 self.member.try_to_catch_up().await;

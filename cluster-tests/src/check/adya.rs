@@ -1,5 +1,5 @@
-//! Checks that transactions on lists are strictly serializable, after Adya, and Kingsbury and
-//! Alvaro. Some serial order must explain them, with each between its call and its return.
+//! Checks that transactions on lists are strictly serializable (method: Adya; Kingsbury, Alvaro).
+//! They must seem to run one at a time, each at some moment between its call and its return.
 //!
 //! A transaction appends values, each only once in a history, and reads whole lists. So a list
 //! shows the order of its appends. One transaction comes before another for one of these reasons:
@@ -20,8 +20,8 @@
 //! | G1b | a list has a part of what a transaction appended to it |
 //! | incompatible order | two reads of a key, and neither is a prefix of the other |
 //! | lost append | the value of a done transaction is missing in lists that were read later |
-//! | G0, G1c, G-single, G2 | a circle of ww; with wr; with one rw; with several rw |
-//! | ...-realtime | a circle that also needs realtime |
+//! | G0, G1c, G-single, G2 | a cycle. G0: only ww. G1c: also wr. G-single: one rw. G2: more rw |
+//! | ...-realtime | a cycle that exists only with a realtime reason |
 //!
 //! *Invariant*: the check is exact. It accepts a history if some order explains it, and only then.
 //! The work is about linear in the size of the history and its lists.
@@ -283,7 +283,7 @@ fn unread(history: &[Transaction], lists: &Lists<'_>) -> impl Iterator<Item = (u
 /// Builds the graph of all reasons why one transaction comes before another.
 fn dependencies(history: &[Transaction], appends: &Appends, lists: &Lists<'_>) -> Graph {
     let mut graph = Graph::new(history.len());
-    // Done transactions have happened, and also unknown ones that another transaction saw.
+    // A transaction has happened if it is done, or if a read saw one of its values.
     let mut happened: Vec<bool> =
         history.iter().map(|event| event.outcome == Outcome::Done).collect();
     for (key, (list, _)) in &lists.longest {
@@ -316,7 +316,7 @@ fn dependencies(history: &[Transaction], appends: &Appends, lists: &Lists<'_>) -
         if let Some(last) = last {
             graph.add(last, at, Kind::Ww, key);
         }
-        // Readers that returned before are ordered by time already. There may be very many of them.
+        // Skips the many readers that returned before this call: `add_times` orders them.
         let readers = readers.get(&key).into_iter().flatten();
         for reader in readers.filter(|reader| !history[**reader].precedes(&history[at])) {
             graph.add(*reader, at, Kind::Rw, key);

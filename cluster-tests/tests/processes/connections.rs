@@ -125,7 +125,7 @@ async fn idle_connections_are_cheap_and_closed_ones_leave_nothing() -> Result<()
     let address = cluster.address(1).to_owned();
     let mut first = Raw::open(&address, "idle").await?;
     first.ask(&sql(false, "CREATE TABLE t(n); INSERT INTO t VALUES (1)")).await?;
-    // The number of files of the log and the databases changes.
+    // Allows 16 more open files, because the log and the databases may open new ones.
     let files = open_files(&cluster)? + 16;
     // After the first clients, the node keeps some memory permanently.
     drop(clients(&address, AT_A_TIME).await?);
@@ -233,7 +233,7 @@ async fn stranger(address: &str, promise: Promise) -> Result<Connection> {
 }
 
 /// Past bug: any computer could tell a node that it had forgotten a promise, and the node stayed
-/// silent. It could also ask for the cluster's id, and send all requests of a member but votes.
+/// silent. It could also get the cluster's id, and send any member request except a vote request.
 #[tokio::test]
 async fn a_stranger_is_not_believed_and_learns_no_cluster_id() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -243,7 +243,7 @@ async fn a_stranger_is_not_believed_and_learns_no_cluster_id() -> Result<()> {
         connection.send(encode_request(0, &PeerRequest::of(question, body.into()))).await?;
         anyhow::Ok(decode_answer(connection.expect().await?.1)?.1?)
     };
-    // The answer: the node belongs to a cluster (2), then the id of that cluster.
+    // The answer says that the node is in a cluster (2). The cluster's id is hidden: it is 0.
     assert_eq!(call(Question::Found, &[0; 17]).await?[..9], [2, 0, 0, 0, 0, 0, 0, 0, 0]);
     for question in [Question::Describe, Question::ReadIndex] {
         ensure!(call(question, b"").await.is_err(), "{question:?} was answered");

@@ -37,7 +37,7 @@ async fn no_write_fails_when_leadership_is_handed_over() -> Result<()> {
     Ok(())
 }
 
-/// A leader that stops first hands over its leadership and answers its pending requests.
+/// Before a leader stops, it hands over its leadership and answers its pending requests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_write_fails_when_the_leader_is_stopped() -> Result<()> {
     let (gaps, failures) = failover::stops(times(6, 100)?).await?;

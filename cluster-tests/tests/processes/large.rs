@@ -120,7 +120,7 @@ async fn a_large_transaction_and_a_vacuum_beside_another_database() -> Result<()
     let count = 100_000 * scale();
     others.beside(&mut big, &format!("{count} rows at once"), &rows(1, count, 200)).await?;
     ensure!(big.integer("SELECT count(*) FROM t").await? == i64::try_from(count)?);
-    // More than 50 MB (long run: 500) remain, scattered, so VACUUM moves all of it.
+    // Adds rows, then deletes every tenth. VACUUM must move over 50 MB (long run: 500 MB).
     let more = 40 * scale();
     for n in 0..more {
         big.run(&rows(count + 1 + n * 1000, 1000, 1000)).await?;

@@ -92,7 +92,7 @@ impl Randomness for SplitMix {
 
 fn system_seed() -> u64 {
     use std::hash::{BuildHasher, Hasher};
-    // RandomState is seeded by the operating system once per process.
+    // RandomState gets its seed from the operating system, once per thread.
     let mut hasher = std::collections::hash_map::RandomState::new().build_hasher();
     hasher.write_u32(std::process::id());
     hasher.finish()

@@ -133,6 +133,9 @@ pub const LONG_WRITES_MORE: usize = 6;
 /// Longest time that a long query waits for the end of another long statement.
 pub const LONG_QUERY_WAIT_MAX: Duration = Duration::from_secs(60);
 
+/// Requests to change the members that run at the same time. Further ones wait.
+pub const CHANGE_REQUESTS_MAX: usize = 64;
+
 /// Deep digests that run at the same time.
 pub const SCANS_MAX: usize = 2;
 

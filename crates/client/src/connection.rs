@@ -79,8 +79,8 @@ pub(super) struct Connection {
 
 const STATEMENTS_MAX: usize = 64;
 
-/// Maximum age of the server's last answer when a request id is sent. The server assumes that the
-/// id is as old as that answer. If the answer is older, the client sends a small request first.
+/// The server adds the time since its last answer to the age of a request id. If that time is
+/// longer than this limit, the client first sends a small request to get a fresh answer.
 const ID_AFTER_ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// Decodes a message. The second value says if more messages of the same answer follow.
@@ -174,7 +174,7 @@ impl Connection {
         self.follower
     }
 
-    /// Returns true when [`Connection::interrupt`] can end the statement outside of a transaction.
+    /// True when [`Connection::interrupt`] can end the statement and no transaction is open.
     pub(super) fn is_interruptible(&self) -> bool {
         self.is_busy() && self.interruptible && !self.in_transaction
     }

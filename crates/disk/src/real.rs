@@ -281,7 +281,7 @@ impl DiskFile for RealFile {
                 self.lock_bytes(libc::F_UNLCK, SHARED_FIRST, SHARED_BYTES)
             }
             SqliteLock::Exclusive => {
-                // PENDING first: it keeps out new readers until the present ones have finished.
+                // PENDING before SHARED: it keeps out new readers while the old ones finish.
                 // If locking the SHARED bytes fails, PENDING stays held until the level is lowered.
                 self.lock_bytes(libc::F_WRLCK, RESERVED_BYTE, 1)?;
                 self.lock_bytes(libc::F_WRLCK, PENDING_BYTE, 1)?;

@@ -196,7 +196,7 @@ async fn a_transaction_without_memory_is_whole_or_gone() {
     assert_eq!(ask(&mut session, "PRAGMA integrity_check").await.unwrap(), "ok");
 }
 
-/// Past bug: a blob of 50 MiB was in memory seven times. Here SQLite has 64 MiB in all.
+/// Past bug: a blob of 50 MiB was in memory seven times. Here one client may use 64 of 128 MiB.
 #[tokio::test(start_paused = true)]
 async fn a_large_parameter_is_in_memory_once() {
     let configure = |config: &mut Config| config.limits.memory = Some(128 << 20);

@@ -131,7 +131,7 @@ impl Fake {
         *self.shared.cut.lock() = Some(tokio::sync::broadcast::channel(1).0);
     }
 
-    /// Returns the received requests, without those of a search.
+    /// Returns the received requests, except Leader, Cluster and Status.
     pub(crate) fn log(&self) -> Vec<Request> {
         let log = self.shared.log.lock();
         let search = |request: &&Request| {
