@@ -175,6 +175,12 @@ impl Raw {
         Ok(self.frame().await?.is_none())
     }
 
+    /// Closes the connection when an answer has arrived, without reading it.
+    pub async fn close_when_readable(self) -> Result<()> {
+        timeout(PATIENCE, self.stream.peek(&mut [0])).await??;
+        Ok(())
+    }
+
     /// Closes the sending direction only.
     pub async fn finish_sending(&mut self) -> Result<()> {
         Ok(self.stream.shutdown().await?)

@@ -173,17 +173,21 @@ fn build_go_clients() -> Result<Option<PathBuf>> {
     let mut name = std::env::current_exe()?.into_os_string();
     name.push("-go-clients");
     let program = PathBuf::from(name);
-    // The build uses only installed packages: no module and no network.
+    build_go(Path::new(&format!("{HERE}/clients/go")), &program)?;
+    Ok(Some(program))
+}
+
+/// Builds the Go package in `dir`. The build uses only installed packages, and no network.
+pub fn build_go(dir: &Path, program: &Path) -> Result<()> {
     let output = Blocking::new("go")
         .args(["build", "-tags", "nosqlite3", "-o"])
-        .arg(&program)
+        .arg(program)
         .arg(".")
-        .current_dir(format!("{HERE}/clients/go"))
+        .current_dir(dir)
         .envs([("GO111MODULE", "off"), ("GOPATH", GOPATH), ("GOFLAGS", ""), ("CGO_ENABLED", "0")])
         .output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "go build: {said}");
-    Ok(Some(program))
+    ensure!(output.status.success(), "go build: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
 }
 
 /// Returns the Python interpreter: `QUIRE_TEST_PYTHON`, else `python3`. If the interpreter or a

@@ -9,7 +9,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::chaos::relay::{Link, Relay};
 use cluster_tests::chaos::{Chance, failover};
-use cluster_tests::{Cluster, Options};
+use cluster_tests::raw::Raw;
+use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
 use quire_client::wire::Request;
 use tokio::task::{JoinSet, block_in_place};
 
@@ -152,18 +153,22 @@ async fn killed_members_are_never_called_forgetful() -> Result<()> {
     for _ in 0..4 {
         let (shop, stop) = (client.database("shop"), stop.clone());
         writers.spawn(async move {
+            let mut acknowledged = 0;
             while !stop.load(Ordering::Acquire) {
-                let _ = shop.execute("INSERT INTO t VALUES(zeroblob(500))", vec![]).await;
+                let written = shop.execute("INSERT INTO t VALUES(zeroblob(500))", vec![]).await;
+                acknowledged += i64::from(written.is_ok());
             }
+            acknowledged
         });
     }
     let (times, chance) = (times(10, 1000)?, Chance::new(7));
     let mut killed = 0;
     while killed < times {
+        let first = 1 + chance.below(3) as usize;
         let ids: Vec<usize> = match chance.below(4) {
             0 => vec![1, 2, 3],
-            1 => vec![1 + chance.below(3) as usize, 1 + chance.below(3) as usize],
-            _ => vec![1 + chance.below(3) as usize],
+            1 => vec![first, first % 3 + 1],
+            _ => vec![first],
         };
         tokio::time::sleep(Duration::from_millis(chance.below(300))).await;
         ids.iter().try_for_each(|id| cluster.kill(*id))?;
@@ -172,7 +177,9 @@ async fn killed_members_are_never_called_forgetful() -> Result<()> {
         killed += ids.len();
     }
     stop.store(true, Ordering::Release);
-    writers.join_all().await;
+    let acknowledged: i64 = writers.join_all().await.into_iter().sum();
+    let rows = cluster.raw("shop").await?.integer("SELECT count(*) FROM t").await?;
+    ensure!(0 < acknowledged && acknowledged <= rows, "{rows} rows, {acknowledged} acknowledged");
     for id in 1..=3 {
         let log = cluster.log(id);
         for forgetful in
@@ -181,6 +188,25 @@ async fn killed_members_are_never_called_forgetful() -> Result<()> {
             ensure!(!log.contains(forgetful), "node {id}: {forgetful}");
         }
     }
-    println!("{killed} kills");
+    println!("{killed} kills, {acknowledged} acknowledged writes");
+    Ok(())
+}
+
+/// Past bug: when the operator's connection broke during a handover, the node dropped the handover
+/// half-way. Its writes stayed paused until a restart.
+#[tokio::test]
+async fn a_handover_ends_even_if_its_connection_breaks() -> Result<()> {
+    let cluster = Cluster::start(3).await?;
+    let shop = cluster.client()?.database("shop").timeout(PATIENCE);
+    for _ in 0..8 {
+        let leader = cluster.wait_for_leader().await?;
+        let mut operator = Raw::connect(cluster.address(leader)).await?;
+        // Closing a socket with an unread answer resets the connection.
+        operator.send(&[Request::Leader, Request::Transfer { id: 0 }]).await?;
+        operator.close_when_readable().await?;
+        let moved = async || Ok(cluster.leader().await.filter(|now| *now != leader));
+        wait_for("another leader", moved).await?;
+        shop.execute("CREATE TABLE IF NOT EXISTS t(a)", ()).await?;
+    }
     Ok(())
 }

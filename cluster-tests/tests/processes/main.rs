@@ -5,6 +5,7 @@ mod commands;
 mod concurrency;
 mod connections;
 mod damage;
+mod documented;
 mod drills;
 mod driver;
 mod dump;
