@@ -315,6 +315,7 @@ impl Node {
         let belonging = Belonging {
             id: stored.id,
             known: [config.known_addresses(), stored.others].concat(),
+            would_found: config.bootstrap && config.known_addresses().is_empty(),
             address: config.listed_address(),
             founding,
             member: member.clone(),

@@ -39,16 +39,7 @@ pub async fn found(
     // An empty log proves nothing: a damaged log is set aside and replaced by an empty one.
     let has_belonged =
         hooks.has_joined() || identity.cluster() != 0 && hooks.entries_needed().is_some();
-    if !config.bootstrap || !config.join.is_empty() {
-        return Ok(());
-    }
-    if has_belonged {
-        if config.cluster.is_empty() && core.view().members.len() > 1 {
-            tracing::warn!(
-                "`bootstrap` is still set, so this node would found a second cluster if it lost its \
-                 directory: replace it by `cluster` with the addresses of all members"
-            );
-        }
+    if !config.bootstrap || !config.join.is_empty() || has_belonged {
         return Ok(());
     }
     if identity.cluster() == 0 {
@@ -67,6 +58,8 @@ pub struct Belonging {
     pub address: String,
     /// Other nodes' addresses, from the configuration and `node.toml`.
     pub known: Vec<String>,
+    /// True if this node would found a cluster at once after the loss of its directory.
+    pub would_found: bool,
     pub founding: Arc<Founding>,
     pub member: Arc<Member>,
     pub hooks: Arc<Hooks>,
@@ -75,8 +68,9 @@ pub struct Belonging {
 }
 
 impl Belonging {
-    pub async fn keep(self, mut stopping: watch::Receiver<bool>) {
-        let promises = self.network.promises();
+    pub async fn keep(mut self, mut stopping: watch::Receiver<bool>) {
+        let network = self.network.clone();
+        let promises = network.promises();
         let mut said = String::new();
         let mut listed = self.past().await == Past::Member;
         loop {
@@ -89,6 +83,7 @@ impl Belonging {
                     if !listed {
                         tracing::info!(node = self.id, "this node has joined the cluster");
                     }
+                    self.warn_of_bootstrap();
                     (listed, said) = (true, String::new());
                     LOOK
                 }
@@ -112,6 +107,17 @@ impl Belonging {
                 () = self.catch_up(), if self.hooks.entries_needed().is_some() => {}
                 () = tokio::time::sleep(pause) => {}
             }
+        }
+    }
+
+    /// Warns once, when the cluster has other members.
+    fn warn_of_bootstrap(&mut self) {
+        if self.would_found && self.member.core().view().members.len() > 1 {
+            self.would_found = false;
+            tracing::warn!(
+                "`bootstrap` is still set, so this node would found a second cluster if it lost its \
+                 directory: replace it by `cluster` with the addresses of all members"
+            );
         }
     }
 

@@ -366,7 +366,6 @@ async fn emptied_founders_wait_for_the_one_that_has_the_data() -> Result<()> {
 #[tokio::test]
 async fn a_member_with_bootstrap_is_warned() -> Result<()> {
     let mut cluster = Cluster::start(2).await?;
-    ensure!(!cluster.log(1).contains("is still set"));
     cluster.kill(1)?;
     cluster.restart(1)?;
     wait_for_line(&cluster, 1, "`bootstrap` is still set").await
