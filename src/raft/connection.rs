@@ -27,7 +27,7 @@ use super::frames::{
     Admission, Cause, Channel, Frame, FrameQueue, HEADER_BYTES, HELLO_BYTES_MAX, Header, Hello,
     PREAMBLE, Rejection, Standing, VERSION, kind,
 };
-use super::promises::{Promise, Promises};
+use super::promises::Promises;
 use quire_base::{MemberInfo, NodeId, address, limits};
 use quire_client::{Dial, PlainDial, Stream};
 
@@ -480,12 +480,7 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
     }
     // A new member stores its cluster durably before it becomes a voter.
     match hello.standing {
-        Standing::Votes if ours == 0 => {
-            // Without a promise, this node may be a founder that has not heard of the founding yet.
-            let is_new = channel == Channel::Requests && hello.promise == Promise::default();
-            let cause = if is_new { Cause::NotListedYet } else { Cause::Other };
-            Err(Rejection { cause, reason: lost_its_data(identity.node()) })
-        }
+        Standing::Votes if ours == 0 => Err(lost_its_data(identity.node()).into()),
         Standing::Unknown if ours == 0 && channel != Channel::Requests => Err(not_listed_yet()),
         _ => Ok(channel),
     }
@@ -501,6 +496,7 @@ pub async fn read_hello(connection: &mut Connection) -> io::Result<Hello> {
 #[cfg(test)]
 mod tests {
     use super::super::frames::FrameBuilder;
+    use super::super::promises::Promise;
     use super::*;
     use quire_base::Role;
 

@@ -338,10 +338,6 @@ async fn one_change_is_made_at_a_time() -> Result<()> {
     Ok(())
 }
 
-async fn wait_for_line(cluster: &Cluster, id: usize, text: &str) -> Result<()> {
-    wait_for(text, async || Ok(cluster.log(id).contains(text).then_some(()))).await
-}
-
 /// Two of three founders lose their directories while the third is away. If the two founded a
 /// cluster, it would have a quorum, and clients would write to an empty database.
 #[tokio::test]
@@ -355,7 +351,7 @@ async fn emptied_founders_wait_for_the_one_that_has_the_data() -> Result<()> {
     }
     let waits = format!("no answer yet from {}", cluster.address(3));
     for id in [1, 2] {
-        wait_for_line(&cluster, id, &waits).await?;
+        wait_logged(&cluster, id, &waits).await?;
         let stored = std::fs::read_to_string(cluster.dir(id).join("node.toml"))?;
         ensure!(!stored.lines().any(|line| line.starts_with("cluster =")), "{stored}");
     }
@@ -368,5 +364,5 @@ async fn a_member_with_bootstrap_is_warned() -> Result<()> {
     let mut cluster = Cluster::start(2).await?;
     cluster.kill(1)?;
     cluster.restart(1)?;
-    wait_for_line(&cluster, 1, "`bootstrap` is still set").await
+    wait_logged(&cluster, 1, "`bootstrap` is still set").await
 }
