@@ -38,6 +38,16 @@ const FILES: [&str; 11] = [
 /// This file exists only during a checkpoint.
 const CHECKPOINT_FILE: &str = "databases/shop.ckpt";
 
+/// Files that a node can do without, even if no other member helps it.
+const REPLACEABLE: [&str; 6] = [
+    "checkpoint",
+    "checkpoint.copy",
+    "log.end",
+    "promises",
+    "the oldest segment",
+    "databases/shop.sum",
+];
+
 const HOWS: [&str; 4] = ["flipped", "cut", "emptied", "removed"];
 
 const NODES: [&str; 4] = ["a follower", "the leader", "a lone node", "all"];
@@ -156,7 +166,8 @@ async fn drill(node: &str, file: &str, how: &str, seed: u64) -> Result<&'static 
     let mut refused = 0;
     let served = until_well(&mut drill, &from, &mut end, &mut refused).await?;
     if !served {
-        ensure!(node == "all" || nodes == 1, "no node serves the database after the restart");
+        let needs_peer = !REPLACEABLE.contains(&file) && (node == "all" || nodes == 1);
+        ensure!(needs_peer, "no node serves the database after the restart");
         return Ok(if refused > 0 {
             "refused, with advice"
         } else {

@@ -249,3 +249,35 @@ async fn files_that_were_hurt_cost_no_acknowledged_row() -> Result<()> {
     ensure!(ends.contains_key("all is served"), "{ends:?}");
     Ok(())
 }
+
+/// Past bug: two members had the last acknowledged row, and one bit of it changed on one of them.
+/// That member cut the row off as a torn write. With the third member it elected a leader.
+#[tokio::test]
+async fn a_flipped_bit_in_the_last_entry_loses_no_row() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let leader = cluster.wait_for_leader().await?;
+    let (holder, away) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    let mut raw = cluster.raw("shop").await?;
+    raw.run("CREATE TABLE t(body)").await?;
+    ensure!(cluster.quire(&["digest", "shop"])?.status.success());
+    cluster.kill(away)?;
+    raw.run(&format!("INSERT INTO t VALUES('{MARK}')")).await?;
+    cluster.kill_all()?;
+    let found = files(cluster.dir(holder))?.into_iter().find_map(|(name, bytes)| {
+        Some((name, bytes.windows(MARK.len()).position(|window| window == MARK.as_bytes())?))
+    });
+    let (name, at) = found.context("the row is not in the log")?;
+    let path = cluster.dir(holder).join("log").join(name);
+    let file = std::fs::File::options().write(true).open(path)?;
+    file.write_all_at(&[MARK.as_bytes()[0] ^ 1], at as u64)?;
+    cluster.restart(holder)?;
+    cluster.restart(away)?;
+    // If the holder wrote more after the row, it needs the old leader for its repair.
+    let is_damaged = || cluster.log(holder).contains("log is damaged");
+    let decided = async || Ok((is_damaged() || cluster.leader().await.is_some()).then_some(()));
+    wait_for("a leader, or a repair", decided).await?;
+    cluster.restart(leader)?;
+    let shop = cluster.client()?.database("shop").timeout(cluster_tests::PATIENCE);
+    assert_eq!(shop.query_as::<String>("SELECT body FROM t", ()).await?, [MARK]);
+    Ok(())
+}

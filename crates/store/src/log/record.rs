@@ -218,6 +218,33 @@ pub(super) fn decode(bytes: &[u8], segment: u64, offset: u64) -> Option<Decoded<
     })
 }
 
+/// Lists changes (position, XOR mask) that may restore the bad record at the start of `bytes`, if
+/// only one of its bytes was changed. In the length field, only single bits are tried.
+pub(super) fn single_changes(bytes: &[u8], segment: u64, offset: u64) -> Vec<(usize, u8)> {
+    const CRC32C_POLYNOMIAL: u32 = 0x82F6_3B78;
+    if bytes.get(..RECORD_HEADER_BYTES).is_none_or(|header| header.iter().all(|byte| *byte == 0)) {
+        return Vec::new();
+    }
+    let mut changes: Vec<(usize, u8)> = (0..32).map(|bit| (4 + bit / 8, 1 << (bit % 8))).collect();
+    let Some(record) = bytes.get(..record_bytes(get_u32(bytes, 4) as usize)) else {
+        return changes;
+    };
+    let mut difference = get_u32(record, 0) ^ record_crc(record, segment, offset);
+    // The stored checksum itself may have changed.
+    changes.extend(difference.to_le_bytes().into_iter().enumerate());
+    // A CRC is linear, so `difference` is the CRC of the change alone. This runs that CRC backwards.
+    // At the changed byte, only the change is left.
+    for at in (8..record.len()).rev() {
+        for _ in 0..8 {
+            let carry = difference >> 31;
+            difference = ((difference ^ (carry * CRC32C_POLYNOMIAL)) << 1) | carry;
+        }
+        changes.extend(u8::try_from(difference).ok().map(|mask| (at, mask)));
+    }
+    changes.retain(|(_, mask)| *mask != 0);
+    changes
+}
+
 fn decode_checked<'a>(header: &[u8], payload: &'a [u8]) -> Option<Record<'a>> {
     let (detail, term, index) = (header[29], get_u64(header, 32), get_u64(header, 40));
     let id = LogId { term, index };

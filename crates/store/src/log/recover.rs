@@ -6,7 +6,7 @@
 //!
 //! In the head, the first bad record is a torn tail, unless a later group exists. Recovery looks
 //! for a later group in three places: further on in the head, in a later segment with a bad header,
-//! or in the head's own header.
+//! or in the head's own header. A record of the last group with one changed byte is restored.
 //!
 //! The last group may exist only in the page cache, because the earlier process may have died
 //! before its sync. Earlier groups are durable: each was synced before the next was written. So the
@@ -21,7 +21,8 @@ use std::sync::Arc;
 use super::entry::{LogError, LogId, LogState, index_of};
 use super::index::{Change, Index, Place};
 use super::record::{
-    BadHeader, Decoded, Record, SEGMENT_HEADER_BYTES, SegmentHeader, decode, find_later,
+    BadHeader, Decoded, Record, SEGMENT_HEADER_BYTES, SegmentHeader, chain_after, decode,
+    find_later, single_changes,
 };
 use quire_base::planted::{Bug, planted};
 use quire_disk::{Disk, DiskFile};
@@ -216,9 +217,16 @@ fn read_head(
     replay: &mut Replay,
     recovered: &mut Recovered,
 ) -> Result<(), LogError> {
-    let FoundSegment { header, file, bytes } = head;
+    let FoundSegment { header, file, mut bytes } = head;
     replay.check_header(&header)?;
-    let tail = scan(&header, &bytes, &mut |_, _| true)?;
+    let mut tail = scan(&header, &bytes, &mut |_, _| true)?;
+    let later = find_later(&bytes, header.segment, tail.end, tail.group);
+    let is_damaged = later.is_some() || header.group > tail.group;
+    let damage = is_damaged.then(|| damaged(header.segment, tail.end as u64, tail.state, later));
+    if !is_damaged && restore_byte(&mut bytes, header.segment, &tail) {
+        tracing::warn!("one byte at the end of the Raft log had changed, and is restored");
+        tail = scan(&header, &bytes, &mut |_, _| true)?;
+    }
     let kept_end = tail.last_group_start;
     let mut bad = None;
     scan(&header, &bytes[..kept_end], &mut |at, decoded| {
@@ -231,10 +239,8 @@ fn read_head(
     if let Some(at) = bad {
         return Err(damaged(header.segment, at, replay.state, None));
     }
-    let later = find_later(&bytes, header.segment, tail.end, tail.group);
-    let damage = later.is_some() || header.group > tail.group;
-    if damage && !planted(Bug::DamageAsTornTail) {
-        return Err(damaged(header.segment, tail.end as u64, tail.state, later));
+    if let Some(damage) = damage.filter(|_| !planted(Bug::DamageAsTornTail)) {
+        return Err(damage);
     }
     let at = Some((header.segment, tail.end as u64));
     no_later_group(disk, &recovered.unused, tail.group, next_index(tail.state), at)?;
@@ -253,6 +259,22 @@ fn read_head(
         recovered.segments.push((header.segment, file));
     }
     Ok(())
+}
+
+/// Restores the bad record at the end of `tail`, if one changed byte explains it. That record may
+/// have been acknowledged, so it must not be cut off as a torn tail. The hash chain is the proof.
+fn restore_byte(bytes: &mut [u8], segment: u64, tail: &Tail) -> bool {
+    let (Some(rest), offset) = (bytes.get_mut(tail.end..), tail.end as u64) else { return false };
+    single_changes(rest, segment, offset).into_iter().any(|(at, mask)| {
+        rest[at] ^= mask;
+        let is_original = decode(rest, segment, offset).is_some_and(|decoded| {
+            decoded.group == tail.group && decoded.chain == chain_after(rest, tail.chain)
+        });
+        if !is_original {
+            rest[at] ^= mask;
+        }
+        is_original
+    })
 }
 
 /// Fails if one of these segments with bad headers contains a record of a later group.
@@ -338,6 +360,8 @@ pub(super) struct Tail {
     /// Group that a record at `end` would have.
     pub(super) group: u64,
     pub(super) state: LogState,
+    /// Hash chain after the valid records.
+    chain: u64,
 }
 
 /// Visits the valid records of a segment until `visit` returns `false`. A valid record that does
@@ -352,13 +376,13 @@ pub(super) fn scan(
         last_group_start: SEGMENT_HEADER_BYTES,
         group: header.first_group,
         state: header.state,
+        chain: header.chain,
     };
-    let mut chain = header.chain;
     let mut begins = true;
     while let Some(decoded) =
         bytes.get(tail.end..).and_then(|rest| decode(rest, header.segment, tail.end as u64))
     {
-        chain = super::record::chain_after(&bytes[tail.end..], chain);
+        let chain = chain_after(&bytes[tail.end..], tail.chain);
         if decoded.chain != chain || decoded.group != tail.group {
             let at = tail.end as u64;
             return Err(damaged(header.segment, at, tail.state, Some(decoded)));
@@ -370,6 +394,7 @@ pub(super) fn scan(
             break;
         }
         tail.end += decoded.bytes;
+        tail.chain = chain;
         tail.state.apply(&decoded.record);
         begins = decoded.last_of_group;
         if begins {

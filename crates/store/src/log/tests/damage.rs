@@ -69,7 +69,7 @@ fn a_flipped_byte_in_the_segment_that_was_being_filled_is_damage_too() {
                 assert_eq!((first_index, last_index), (index, index));
                 assert!(index < 5);
             }
-            Ok(log) => assert_eq!((index, all(&log)), (5, entries(1, 0..5))),
+            Ok(log) => assert_eq!((index, all(&log)), (5, entries(1, 0..6))),
             Err(error) => panic!("{error}"),
         }
     }
@@ -78,11 +78,28 @@ fn a_flipped_byte_in_the_segment_that_was_being_filled_is_damage_too() {
     assert!(matches!(try_open(&disk), Err(LogError::Damaged { .. })));
 }
 
+/// Past bug: all members were killed, and one bit of an acknowledged entry changed on one of them.
+/// That member cut the entry off as a torn tail, and helped to elect a leader without the entry.
 #[test]
-fn a_flipped_byte_in_the_very_last_group_is_a_torn_tail() {
+fn a_flipped_bit_in_the_very_last_group_is_restored() {
+    let (disk, model) = ten_groups();
+    let ((path, first), (same_path, last)) = (find(&disk, 48), find(&disk, 49));
+    assert_eq!(path, same_path);
+    // Each byte of the last two records, with their headers.
+    for at in first - 48..last - 48 + (last - first) {
+        let disk = disk.cut(quire_fake_disk::Cut::Keep);
+        disk.flip(&path, at, &[1 << (at % 8)]).unwrap();
+        for start in 1..=2 {
+            assert_eq!(Model::of(&open(&disk)).entries, model.entries, "byte {at}, start {start}");
+        }
+    }
+}
+
+#[test]
+fn other_damage_in_the_very_last_group_is_a_torn_tail() {
     let (disk, model) = ten_groups();
     let (path, at) = find(&disk, 47);
-    disk.flip(&path, at + 50, &[4]).unwrap();
+    disk.flip(&path, at + 50, &[4, 4]).unwrap();
     let log = open(&disk);
     assert_eq!(all(&log), entries(1, 0..47), "valid records of the same group behind it are cut");
     wait(|done| log.append(entries(1, 47..48), done)).unwrap();
@@ -150,7 +167,7 @@ fn random_damage_is_detected_or_harmless() {
                 let got = Model::of(&log);
                 let n = index_span(&got);
                 // A block may cover the last two groups of 760 bytes.
-                let missing_max = if kind == 0 { 5 } else { 10 };
+                let missing_max = if kind == 0 { 0 } else { 10 };
                 assert!(
                     n + missing_max >= last,
                     "damage {seed}, kind {kind}, in {path}: {n} entries left"

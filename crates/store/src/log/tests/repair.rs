@@ -84,8 +84,7 @@ fn files(disk: &FakeDisk) -> BTreeMap<String, Vec<u8>> {
 #[test]
 fn whichever_byte_changes_the_log_is_what_it_was() {
     let (disk, model) = eventful();
-    let last = model.entries.keys().next_back().copied().unwrap();
-    let (mut restored, mut torn, mut refused) = (0, 0, Vec::new());
+    let (mut restored, mut refused) = (0, Vec::new());
     for (name, bytes) in files(&disk) {
         let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1);
         for at in (0..end as u64).step_by(5).chain([bytes.len() as u64 - 1]) {
@@ -95,20 +94,11 @@ fn whichever_byte_changes_the_log_is_what_it_was() {
                 refused.push((name.clone(), at));
                 continue;
             };
-            let got = Model::of(&log);
-            if got.state.last == Some(id(4, last)) {
-                assert_eq!(got, model, "{name}, byte {at}");
-                restored += usize::from(!disk.list(KEPT_DIR).unwrap().is_empty());
-            } else {
-                // Damage in the last group looks like a torn tail.
-                torn += 1;
-                assert_eq!(got.state.last, Some(id(4, last - 1)), "{name}, byte {at}");
-                assert_eq!(got.state.vote, model.state.vote);
-                assert!(all(&log).iter().eq(model.entries.values().take(got.entries.len())));
-            }
+            assert_eq!(Model::of(&log), model, "{name}, byte {at}");
+            restored += usize::from(!disk.list(KEPT_DIR).unwrap().is_empty());
         }
     }
-    assert!(restored > 800 && torn < 80, "{restored} repaired, {torn} torn");
+    assert!(restored > 800, "{restored} repaired");
     assert!(refused.is_empty(), "{}: {refused:?}", refused.len());
 }
 
