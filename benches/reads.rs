@@ -26,7 +26,7 @@ use quire_store::pages::{Catalog, DeltaHeader, Place, Store};
 
 const ROWS: u64 = 100_000;
 const SCHEMA: &str = "CREATE TABLE bench(id INTEGER PRIMARY KEY, v TEXT NOT NULL)";
-/// Inserts some rows at a time, so that no delta has to go in parts.
+/// Inserts some rows at a time, so that each delta fits into one log entry.
 const FILL: &str = "WITH RECURSIVE c(i) AS (VALUES(?1) UNION ALL SELECT i+1 FROM c WHERE i < ?2)
      INSERT INTO bench SELECT i, hex(randomblob(50)) FROM c";
 const ROWS_AT_ONCE: u64 = 5_000;
@@ -224,7 +224,7 @@ struct Load {
 }
 
 impl Load {
-    /// Reads every row once, so that caches hold what they can.
+    /// Fills the caches: reads every seventh row, once in each mode.
     fn warm(side: Box<dyn Side>) -> Load {
         for mode in [Mode::Autocommit, Mode::InBegin] {
             within(&*side, mode, || {

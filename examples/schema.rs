@@ -1,5 +1,5 @@
-//! An application on several machines that share a database. The last machine with the new program
-//! updates the schema. In this example there is one machine.
+//! An application on several machines that share a database. The schema is updated when the last
+//! machine has been upgraded to the new program. In this example there is one machine.
 
 use std::sync::Arc;
 use std::time::Duration;

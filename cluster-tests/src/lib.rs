@@ -128,7 +128,7 @@ pub struct Cluster {
     options: Options,
     dir: Option<tempfile::TempDir>,
     nodes: Vec<Node>,
-    /// One of [`CLUSTERS_MAX`] places. `None` for a cluster that a test starts after its first.
+    /// One of [`CLUSTERS_MAX`] places. `None` if the test called [`Cluster::launch`] directly.
     place: Option<SemaphorePermit<'static>>,
 }
 
@@ -576,7 +576,7 @@ impl Node {
     fn signal(&self, signal: Signal) -> Result<()> {
         let Some(child) = &self.child else { return Ok(()) };
         let pid = Pid::from_raw(i32::try_from(child.id())?).context("no process id")?;
-        // Nothing has waited for the child yet, so no other process can have its id.
+        // No other process can have the child's id, unless `has_ended` has seen the child's end.
         kill_process(pid, signal).with_context(|| format!("{signal:?} to node {}", self.id))
     }
 
@@ -680,8 +680,8 @@ pub fn free_address() -> Result<String> {
     Ok(format!("127.0.0.1:{port}"))
 }
 
-/// Returns `count` free ports in a row, from a range that the system never assigns itself. An
-/// assigned port could go to another test before the node has started.
+/// Returns `count` free ports in a row, from a range that the system never picks by itself. The
+/// system could give a port outside this range to another test before the node has started.
 pub fn free_ports(count: usize) -> Result<Vec<u16>> {
     static TRIED: AtomicU32 = AtomicU32::new(0);
     // Each test program starts its search at another port.
@@ -712,8 +712,8 @@ fn find_program() -> Result<PathBuf> {
         let path = PathBuf::from(path);
         return if path.is_file() { Ok(path) } else { Err(anyhow!("QUIRE_BIN is {path:?}")) };
     }
-    // This is TARGET/PROFILE/deps/TEST or TARGET/PROFILE/cluster-tests. The program is
-    // TARGET/PROFILE/quire, and Cargo builds it only if needed.
+    // The running executable is TARGET/PROFILE/deps/TEST or TARGET/PROFILE/cluster-tests. The
+    // tested program is TARGET/PROFILE/quire, and Cargo builds it only if needed.
     let test = std::env::current_exe()?;
     let profile_dir = test
         .ancestors()

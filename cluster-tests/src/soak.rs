@@ -46,7 +46,7 @@ pub enum Rung {
     Calls,
     /// R6: seeds of the simulation.
     Simulation,
-    /// R7: real processes under a nemesis.
+    /// R7: real processes, with a nemesis (a source of faults).
     Nemeses,
     /// R7: hostile clients together with ordinary ones.
     Hostile,

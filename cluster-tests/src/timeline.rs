@@ -13,7 +13,7 @@ use crate::check::{Event, Outcome};
 /// Limit of drawn operations.
 pub const BARS_MAX: usize = 5_000;
 
-/// Limit of lanes for clients, and also for nodes.
+/// Limit of the picture's rows ("lanes") for clients, and also of those for nodes.
 const LANES_MAX: usize = 64;
 
 /// Limit of drawn terms, and also of drawn faults.

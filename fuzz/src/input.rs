@@ -61,7 +61,7 @@ impl<'a> Input<'a> {
         self.below(many) == many - 1
     }
 
-    /// Returns a number that often causes mistakes: small, at an edge, or any.
+    /// Returns any number. Prefers numbers that reveal bugs: small ones, limits, powers of two.
     pub fn odd(&mut self) -> u64 {
         match self.u8() {
             0..100 => u64::from(self.u8()),

@@ -1,9 +1,10 @@
 //! Checks a log with any bytes in its files. Opening may fail, but nothing panics. Every entry that
 //! the log returns was written at its index, with the same kind and bytes.
 //!
-//! There are three kinds of files. The first is a damaged real log. The second has corrected
-//! checksums too, so that only the hash chain shows the damage. The third has made-up records with
-//! correct checksums and chain, which no log would write.
+//! There are four kinds of files. The first is a damaged real log. The second is damaged too, but
+//! its checksums are corrected, so that only the hash chain shows the damage. The third has made-up
+//! records that no log would write, with correct checksums and chain. The fourth has the raw bytes
+//! of the input.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};

@@ -1,6 +1,6 @@
 //! Checks a schema's files and the rows in the tables of the gate, where any client may write.
-//! Nothing panics, and an error changes nothing. No text of a file begins or ends a transaction. An
-//! updated schema stays up to date.
+//! Nothing panics, and an error changes nothing. The SQL in a file cannot begin or end a
+//! transaction. An updated schema stays up to date.
 
 use std::sync::OnceLock;
 
@@ -9,7 +9,8 @@ use quire_schema::{Database, Local, Module, Schema, Tx, Update, nodes, script};
 
 use super::Input;
 
-/// Tables of the engine and the gate, but without types, so that any value fits.
+/// Tables that record the schema updates, and tables of the gate. Most columns have no type, so
+/// that any value fits.
 const TABLES: &str = "CREATE TABLE kept(x);
     CREATE TABLE quire_schema(id INTEGER PRIMARY KEY, version, updated_at DEFAULT 0);
     CREATE TABLE quire_schema_modules(module, version, UNIQUE(module));
@@ -31,7 +32,7 @@ pub fn one(data: &[u8]) {
     }
 }
 
-/// Cuts a text into its statements, which must be parts of it in their order.
+/// Splits a text into statements. Checks that they are slices of the text, in the right order.
 fn check_text(text: &str) {
     let (mut end, mut lines) = (0, 0);
     for piece in sql::pieces(text) {

@@ -174,7 +174,7 @@ impl World {
             let id = if input.below(2) == 0 { input.odd() } else { 1 + input.below(4) as u64 };
             let len = input.below(3) * PAGE_SIZE + input.below(9);
             let first = if input.below(2) == 0 { input.odd_u32() } else { input.below(9) as u32 };
-            // Pages without a request are refused.
+            // The receiver refuses pages that it did not ask for.
             let _ = incoming.receive(id, first, &vec![input.u8(); len]);
             return;
         }

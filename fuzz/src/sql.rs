@@ -48,7 +48,7 @@ pub fn one(data: &[u8]) {
     world.check(&sql);
 }
 
-/// Drops digits after the fifth: larger numbers would only need much memory.
+/// Cuts each number to five digits. Larger numbers would use much memory and test nothing new.
 fn tame(sql: &str) -> String {
     let (mut out, mut digits) = (String::new(), 0);
     for character in sql.chars() {
@@ -155,7 +155,8 @@ impl RowSink for Rows {
     }
 }
 
-/// Copies of a leader and a follower, and a session's connection to the leader's copy.
+/// The leader's and a follower's copy of one database, and a session's connection to the leader's
+/// copy.
 struct World {
     disk: FakeDisk,
     leader: Arc<Store>,

@@ -219,7 +219,8 @@ async fn ask(
 struct History(Vec<MemberDigest>);
 
 impl History {
-    /// Adds a round of answers. Returns `None` until every member was compared with the leader.
+    /// Adds a round of answers. Returns `Bad` as soon as a copy is damaged or differs. Otherwise
+    /// returns `None` until every member was compared with the leader.
     fn judge(&mut self, answers: &[MemberDigest]) -> Option<Comparison> {
         if let Some(damaged) = answers.iter().find(|answer| answer.damaged()) {
             return Some(Comparison::Bad(format!("{} is damaged", damaged.name())));

@@ -229,7 +229,7 @@ async fn keep(program: PathBuf, node: NodePlan, log: File, stop: CancellationTok
     loop {
         let started = Instant::now();
         let mut child = node.spawn(&program, &log)?;
-        // Otherwise `child.wait()` would close the pipe.
+        // Takes the pipe out of `child`, because `child.wait()` would close it.
         let parent_pipe = child.stdin.take();
         write_pid(&node, &child)?;
         let status = tokio::select! {

@@ -33,7 +33,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// Interval between questions to the members, and the time limit of an answer.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
-/// Age of a follower's copy at which the follower is not healthy.
+/// A follower is not healthy if its copy is older than this: see [`CopyAge`].
 const BEHIND_MAX: Duration = Duration::from_secs(5);
 
 /// Age of this node's copy. The lag is measured in time, because log entries differ in size.

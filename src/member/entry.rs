@@ -58,7 +58,7 @@ impl Member {
                 true
             }
             Err(failure) => {
-                // The keeper tries again at its next check.
+                // The caller tries again at its next check.
                 tracing::debug!(node = self.id, to, %failure, "the handover of leadership failed");
                 false
             }

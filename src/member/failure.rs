@@ -48,7 +48,7 @@ pub enum Failure {
     AlreadyExecuted {
         last_insert_rowid: i64,
         changes: u64,
-        /// Bytes that the client stored for a repeat ([`super::Session::set_outcome`]).
+        /// Bytes that the client stored with [`super::Session::set_outcome`]. A retry gets them.
         outcome: Vec<u8>,
     },
     /// This member's copy of the database is damaged, so it answers nothing from that copy.

@@ -2,8 +2,9 @@
 //! earlier log entries. When another node leads or a newer term begins, pending transactions are
 //! dropped.
 //!
-//! Slots open and close on the apply worker. A change may wait for a writer that publishes, and
-//! consensus must not wait for that. The task here waits for each change, so they keep their order.
+//! Slots open and close on the apply worker. Such a change may wait for a writer that publishes a
+//! version, and consensus must not wait for that writer. The task here waits for each change, so
+//! the changes keep their order.
 //!
 //! *Invariant*: a write slot opens only after two conditions hold. A quorum has confirmed the
 //! leadership by a round that began in that term. Everything committed before is applied here.
@@ -112,7 +113,8 @@ impl Member {
     async fn are_slots_settled(&self, term: u64) -> bool {
         let stores = self.catalog.all();
         let is_open = stores.iter().all(|store| store.open_term() == Some(term))
-            // A closed slot may belong to a new database instead of a rewound one.
+            // A slot is closed after a rewind, or because its database is new. Only the slots of
+            // new databases are opened here.
             || self
                 .change_slots(stores.clone(), move |stores| {
                     stores.iter().all(|store| store.open_new(term))

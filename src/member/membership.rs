@@ -40,7 +40,7 @@ const CHANGE_MAX: Duration = Duration::from_secs(20);
 /// Largest number of entries that a successor may lack. The successor gets them while writes pause.
 const SUCCESSOR_LAG_MAX: u64 = 1000;
 
-/// Time limit of an answer to [`Question::Describe`] during a handover.
+/// Time limit of a member's answer to [`Question::Describe`] or [`Question::Ping`].
 const ANSWER_MAX: Duration = Duration::from_millis(500);
 
 /// Time limit of the leader's question to a node that asks to join.
@@ -206,8 +206,8 @@ impl Member {
         Ok(())
     }
 
-    /// Refuses to remove voter `id` if the majority would shrink below a majority of
-    /// `roles.voters`.
+    /// Refuses to remove voter `id` if writes would then be on too few disks. Too few means: fewer
+    /// than now, and fewer than a majority of the setting `roles.voters`.
     fn check_disks_without(&self, id: NodeId) -> Result<(), ChangeFailure> {
         let members = self.core.view().members;
         let voters: Vec<NodeId> =
@@ -270,8 +270,8 @@ impl Member {
     }
 
     /// Returns the first of `candidates` that may lead, and prefers those that admit clients. The
-    /// error says why there is none. It asks again until `limit`, because a member may have just
-    /// started.
+    /// error says why there is none. The candidates are asked again until `limit` has passed,
+    /// because a member may have just started.
     ///
     /// This check is necessary: a node that may not lead, or lacks much of the log, ignores a
     /// handover. Then there is no leader until the next election.

@@ -201,8 +201,8 @@ impl Member {
         let (space, published) = (&self.space, &self.published);
         let (idle, requests) = (&self.idle, &self.requests);
         let database = Database::new(store, env, &self.options, space, published, idle, requests);
-        // Replaces the entry of a retired store, if any. The old connections close with their
-        // sessions.
+        // Replaces the entry of an older store with the same id, if any. The old connections close
+        // with their sessions.
         databases.insert(id, database.clone());
         // Releases the lock before the unused databases close their connections.
         drop(databases);

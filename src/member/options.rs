@@ -19,7 +19,8 @@ pub struct MemberOptions {
     /// Limit of the bytes of a database's pending transactions.
     pub run_ahead_bytes_max: usize,
     pub transaction_bytes_max: u64,
-    /// Length of the leader's lease after a quorum's last answer, less the clock drift.
+    /// Length of the leader's lease after a quorum's last answer. The allowed clock drift is
+    /// already subtracted.
     pub lease: Duration,
     /// Time limit of a commit or a quorum round. After it the outcome is unknown.
     pub commit_timeout: Duration,
@@ -32,9 +33,9 @@ pub struct MemberOptions {
 
 #[derive(Clone, Debug)]
 pub struct RoleOptions {
-    /// True if the keeper changes roles.
+    /// True if the leader changes the members' roles automatically.
     pub automatic: bool,
     pub targets: Targets,
-    /// Silence after which a member counts as offline.
+    /// Time without an answer after which a member counts as offline.
     pub offline_after: Duration,
 }

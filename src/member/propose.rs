@@ -158,7 +158,8 @@ fn gather(store: &Arc<Store>, first: Outgoing) -> (Vec<Bytes>, Vec<DeltaId>) {
     (bytes, ids)
 }
 
-/// Handles the outcomes in order. Apply reports successes. A failure rewinds the database.
+/// Handles the outcomes of proposals in order. A failure rewinds the database. A success is not
+/// reported here: the state machine reports it when it applies the entry.
 async fn watch_proposals(member: Arc<Member>, mut receiver: mpsc::Receiver<Proposed>) {
     while let Some((written, proposal)) = receiver.recv().await {
         let applied = match written {

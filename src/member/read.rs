@@ -70,7 +70,8 @@ impl Member {
         self.reads.join(sender);
         self.reads.expect_the_crowd();
         let confirmed = woken_by_pipe(receiver).await;
-        // Repeats the call: during the wait the thread may have slept, or the task changed threads.
+        // Calls `expect_the_crowd` again. During the wait, the thread may have slept, or the task
+        // may have moved to another thread.
         self.reads.expect_the_crowd();
         confirmed.unwrap_or(Err(Failure::NotLeader))
     }

@@ -115,7 +115,8 @@ impl Member {
         done.unwrap_or_else(|| Err(Refusal::new("the node is stopping")))
     }
 
-    /// Returns the page with the given hash, or nothing. Other pages of this copy may be damaged.
+    /// Returns the requested page if it has the requested hash, else an empty answer. This works
+    /// even if other pages of this copy are damaged.
     async fn piece(&self, mut reader: Reader<&[u8]>) -> Result<Bytes, Refusal> {
         let database = reader.u64().map_err(Refusal::new)?;
         let (page, hash) =
@@ -564,7 +565,7 @@ impl Member {
         let body = Bytes::from(body);
         for member in members {
             let asked = self.ask(member.id, &member.address, Question::Page, body.clone()).await;
-            // An error does not matter: an earlier build does not know the question.
+            // After an error, asks the next member. An older build may not know this question.
             if let Some(content) = asked.ok().filter(|content| !content.is_empty()) {
                 return Ok(content);
             }

@@ -40,7 +40,7 @@ pub struct Targets {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
     Assign(NodeId, Role),
-    /// Makes the second member vote instead of the first.
+    /// The first member loses its vote, and the second member becomes a voter.
     Swap(NodeId, NodeId),
 }
 

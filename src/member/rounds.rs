@@ -1,5 +1,5 @@
 //! Queue of the reads that wait for the next quorum round. Also holds the timestamps for reads that
-//! need no round. `read` runs the rounds.
+//! need no round. In a round, a quorum confirms the leader. The module `read` runs the rounds.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -86,8 +86,8 @@ impl Rounds {
     }
 
     /// Takes the readers of the next round. `last` is the size of the round that has just ended. A
-    /// round costs as much processor time as several reads. So if many clients read, it waits a
-    /// moment for most of them.
+    /// round costs as much processor time as several reads. So if many clients read, this function
+    /// waits a moment for most of them.
     pub async fn gather(&self, last: usize) -> Vec<Reader> {
         let crowd = last + self.waiting.lock().readers.len();
         self.is_crowded.store(crowd >= CROWD_MIN, Ordering::Relaxed);

@@ -246,8 +246,8 @@ impl Session {
         self.believed.explain(why)
     }
 
-    /// Runs all statements of `sql` until one fails. Each takes its own number of parameters.
-    /// Returns the counters after the last one.
+    /// Runs all statements of `sql` until one fails. Each statement takes as many values from
+    /// `params` as it has parameters. Returns the counters after the last statement.
     pub async fn exec(
         &mut self,
         sql: &str,
@@ -350,7 +350,8 @@ impl Session {
         result.map_err(|failure| self.after_failure(false, failure))
     }
 
-    /// Settles the debts of a result, then returns the result, or an error if that failed.
+    /// Settles the debts of a result, then returns the result. Returns an error instead if the
+    /// debts cannot be settled.
     async fn finish<T>(
         &mut self,
         result: Result<T, Failure>,
@@ -623,8 +624,8 @@ impl Session {
         }
     }
 
-    /// Gives the session its own connection. If the statement will write, also waits for room and
-    /// the write slot. Returns true if the statement will write.
+    /// Gives the session its own connection. If the statement will write, also waits for room in
+    /// the run-ahead window and for the write slot. Returns true if the statement will write.
     async fn prepare_own<S>(&mut self, work: &Work<S>, debts: &mut Debts) -> Result<bool, Failure> {
         if self.own.is_none() && work.verb == Verb::Begin && begins_writing(&work.sql) {
             self.begins_with_slot = false;
@@ -643,8 +644,9 @@ impl Session {
         Ok(writes)
     }
 
-    /// Waits for room and the write slot. A session without a connection takes one only afterwards.
-    /// So it gets the connection of the last writer, with a cache that is up to date.
+    /// Waits for room in the run-ahead window and for the write slot. A session without a
+    /// connection takes its connection only after that wait. So it gets the connection of the last
+    /// writer, with a cache that is up to date.
     async fn take_slot(
         &mut self,
         verb: Verb,

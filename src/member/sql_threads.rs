@@ -3,7 +3,7 @@
 //! A statement is *long* once it has run for [`limits::LONG_STATEMENT_AFTER`]. Then it needs a
 //! permit. Without one it is *displaced*: SQLite stops it at the next check.
 //!
-//! *Invariant*: long statements never hold all threads, and queries never hold those of writers.
+//! *Invariant*: long statements never hold all threads. Queries always leave threads for writers.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Values that a member's tasks share with its requests. `lead`, `keeper` and `entry` change them.
+//! Values that a member's tasks share with its requests. The modules `lead`, `keeper` and `entry`
+//! change them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -161,7 +161,7 @@ impl SlotGuard {
         self.shared.line.lock().waited(self.shared.clock.monotonic())
     }
 
-    /// Waits until other sessions have waited for this holder for `max` in all.
+    /// Returns when the total time that other sessions have waited for this holder reaches `max`.
     pub async fn until_waited(&self, max: Duration) {
         loop {
             let contended = self.shared.contended.notified();

@@ -192,7 +192,8 @@ impl Hooks {
             founding.take_part(asked.cluster).await.map_err(Refusal::new)?;
         }
         let own = self.status_for(&asked.address);
-        // Any computer may ask. Only founders need the cluster's id, and only until there is a leader.
+        // Any computer may ask. Only founders need the cluster's id, and only until there is a
+        // leader.
         let cluster = if agrees && own.standing == Standing::Founds { own.cluster } else { 0 };
         Ok(NodeStatus { cluster, ..own }.encode())
     }

@@ -21,8 +21,9 @@ const LOOK: Duration = Duration::from_millis(500);
 /// Time without writes after which a checkpoint is due.
 const IDLE: Duration = Duration::from_secs(3);
 
-/// Makes checkpoints and purges the log. A checkpoint is due after many writes, after a pause,
-/// after a long time, or on a nearly full disk. The log keeps entries that followers may need.
+/// Makes checkpoints and purges the log. A checkpoint is due after many writes, after a pause in
+/// the writes, long after the last checkpoint, or on a nearly full disk. The log keeps entries that
+/// followers may need.
 pub async fn keep(
     member: Arc<Member>,
     log: Log,

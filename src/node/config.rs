@@ -76,8 +76,8 @@ pub struct Member {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Roles {
-    /// True when the leader keeps the numbers below. Otherwise a role changes only on request, and
-    /// a node that joins stays a spare. Default true.
+    /// True when the leader changes roles to reach `voters` and `standbys`. Otherwise a role
+    /// changes only on request, and a node that joins stays a spare. Default true.
     pub automatic: bool,
     /// Number of voters; it must be odd. Default 3.
     pub voters: u32,
@@ -153,8 +153,8 @@ pub struct Timeouts {
 pub struct Limits {
     /// Number of clients with an open database. Other connections do not count. Default 1,024.
     pub connections: u32,
-    /// Number of such clients from one address, or from all Unix sockets. 0 means three quarters of
-    /// `connections`. Default 0.
+    /// Number of clients with an open database from one address. All Unix sockets count as one
+    /// address. 0 means three quarters of `connections`. Default 0.
     pub connections_per_address: u32,
     /// Memory that clients can make the node use: frames, parameters, unsent rows, and SQLite's
     /// allocations. One connection gets at most half of it. `none` in text means a quarter of the
@@ -184,7 +184,7 @@ pub struct Limits {
     #[serde(with = "text::size")]
     pub log_segment_bytes: u64,
     /// Size of the data directory at which the disk counts as full, for tests. `none` in text means
-    /// no limit. SIGHUP changes only this key while the node runs. Default none.
+    /// no limit. This is the only key that a running node reloads on SIGHUP. Default none.
     #[serde(with = "text::optional_size")]
     pub disk_budget: Option<u64>,
 }

@@ -2,7 +2,7 @@
 //! and two clusters would take writes. So the recovered node calls them and says that their cluster
 //! has ended. They note that, and stop.
 //!
-//! *Invariant*: a member stops only for a caller that names its cluster's number.
+//! *Invariant*: a member stops only if the caller names the id of that member's cluster.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,9 +2,10 @@
 //! `cluster = ["a:9001", "b:9001", "c:9001"]`. An empty node asks all addresses of the list until
 //! it belongs to a cluster:
 //!
-//! - A node belongs to a cluster: the asking node joins it.
-//! - A node does not answer, or has another list: the asking node waits.
-//! - All answer, and all are empty: the first one founds. All vote from the first write.
+//! - An asked node belongs to a cluster: the asking node joins that cluster.
+//! - An asked node does not answer, or has another list: the asking node waits.
+//! - All nodes answer, and all are empty: the first node of the list founds the cluster. All nodes
+//!   are voters from the first write on.
 //!
 //! So no second cluster begins while the members of the first one are away.
 //!
@@ -119,7 +120,8 @@ impl Founding {
             return Ok(());
         }
         let others = self.list.iter().filter(|address| **address != self.address);
-        // Sends `Empty`, because `Founds` makes the receiver take part. All must answer first.
+        // Sends `Empty`, because `Founds` would make the receiver begin its log. That must not
+        // happen before all nodes have answered.
         let question = NodeStatus { standing: Standing::Empty, ..own.clone() }.encode();
         let ask = |address: &String| {
             let (address, body) = (address.clone(), question.clone());

@@ -1,9 +1,9 @@
 //! Schema gate of the node (`schema.dir`): no client is let in until all nodes of the cluster have
 //! this node's schema level. The last node to reach that level migrates the database.
 //!
-//! [`quire_schema`] has the gate itself. Its driver connects on channel 4 of the peers' protocol,
-//! because a member with a closed gate refuses clients. The leader also writes heartbeats for all
-//! nodes.
+//! [`quire_schema`] has the gate itself. The gate's database client connects on channel 4 of the
+//! peers' protocol, because a member with a closed gate refuses clients. The leader also writes
+//! heartbeats for all nodes.
 //!
 //! *Invariant*: a node with a gate never serves a client before the gate is open.
 
@@ -427,7 +427,8 @@ fn name_of(id: NodeId) -> String {
     format!("node-{id}")
 }
 
-/// Corrects the rows of nodes that registered themselves. Returns the removed nodes.
+/// Updates the rows of nodes that registered themselves: corrects addresses, writes heartbeats, and
+/// deletes the rows of removed members. Returns the ids of the removed members.
 async fn keep_rows(
     tx: &mut dyn quire_schema::Tx,
     alive: &BTreeSet<NodeId>,

@@ -22,7 +22,8 @@ const PATH: &str = "node.toml";
 /// Format of the data directory that this build writes and reads.
 const FORMAT: u32 = 1;
 
-/// Format for a silent node or a recovered cluster. Builds that do not know these states refuse it.
+/// Format for a node that is silent or lacks log entries, and for a recovered cluster. Builds that
+/// do not know these states refuse this format.
 const FORMAT_MORE: u32 = 2;
 
 /// Value of `entries_needed` until a leader gives the number. This is TOML's largest integer.

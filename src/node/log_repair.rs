@@ -101,7 +101,8 @@ pub async fn open_log(
             Ok(repaired) => repaired,
             Err(why) => {
                 silence::fall_silent(&**disk, stored, config, &why)?;
-                // Until the vote is removed, this log may have the only copy of an entry.
+                // Until a leader removes this node's vote, this log may have the only copy of an
+                // entry.
                 let giving_up = give_vote_up(&**disk, config, stored, dialer);
                 lending(listener, disk, stored, env, giving_up).await?;
                 // Saves the members' addresses first, because the log may have their only copy.

@@ -28,7 +28,8 @@ fn memory_bytes(read: &dyn Fn(&str) -> Option<String>) -> Option<u64> {
 }
 
 /// Reads the limits of a control group and all its parents. `line` is `ID:CONTROLLERS:PATH` from
-/// `/proc/self/cgroup`. Version 2 names no controllers. A container may see its group as root.
+/// `/proc/self/cgroup`. With cgroup version 2, CONTROLLERS is empty. In a container, the
+/// container's own group may appear as the root group.
 fn group_limits(line: &str, read: &dyn Fn(&str) -> Option<String>) -> Vec<u64> {
     let mut parts = line.splitn(3, ':').skip(1);
     let (root, file) = match parts.next() {

@@ -470,7 +470,7 @@ fn has_purpose(config: &Config) -> bool {
     config.bootstrap || config.wait || !config.join.is_empty() || !config.cluster.is_empty()
 }
 
-/// Takes the node's address from the list `cluster`, if the configuration does not set it.
+/// If the configuration sets no address, takes the node's address from the list `cluster`.
 async fn at_own_address(config: Config) -> Result<Config, NodeError> {
     // Looking up names may block.
     let found = tokio::task::spawn_blocking(move || {
@@ -537,7 +537,8 @@ async fn identify(
             );
         }
         let listed = cluster.unwrap_or_else(|| founding::number_of(config));
-        // The id is random, so that it is unused. It is below 2^53, so a double holds it exactly.
+        // A new id is random, so it is very unlikely that another node has it. It is below 2^53, so
+        // an `f64` holds it exactly.
         let new = || (env.random.next_u64() >> 11).max(1 << 32);
         let id = match config.id.or(listed) {
             Some(id) => id,

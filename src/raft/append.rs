@@ -14,9 +14,9 @@
 //! *lingers*: it waits for a moment. Under load the next entry reports the commit too, and half of
 //! all requests need not be sent.
 //!
-//! A peer that is behind the commit holds up no write. After a small request to such a peer, the
-//! client *pauses*. So the next entries share one request and one sync. Only one client of a
-//! leader pauses at a time, so that the others can still form a quorum.
+//! No write waits for a peer that lacks committed entries. After a small request to such a peer,
+//! the client *pauses*. So the next entries share one request and one sync. Only one client of a
+//! leader pauses at a time, so that the other peers can still form a quorum.
 //!
 //! *Invariant*: only the session that sent a request gets the answer, in the order of the requests.
 
@@ -45,8 +45,8 @@ use quire_client::Dial;
 /// Unsent bytes that a dropped session may leave on an open connection.
 const LEFTOVER_BYTES_MAX: usize = 256 << 10;
 
-/// Size above which a shrinking write queue shows that the peer reads. A smaller queue may only
-/// move into the system's buffer.
+/// A write from a queue larger than this shows that the peer reads. A smaller queue may fit into
+/// the socket's buffer even if the peer does not read.
 const PROGRESS_BYTES_MIN: usize = 64 << 10;
 
 /// Time that a request without entries waits for a request with entries.

@@ -1,8 +1,8 @@
 //! Client for requests to one peer: votes, leader transfers, and calls of higher layers. Many tasks
 //! share one connection. Answers come in any order, by id.
 //!
-//! One task owns the connection and opens it when there is a request. It makes one attempt. If that
-//! fails, all waiting requests fail, and the next request is the next attempt.
+//! One task owns the connection and opens it when there is a request. The task tries once to
+//! connect. If that fails, all waiting requests fail. The next request starts a new attempt.
 //!
 //! *Invariant*: each request gets one answer or one error. After an error with unknown outcome the
 //! peer may have executed the request.

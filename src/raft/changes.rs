@@ -197,8 +197,8 @@ impl Core {
     }
 
     /// Removes the vote of a member that may have forgotten its acknowledgements, and makes it a
-    /// spare. Also writes a new entry if the member had no vote. Otherwise its old acknowledgements
-    /// could make it look caught up.
+    /// spare. Writes a new log entry even if the member had no vote. Without a new entry, the
+    /// member's old acknowledgements could make it look caught up.
     pub async fn take_vote(&self, id: NodeId, address: &str) -> Changed {
         let peer = Peer::spare(address);
         self.in_turn(Turn::Wait, move |core| async move {

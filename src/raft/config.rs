@@ -109,9 +109,9 @@ pub fn raft_config(timeouts: &Timeouts) -> Result<Config, ConfigError> {
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
 
-        // After the loss of a quorum the probe would stop heartbeats and force an election. It
-        // would do so even if both followers only wait for their disks. The probe helps only
-        // clusters with an even number of nodes.
+        // After the loss of a quorum openraft's quorum probe would stop heartbeats and force an
+        // election. It would do so even if both followers only wait for their disks. The probe
+        // helps only clusters with an even number of nodes.
         quorum_loss_probe_interval: None,
 
         // One request carries the entries of one read of the log, which is bounded by bytes.

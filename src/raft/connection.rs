@@ -471,7 +471,7 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
         return Err(why.to_owned().into());
     }
     let appends = matches!(channel, Channel::Append | Channel::Snapshot);
-    // A caller that does not name the cluster is no member, so it knows no promise.
+    // A peer that names no cluster is not a member. So the promise in its hello is ignored.
     if hello.cluster != 0
         && let Err(silent) = identity.promises.hear(identity.node(), hello.promise)
         && appends

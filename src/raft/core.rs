@@ -74,7 +74,7 @@ pub struct CoreView {
 }
 
 /// True when this node leads. openraft's own `as_leader` uses only the saved vote, so it still
-/// names a restarted leader.
+/// reports a leader as leading after that node has restarted.
 fn leads(server: &ServerMetrics) -> bool {
     let ours = server.vote.committed && server.vote.leader_id.voted_for == server.id;
     ours && server.state == ServerState::Leader
@@ -114,7 +114,7 @@ pub struct Core {
 struct CampaignBlocks {
     /// Set while another node should lead.
     steps_back: bool,
-    /// Length of the cluster's log when this node joined. Set until this node has caught up.
+    /// Length of the cluster's log when this node joined. `None` after this node has caught up.
     lacks: Option<u64>,
 }
 
@@ -298,7 +298,8 @@ impl Core {
         self.raft.initialize(members).await.map_err(|error| error.to_string())
     }
 
-    /// Makes the core read the durable checkpoint record.
+    /// Tells openraft which entries the last durable checkpoint covers, so that it can purge them.
+    /// openraft calls this a snapshot, but no data is copied.
     pub async fn note_checkpoint(&self) {
         let _ = self.raft.trigger().snapshot().await;
     }

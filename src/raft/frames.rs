@@ -352,7 +352,7 @@ pub struct Rejection {
 pub enum Cause {
     Other = 0,
     WrongCluster = 1,
-    /// The receiver is still joining or founding its cluster. This passes by itself.
+    /// The receiver is still joining or founding its cluster. This state is temporary.
     NotListedYet = 2,
 }
 

@@ -47,7 +47,7 @@ impl PurgeHolds {
         PurgeHold { holds: self.clone(), number }
     }
 
-    /// Last index that the holds allow to purge; `None` without a hold.
+    /// Returns the highest index that may be purged despite the holds; `None` without a hold.
     pub fn lowest(&self) -> Option<u64> {
         let now = self.clock.monotonic();
         let mut held = self.held.lock();

@@ -170,8 +170,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
             let mut cursor = cursor?;
             match cursor.advance(None).await {
                 Ok(Some(entry)) => Some((Ok(entry), Some(cursor))),
-                // The missing entries were committed, but the failed log refused them. The range
-                // must not count as applied.
+                // The log ends before the range does. If the log has failed, it did not store these
+                // committed entries. Return its error, so that the range does not count as applied.
                 Ok(None) if cursor.next < end => Some((Err(cursor.store.log.ended()?), None)),
                 Ok(None) => None,
                 Err(LeaderBoundedStreamError::IoError(error)) => Some((Err(error), None)),

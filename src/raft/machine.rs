@@ -435,7 +435,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        // A batch may have reached the end of the stream.
+        // The inner loop may reach the end of the stream. `fuse` lets the outer loop poll it again.
         let mut entries = entries.fuse();
         while let Some((entry, responder)) = entries.try_next().await? {
             if let Some(applied) = self.apply_at_once(&entry) {

@@ -8,7 +8,7 @@
 //! | [`changes`] | changes of the membership |
 //! | [`machine`] | state machine |
 //! | [`config`] | openraft's settings and its timing |
-//! | [`lease`] | guard of leases that a restarted node forgot |
+//! | [`lease`] | guard for leases that a node granted before its restart |
 //! | [`promises`] | promises of members, and silent members |
 //! | [`log_store`] | openraft's log storage over the log on disk |
 //! | [`network`] | openraft's network: requests to peers |

@@ -1,12 +1,12 @@
 //! openraft's network. Appends use pipelined connections ([`super::append`]). Votes and transfers
 //! use the shared request connection of each peer ([`super::calls`]). Each snapshot uses its own
 //! connection ([`super::transfer`]). Heartbeats and replication have separate append connections,
-//! so a large batch does not cost the lease.
+//! so a large batch cannot delay the heartbeats that renew the leader's lease.
 //!
 //! openraft sees an unreachable peer as `Unreachable` and then pauses. Nothing here retries.
 //!
-//! *Invariant*: this node asks for no vote while a lease that it forgot may be outstanding. It asks
-//! for none while it is silent ([`super::promises`]).
+//! *Invariant*: after a restart, this node asks for no vote until any lease that it granted before
+//! has expired ([`super::lease`]). It also asks for none while it is silent ([`super::promises`]).
 
 use std::collections::BTreeMap;
 use std::future::Future;

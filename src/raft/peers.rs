@@ -3,8 +3,8 @@
 //!
 //! Appends go to consensus as they arrive, without waiting for earlier ones. They are answered in
 //! order, each when its entries are on disk. Requests are answered in any order. This node refuses
-//! votes, pre-votes and transfers while a lease that it forgot may be outstanding. While it is
-//! silent ([`super::promises`]), it refuses appends too.
+//! votes, pre-votes and transfers while a lease that it granted before its restart may still be
+//! valid. While it is silent ([`super::promises`]), it refuses those and all appends.
 //!
 //! *Invariant*: requests reach consensus only from admitted connections that named the cluster. No
 //! request for a vote reaches it while this node belongs to no cluster. Each connection has a
@@ -154,7 +154,7 @@ pub trait PeerHooks: Send + Sync + 'static {
     }
 
     /// Stores `cluster` durably, because one of its members sends data to this node. The node
-    /// belongs to no cluster yet, and an error keeps it outside. May block.
+    /// belongs to no cluster yet. After an error it still belongs to none. May block.
     fn join_cluster(&self, cluster: u64) -> io::Result<()>;
 
     /// True when the log may still grow. Must be cheap.

@@ -139,8 +139,9 @@ impl Promises {
         out.freeze()
     }
 
-    /// Reads the output of [`Promises::encode`], and skips this node's own promise. That promise
-    /// comes from the log, or from a node that connects.
+    /// Reads the output of [`Promises::encode`], and skips this node's own promise. This node reads
+    /// its own promise from its log. A peer sends what it remembers of that promise when the two
+    /// connect.
     pub fn take_in(&self, own: NodeId, mut bytes: &[u8]) {
         while bytes.remaining() >= 8 + Promise::BYTES {
             let member = bytes.get_u64_le();

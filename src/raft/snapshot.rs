@@ -10,8 +10,8 @@
 //! - It receives pages in chunks.
 //! - At the end it verifies and syncs everything, and returns a [`ReadySnapshot`].
 //!
-//! Only this token goes through openraft. openraft does nothing else during an install, so an
-//! install renames files and moves no data.
+//! openraft gets only the [`ReadySnapshot`], not the pages. All other work of openraft waits during
+//! an install. So an install only renames files and copies no data.
 //!
 //! All calls may block: the transfer makes them on [`Executor::blocking`], one at a time for a
 //! sink. The transfer drops the source at its end, and also an unfinished sink. A sink may keep
@@ -94,7 +94,7 @@ pub trait SnapshotSink: Send + 'static {
     /// Stores whole pages from `first` on. The sink has reported them as missing.
     fn receive(&mut self, database: DatabaseId, first: u32, pages: &[u8]) -> io::Result<()>;
 
-    /// Verifies digests, makes all data durable and returns the token for the install.
+    /// Verifies digests, makes all data durable and returns the snapshot, ready for the install.
     fn finish(self: Box<Self>) -> io::Result<ReadySnapshot>;
 }
 

@@ -1,6 +1,6 @@
 //! Requests of operators about a node and its sessions. They need no open database.
 //!
-//! *Invariant*: `member` decides, and this module keeps no state.
+//! *Invariant*: this module only passes requests on, and keeps no state.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -54,7 +54,7 @@ struct Progress {
     bytes: usize,
 }
 
-/// Most requests that are answered before a connection moves to the clients' threads.
+/// Maximum number of answered requests before a connection moves to the clients' threads.
 const REQUESTS_BEFORE_MOVE_MAX: u32 = 100;
 
 /// True when the answer needs neither SQL nor a file.
@@ -445,7 +445,7 @@ async fn send_part(
         }
         () = record.asked_to_end() => cancel.cancel(),
     }
-    // The client learns the reason after this part.
+    // An operator ended the session. The client gets that reason after this part is sent.
     let sent = tokio::time::timeout(limits::SHUTDOWN_CLOSE_MAX, sending).await;
     sent.map_err(|_| stalled("an operator ended the session"))?
 }

@@ -107,7 +107,7 @@ pub struct Client {
     follower_reads: bool,
     /// Set when the client accepts texts that contain a NUL.
     takes_nul: bool,
-    /// Set after this node has told the client, on this connection, that it is the leader.
+    /// True if the last answer to Leader on this connection named this node as the leader.
     named_itself: bool,
     level: Freshness,
     /// Account for all memory that the client uses.

@@ -58,7 +58,7 @@ impl RowsSink {
         self.out.split()
     }
 
-    /// Returns the last message and its memory.
+    /// Ends the result. Returns all messages that were not taken yet, and their memory.
     pub fn finish(mut self) -> Result<(BytesMut, Held), wire::WireError> {
         self.begin_message();
         self.encoder.finish(&mut self.out, End::Done)?;

@@ -176,7 +176,7 @@ impl SocketPlace {
         &self.state
     }
 
-    /// Takes a client's place for this socket, if it has none yet.
+    /// Counts this socket as a client for `limits.connections`, unless it is already counted.
     pub fn take_client(&mut self) -> Result<(), NoPlace> {
         if self.is_client {
             return Ok(());

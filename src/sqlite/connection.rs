@@ -79,7 +79,7 @@ impl SqlError {
         matches!(self.primary(), ffi::SQLITE_NOMEM | ffi::SQLITE_IOERR | ffi::SQLITE_FULL)
     }
 
-    /// True when the client cancelled the statement. The time limit has another text.
+    /// True when the client cancelled the statement. False when the time limit stopped it.
     pub fn is_interrupted(&self) -> bool {
         self.primary() == ffi::SQLITE_INTERRUPT && self.message == INTERRUPTED
     }

@@ -24,7 +24,7 @@ use rusqlite::ffi;
 
 use quire_base::memory::{Account, Exhausted};
 
-/// Step in which a heap takes bytes from its account.
+/// A heap takes bytes from its account in multiples of this size.
 const STEP_BYTES: u64 = 64 << 10;
 
 /// Value of `taken` for a heap without an account.

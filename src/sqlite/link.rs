@@ -160,8 +160,9 @@ impl Link {
     }
 
     /// False if a rewind dropped a version that the connection has held. The connection must then
-    /// never be used again. SQLite checks its schema, statements and virtual tables only by the
-    /// schema cookie. Under another leader, a different schema can have the same cookie.
+    /// never be used again. SQLite uses only the schema cookie to check that its cached schema,
+    /// statements and virtual tables are valid. Under another leader, a different schema can have
+    /// the same cookie.
     #[inline]
     pub fn stands(&self) -> bool {
         // Applied versions are never dropped. Neither are versions of the current epoch.

@@ -4,7 +4,8 @@
 //! [`Store`](quire_store::pages::Store). `member` decides which session may commit, and when an
 //! answer may leave the node.
 //!
-//! *Invariant*: only `vfs`, `heap`, `query` and `functions` have unsafe code. SQL names no files.
+//! *Invariant*: only `vfs`, `heap`, `query` and `functions` have unsafe code. SQL cannot choose a
+//! file.
 
 pub mod connection;
 mod functions;

@@ -42,8 +42,8 @@ impl Cancel {
         self.0.waiting.wake();
     }
 
-    /// Stops the statement because the node needs its thread, or ends that state. Returns the
-    /// previous state.
+    /// With `true`, stops the statement because the node needs the statement's thread. With
+    /// `false`, takes that request back. Returns the previous value.
     pub fn set_displaced(&self, is_displaced: bool) -> bool {
         self.0.displaced.swap(is_displaced, Ordering::AcqRel)
     }

@@ -4,8 +4,9 @@
 //!
 //! SQLite commits with these calls, in this order: `xWrite`..., `FCNTL_SYNC`, `xSync`, `xTruncate`
 //! (VACUUM), `FCNTL_COMMIT_PHASETWO`, `xUnlock`. `FCNTL_SYNC` *freezes* the transaction: it builds
-//! and checks the delta and takes the publish permit. `FCNTL_COMMIT_PHASETWO` publishes the delta,
-//! which cannot fail. An unlock before that call is a rollback and drops the frozen delta.
+//! and checks the delta and takes the publish permit (the right to add the next version).
+//! `FCNTL_COMMIT_PHASETWO` publishes the delta, which cannot fail. An unlock before that call is a
+//! rollback and drops the frozen delta.
 //!
 //! [`with_link`] passes a [`Link`] to `xOpen` through the current thread. File names are ignored,
 //! so a client's text cannot select a file. The VFS offers no shared memory, so SQLite refuses WAL.

@@ -42,7 +42,8 @@ fn stream() -> impl Strategy<Value = Vec<u8>> {
         .prop_map(|(cut, bytes)| [&[cut], &bytes[..]].concat())
 }
 
-/// Returns the number of cases. `QUIRE_TEST_NOISE_CASES` sets it for a longer run.
+/// Returns a configuration with the number of cases. `QUIRE_TEST_NOISE_CASES` sets that number for
+/// a longer run.
 fn cases() -> ProptestConfig {
     let cases = std::env::var("QUIRE_TEST_NOISE_CASES").ok().and_then(|cases| cases.parse().ok());
     ProptestConfig::with_cases(cases.unwrap_or(2_000))

@@ -198,8 +198,8 @@ fn a_record_has_page_sizes_that_pages_have() {
     }
 }
 
-/// Any client may write to `quire_node_levels`. Past bug: module versions with a sum above `u64::MAX`
-/// ended every node that read them.
+/// Any client may write to `quire_node_levels`. Past bug: module versions with a sum above
+/// `u64::MAX` ended every node that read them.
 #[tokio::test]
 async fn a_level_may_add_up_to_anything() {
     let local = Local::in_memory().unwrap();
@@ -217,7 +217,7 @@ async fn a_level_may_add_up_to_anything() {
 }
 
 /// An update consists of two files, and each begins with a byte order mark. Past bug: the check for
-/// COMMIT missed one after the second mark, and half an update was kept.
+/// COMMIT missed a COMMIT after the second mark, and half an update was kept.
 #[tokio::test]
 async fn a_byte_order_mark_hides_nothing() {
     let local = Local::in_memory().unwrap();

@@ -9,7 +9,8 @@ use quire_fake_disk::FakeDisk;
 use quire_store::pages::{ApplyOutcome, Catalog, Outgoing};
 use rusqlite::ErrorCode::NotADatabase;
 
-/// Each durable record: the number of disk calls until then, and its version.
+/// A recorded run of checkpoints. For each durable checkpoint record, `records` has the number of
+/// disk calls until then, and the version of the database.
 struct Run {
     disk: FakeDisk,
     records: Vec<(u64, u64)>,

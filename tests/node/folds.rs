@@ -30,8 +30,9 @@ fn step(writer: &Connection, step: usize) {
     }
 }
 
-/// Past bug: with readers above and below the old base, only the lower one used the preserved
-/// image. The upper one read the base during a fold, and got a new or a damaged page.
+/// A fold keeps the old image of a page for open readers. Past bug: one reader had a version below
+/// the old base, and another had a version above it. Only the first reader used the kept image. The
+/// second one read the base file during the fold, and got a too new or a damaged page.
 #[test]
 fn every_reader_sees_its_version_at_every_step_of_every_fold() {
     let mut replicas = Replicas::new();

@@ -77,8 +77,9 @@ async fn a_cluster_lives_on_one_thread() {
     trio.stop_all().await;
 }
 
-/// Past bug: a new node reached only the old leader, which was cut off and did not know it. That
-/// leader said that the node was removed, so it served nothing. Only a quorum may say that.
+/// Past bug: a new node reached only the old leader. That leader was cut off and did not know the
+/// new node. It answered that the node was removed, so the node served nothing. Only a leader with
+/// a quorum may give that answer.
 #[tokio::test(start_paused = true)]
 async fn a_leader_without_a_quorum_removes_no_member() {
     let mut trio = Trio::start().await;
@@ -163,8 +164,8 @@ async fn proposals_refused_by_a_leader_that_stays_leader() {
     trio.stop_all().await;
 }
 
-/// Two more proposals are appended before the first is refused. The slot opens only after a new
-/// confirmation, or every later version would build on a dropped one.
+/// The first of three proposals is refused, and then the other two are appended. The slot opens
+/// only after a new confirmation. Otherwise every later version would build on a dropped one.
 #[tokio::test(start_paused = true)]
 async fn the_first_of_three_proposals_is_refused_and_the_others_are_appended() {
     let trio = Trio::start().await;
@@ -184,7 +185,7 @@ async fn the_first_of_three_proposals_is_refused_and_the_others_are_appended() {
         "INSERT INTO t VALUES(2); INSERT INTO t VALUES(3); INSERT INTO t VALUES(4)",
     );
     let [one, two, three] = [0; 3].map(|_| store.take_outgoing().unwrap());
-    // A transaction that has seen them waits for its answer.
+    // A transaction that has read these pending versions waits for its answer.
     let database = member.find_database(&shop()).unwrap();
     let mut session = Session::new(member.clone(), database);
     session.set_level(ReadLevel::Local);
@@ -535,8 +536,8 @@ async fn what_to_do_about_a_damaged_checkpoint_record_is_said() {
     alone.stop_all().await;
 }
 
-/// Opens a database and sends a request of 64 MiB without its last MiB. Returns the node's error
-/// before it closes the connection.
+/// Opens a database and sends a request of 64 MiB without its last MiB. Waits until the node closes
+/// the connection. Returns the error that the node sent, if any.
 async fn send_unfinished(net: Arc<Net>, to: String) -> Option<(u64, String)> {
     let mut stream = net.connect(None, &to).unwrap();
     let mut out = BytesMut::from(&Handshake::Current.bytes()[..]);

@@ -63,7 +63,8 @@ fn sparse(dir: &Path, page_count: u32, freelist: bool) -> Point {
     point
 }
 
-/// Adds trunk pages for the free pages `first..=last`. Returns the first trunk and the free pages.
+/// Adds trunk pages for the free pages `first..=last`. Returns the first trunk and the number of
+/// free pages.
 fn free_list(
     first: u32,
     last: u32,

@@ -348,8 +348,8 @@ fn no_clock_that_jumps_makes_a_request_forgotten() {
 }
 
 /// A new leader cannot trust its clock, and does not know how long the cluster had no leader. So it
-/// accepts only two kinds of request: first sent during its leadership, or certain to be stored if
-/// executed.
+/// accepts a request in only two cases. Either the request was first sent during its leadership.
+/// Or, if the request was executed before, its result is certainly still stored.
 #[test]
 fn the_next_leader_goes_on_where_the_last_one_stopped() {
     let (replicas, writer) = replicas();

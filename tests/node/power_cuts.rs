@@ -1,7 +1,7 @@
 //! Cuts the power of a whole node at any disk call. Writes without a sync are lost, kept or torn.
 //! The node must restart with every acknowledged write, and only with writes that were attempted.
 //!
-//! One member is enough, because it then acknowledges a write after its own disk has it.
+//! One member is enough: a single member acknowledges a write when the write is on its own disk.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -150,7 +150,7 @@ fn files_cannot_be_named() {
 }
 
 /// Past bug: `CREATE TABLE temp.t` counted as an ordinary table. It ran on a shared connection, so
-/// all its sessions saw the temporary table.
+/// all sessions that used this connection saw the temporary table.
 #[test]
 fn what_needs_an_own_connection_is_noted_on_a_shared_one() {
     let replicas = Replicas::new();
@@ -198,7 +198,8 @@ fn pragmas_act_every_time() {
     let replicas = Replicas::new();
     let own = replicas.writer();
     for _ in 0..3 {
-        // No flags here: a changed flag makes SQLite prepare all cached statements again.
+        // This loop sets no on/off PRAGMA, because such a change makes SQLite prepare all cached
+        // statements again.
         for size in ["10", "-500", "10", "-500"] {
             run(&own, &format!("PRAGMA cache_size={size}"));
             assert!(own.notes().keeps_connection);

@@ -653,8 +653,9 @@ async fn the_first_statements_of_known_programs_pass() {
     trio.stop_all().await;
 }
 
-/// Past bugs: `PRAGMA optimize` failed with 8 or 5, because SQLite calls it read-only.
-/// `PRAGMA incremental_vacuum` stopped after one page, because it returns a row for each.
+/// Past bugs: `PRAGMA optimize` failed with SQLITE_READONLY or SQLITE_BUSY, because SQLite calls it
+/// read-only. `PRAGMA incremental_vacuum` stopped after one page, because it returns a row for each
+/// page.
 #[tokio::test(start_paused = true)]
 async fn pragmas_that_write_have_the_write_slot_and_run_to_their_end() {
     let (trio, mut session) = session().await;
@@ -662,7 +663,7 @@ async fn pragmas_that_write_have_the_write_slot_and_run_to_their_end() {
         CREATE TABLE t(a, b); \
         INSERT INTO t SELECT value, randomblob(3000) FROM generate_series(1, 300)";
     exec(&mut session, fill).await.unwrap();
-    // Each finds an index without statistics.
+    // Each `PRAGMA optimize` finds a new index without statistics, so it must write.
     for (index, optimize) in
         [("ta", "PRAGMA optimize"), ("tb", "BEGIN; PRAGMA main.optimize(0x10002); COMMIT")]
     {
@@ -715,7 +716,8 @@ async fn a_transaction_that_does_not_write_gives_the_write_slot_back() {
 }
 
 /// Past bug: the check of a prepared statement took the transaction's snapshot. Then the
-/// transaction waited for another writer, and failed with 517 after its commit.
+/// transaction waited for another writer, and failed with 517 (old snapshot) after that writer's
+/// commit.
 #[tokio::test(start_paused = true)]
 async fn a_first_write_waits_for_the_write_slot_before_it_takes_its_snapshot() {
     let (trio, mut first) = session().await;
@@ -751,7 +753,8 @@ async fn a_text_with_a_nul_inside_is_whole_for_our_driver() {
     trio.stop_all().await;
 }
 
-/// Past bug: embedded nodes lacked these functions, because SQLite's build flags do not reach them.
+/// Past bug: embedded nodes lacked these functions, because our build flags for SQLite do not apply
+/// when an application builds the node.
 #[test]
 fn functions_in_indexes_generated_columns_and_views() {
     let mut replicas = Replicas::new();

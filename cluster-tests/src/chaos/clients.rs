@@ -196,7 +196,8 @@ pub fn python() -> Option<String> {
     let python = std::env::var("QUIRE_TEST_PYTHON").unwrap_or_else(|_| "python3".to_owned());
     let check = "import sys; assert sys.version_info >= (3, 13), sys.version; \
                  import dqliteclient, dqlitedbapi, sqlalchemydqlite";
-    // The variable is relative to the repository, but tests run in this package's directory.
+    // A path in `QUIRE_TEST_PYTHON` is relative to the repository's root, but tests run in this
+    // package's directory.
     let output = Blocking::new(&python)
         .args(["-c", check])
         .current_dir(format!("{HERE}/.."))

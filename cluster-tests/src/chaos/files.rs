@@ -54,7 +54,7 @@ const NODES: [&str; 4] = ["a follower", "the leader", "a lone node", "all"];
 
 pub const DRILLS: u64 = (FILES.len() * HOWS.len() * NODES.len()) as u64;
 
-/// Time limit for a node that does not serve: the node may wait for something that never comes.
+/// Longest time that the test waits for the nodes to serve again. A damaged node may never serve.
 const WAITS_MAX: Duration = Duration::from_secs(20);
 
 /// Phrases of advice. A node that refuses to start has one of them in its last log line.

@@ -32,7 +32,7 @@ pub struct Ledger<Op> {
     start: u64,
     clients: AtomicU32,
     events: Mutex<Vec<Event<Op>>>,
-    /// Call time and return time of the acknowledged write with the latest call.
+    /// Call time and return time of one acknowledged write: the one that was called last.
     newest: Mutex<(u64, u64)>,
     counts: Mutex<BTreeMap<&'static str, u64>>,
     surprises: Mutex<Vec<String>>,

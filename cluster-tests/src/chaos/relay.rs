@@ -11,7 +11,7 @@
 //! link is healed or the connection is reset. A new connection over a cut link waits, too.
 //!
 //! *Invariant*: bytes leave in the order in which they came, or the connection breaks. The relay
-//! holds at most [`HELD_BYTES_MAX`] of a direction.
+//! stops reading from one side while it holds [`HELD_BYTES_MAX`] from that side.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;

@@ -1,5 +1,5 @@
-//! One run: a cluster, clients, and a nemesis that strikes and is healed repeatedly. At the end the
-//! checkers verify all answers that the clients got.
+//! One run: a cluster, clients, and a nemesis (a source of faults). Each fault is healed before the
+//! next one begins. At the end the checkers verify all answers that the clients got.
 //!
 //! *Invariant*: each violation is in [`Report::violations`]. Its evidence is kept: the history, the
 //! nodes' logs, and the lengths and checksums of their files.

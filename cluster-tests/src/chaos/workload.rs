@@ -86,7 +86,8 @@ fn keys_to_read<'a>(found: impl DoubleEndedIterator<Item = &'a u32>) -> impl Ite
     0..found.last().map_or(0, |last| last + 1) + KEYS_BEYOND
 }
 
-/// Extra keys to read. Clients move on by fewer keys than this while writes are blocked.
+/// Number of extra keys to read. The keys in use grow with time, even while writes are blocked.
+/// During one fault they grow by less than this number.
 const KEYS_BEYOND: u32 = 1_000;
 
 /// Elements that are added one by one.

@@ -132,7 +132,8 @@ fn check_internal(event: &Transaction) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Returns each key that a transaction read, with the list's length without its own appends.
+/// Returns each key that a transaction read, with the length of the list. The length does not count
+/// the transaction's own appends.
 fn external_reads(event: &Transaction) -> BTreeMap<u32, usize> {
     let mut reads = BTreeMap::new();
     let mut own: BTreeMap<u32, usize> = BTreeMap::new();

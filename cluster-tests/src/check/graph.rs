@@ -170,7 +170,7 @@ impl Graph {
     }
 }
 
-/// Leaves out the middle one of three transactions that follow each other only in time.
+/// Shortens a circle: the time edges from A to B and from B to C become one edge from A to C.
 fn without_detours(mut circle: Vec<Step>) -> Vec<Step> {
     if let Some(other) = circle.iter().position(|step| step.kind != Kind::Time) {
         circle.rotate_left(other);
@@ -195,7 +195,8 @@ impl Search<'_> {
         to: usize,
         visits: &mut usize,
     ) -> Option<(Vec<(usize, Edge)>, usize)> {
-        // Length of the path to each node, and its last edge.
+        // For each reached node: the length of the path to it, the node before it, and the edge
+        // between the two.
         let mut known: HashMap<usize, (usize, usize, Edge)> = HashMap::new();
         let mut open = VecDeque::from([(from, 0)]);
         while let Some((node, length)) = open.pop_front() {
@@ -249,7 +250,7 @@ impl Search<'_> {
     }
 }
 
-/// Strongly connected components, after Tarjan: nodes that lie on circles together.
+/// Strongly connected components, found by Tarjan's algorithm: nodes that lie on circles together.
 struct Components {
     of: Vec<usize>,
     sizes: Vec<usize>,

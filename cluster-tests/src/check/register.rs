@@ -188,7 +188,7 @@ struct Register<'a> {
     effects: Vec<Effect>,
     /// Indexes of the effects that lead to a value.
     leading_to: BTreeMap<Value, Vec<usize>>,
-    /// Pending operations by their places.
+    /// Pending operations, as indexes into `events`. `None` is a free position.
     places: Vec<Option<usize>>,
     states: States,
     looked_at: usize,
@@ -197,7 +197,8 @@ struct Register<'a> {
     dropped: bool,
 }
 
-/// Values that operations read or compare. The writer matters only for these values.
+/// Values that operations read or compare. Only for these values does it matter which operation
+/// wrote them.
 #[derive(Default)]
 struct Needs {
     /// Last time at which an operation asks for the value.

@@ -19,7 +19,7 @@ struct Read<'a> {
 }
 
 /// Returns a violation if no order explains the history. If the last read is called after all other
-/// operations, no acknowledged element is lost.
+/// operations, success also proves that no acknowledged element is lost.
 pub fn check(history: &[Event<SetOp>]) -> Result<(), Violation> {
     let adds = adds(history)?;
     let mut reads = Vec::new();

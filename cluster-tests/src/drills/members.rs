@@ -119,7 +119,8 @@ pub async fn member_gone() -> Result<()> {
     drill.finish().await
 }
 
-/// Replaces two of five voters. Each membership since then must have a quorum of at least three.
+/// Replaces two of five voters. From the first membership with five voters on, each quorum must
+/// have at least three voters.
 pub async fn two_of_five_gone() -> Result<()> {
     let mut drill = Drill::start_with(Options::new(5)).await?;
     replace(&mut drill, 2, 3).await?;

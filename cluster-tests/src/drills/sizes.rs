@@ -51,8 +51,9 @@ async fn wait_level(cluster: &Client, member: &str) -> Result<Duration> {
     }
 }
 
-/// A member that was away for too long catches up, and then a new one, while 2 MB transactions are
-/// written without pause. Past bug: each checkpoint of the leader ended the transfer.
+/// A member that was away for too long catches up. Then a new member catches up. Meanwhile a client
+/// writes 2 MB transactions without pause. Past bug: each checkpoint of the leader ended the
+/// transfer of the snapshot.
 pub async fn far_behind(size: Size) -> Result<()> {
     let log = format!("{} MiB", size.pick(32, 128));
     let mut drill = Drill::start_with(Options::new(3).set("limits.log_keep_bytes", &log)).await?;

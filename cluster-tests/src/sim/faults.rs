@@ -185,7 +185,8 @@ impl Faults {
             11 => self.fill(id, until),
             12 => self.fail(id, until),
             13 => self.ask(Ask::Transfer(1 + self.below(self.nodes()))),
-            // With three voters, two would be left, and neither of them could lose its data.
+            // Not with three nodes: only two voters might be left. Then neither voter could safely
+            // lose its data.
             14 if self.nodes() > 3 => {
                 self.ask(Ask::Assign(1 + self.below(self.nodes()), self.below(3)))
             }

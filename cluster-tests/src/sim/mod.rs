@@ -15,7 +15,8 @@
 //!
 //! [`FakeDisk`]: quire_fake_disk::FakeDisk
 
-// RUSTFLAGS in the environment replace this flag, and turmoil would silently run without it.
+// RUSTFLAGS in the environment replaces the flags of .cargo/config.toml. Without this check,
+// turmoil would then run without `tokio_unstable` and give no warning.
 #[cfg(not(tokio_unstable))]
 compile_error!("the simulation needs `--cfg tokio_unstable`, which .cargo/config.toml gives");
 
@@ -162,8 +163,8 @@ impl Run {
             run.shared.recovered.get() == run.shared.workers.get()
         })?;
         let recovery = self.trace.now() - healed;
-        // Stopping the clients also stops the operator. So wait first: a new node may need the
-        // operator to remove a member before it can join (seed 41305).
+        // Stopping the clients also stops the simulated operator. So wait first: a new node may be
+        // able to join only after the operator has removed a member (seed 41305).
         self.until(LAST_MAX, "every node to join", |run| {
             let mut running = run.places.iter().filter_map(|place| place.member());
             running.all(|member| member.core().applied_index().is_some())

@@ -1,4 +1,4 @@
-//! One node's place in the simulation: its host, its disk, its clock, and the running node, if any.
+//! A *place* is one machine of the simulation: its host, disk, clock, and running node, if any.
 //!
 //! *Invariant*: only the disk's content survives a crash and reaches the next start.
 
@@ -69,7 +69,7 @@ pub struct Place {
     disk: RefCell<FakeDisk>,
     /// A copy of the disk, made while the node ran.
     copy: RefCell<Option<FakeDisk>>,
-    /// True when the founding node has lost data. The node then joins the others.
+    /// True when the node has lost data. It then joins the others, even if it founded the cluster.
     joins: Cell<bool>,
     member: RefCell<Option<Arc<Member>>>,
     gate: RefCell<Option<watch::Receiver<Gate>>>,

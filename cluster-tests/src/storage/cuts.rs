@@ -1,6 +1,7 @@
-//! R3: the power fails after any call to a disk. Data that was not synced is lost, kept or torn
-//! into sectors of 512 bytes. Then every node opens, holds the right transactions, and takes
-//! writes. Each transaction is complete and was attempted, and no acknowledged one is missing.
+//! Test R3 of docs/reliability.md: the power fails after any call to a disk. Data that was not
+//! synced is lost, kept or torn into sectors of 512 bytes. Then every node opens, holds the right
+//! transactions, and takes writes. Each transaction is complete and was attempted, and no
+//! acknowledged one is missing.
 //!
 //! Three sweeps cut a lone node, three nodes at once, and a follower that receives a snapshot.
 //!
@@ -199,7 +200,7 @@ pub(super) async fn record_reception(seed: u64) -> Result<Run> {
     let from = ledger.now();
     nodes.run(3).await;
     run::agree(&nodes).await?;
-    // The record lasts until the install record is gone and a checkpoint is made.
+    // The recorded run goes on until node 3 has removed its install record and made a checkpoint.
     nodes.member(3).checkpoint().await?;
     let installed =
         nodes.disks[&3].transcript().iter().any(|call| call.contains("incoming/install"));

@@ -32,10 +32,10 @@ use crate::memory::{Trio, until};
 
 pub use all::all_three;
 
-/// Number of damages of one recorded run.
+/// Number of damage cases that are tried on one recorded run of a lone node.
 const DAMAGES_OF_A_RUN: u64 = 400;
 
-/// Number of damages of one recorded run of three nodes.
+/// Number of damage cases that are tried on one recorded run of three nodes.
 const OF_THREE_OF_A_RUN: u64 = 30;
 
 /// Time limit of a start. A node that needs a peer would wait without end.
@@ -148,7 +148,7 @@ fn last_write_to_the_log(transcript: &[String]) -> u64 {
     bytes
 }
 
-/// Ends the log with a group of its own that changes nothing.
+/// Appends a last sync group to the log. The group only repeats the vote, so it changes nothing.
 fn end_the_log(disk: &FakeDisk) -> Result<()> {
     let options = LogOptions { segment_bytes: 64 << 10, ..LogOptions::default() };
     let log = Log::open(Arc::new(disk.clone()), Executor::Inline, options)?;
@@ -186,7 +186,8 @@ fn inflict(disk: &FakeDisk, earlier: &FakeDisk, dice: &Dice) -> Result<Option<Da
 fn choose(disk: &FakeDisk, dice: &Dice) -> String {
     let mut paths = disk.paths();
     paths.retain(|path| !path.starts_with("tmp/") && !path.ends_with(".tmp"));
-    // Each kind of file has the same chance, however many files it has.
+    // Picks a kind of file first, so the number of files of a kind does not matter. `.db` is listed
+    // twice and has twice the chance.
     let kinds = ["log/", "node.toml", "checkpoint", ".ckpt", ".db", ".sum", "incoming/", ".db"];
     let kind = *dice.pick(&kinds);
     let of_kind: Vec<&String> = paths.iter().filter(|path| path.contains(kind)).collect();
@@ -321,7 +322,8 @@ fn end_of_log(disk: &FakeDisk) -> Result<Option<(String, u64)>> {
     Ok(head)
 }
 
-/// Returns the subject of a refusal to start. A message without a subject or advice is an error.
+/// Returns which file made the node refuse to start. Fails if the node's message does not name the
+/// damaged file, or gives no advice.
 fn refusal(error: &NodeError) -> Result<&'static str> {
     let said = error.to_string();
     let about = [

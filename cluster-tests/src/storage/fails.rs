@@ -24,7 +24,8 @@ const MORE: u64 = 14;
 /// Limit of transactions if the failing call is never made.
 const TRANSACTIONS_MAX: u64 = 1500;
 
-/// Calls below this number fail on every kind of node. Each later one fails on one kind only.
+/// Calls below this number are tested with every [`FailingNode`]. Each later call is tested with
+/// only one of them.
 const ALL_MEET: u64 = 400;
 
 /// Time after which a node without an answer counts as stuck.
@@ -140,7 +141,8 @@ async fn starting(seed: u64, nth: u64, failing: Failing, counts: &mut Counts) ->
     match &started {
         Err(error) => ensure!(!error.to_string().is_empty(), "it does not say why"),
         Ok(()) => {
-            // The answers must be right for some earlier time, or missing.
+            // The node may fail to answer. If it answers, the content must have existed at some
+            // time.
             let member = nodes.member(1).clone();
             let (local, any) = (Reader::local(&member), run.ledger.at_least_nothing());
             let told = timeout(PATIENCE, local.compare(&run.ledger, &any)).await;
@@ -167,7 +169,7 @@ fn count_reached(counts: &mut Counts, reached: bool) {
 }
 
 impl Failing {
-    /// Returns the number of calls of this kind so far.
+    /// Returns the disk's count of reads if reads are to fail, and else its count of calls.
     fn made(&self, disk: &FakeDisk) -> u64 {
         if self.reads { disk.reads() } else { disk.calls() }
     }

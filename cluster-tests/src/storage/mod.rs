@@ -3,8 +3,9 @@
 //!
 //! The nodes run on one thread, on disks in memory, with a simulated clock ([`crate::memory`]). The
 //! clock moves only while all tasks wait, so tens of thousands of restarts take minutes. [`cuts`]
-//! fails the power at every call to the disk. [`damage`] changes bytes of a stopped node. [`fails`]
-//! makes calls fail. Each sweep takes a seed and a number, and returns its counts.
+//! cuts the power at every call to the disk. [`damage`] changes bytes of a stopped node. [`fails`]
+//! makes calls fail. A sweep is a series of such faults. It takes a seed and the number of faults,
+//! and returns its counts.
 //!
 //! A ledger ([`run`]) has the times of all attempted and acknowledged transactions. Stock SQLite
 //! provides the right content after each transaction ([`ops`]).

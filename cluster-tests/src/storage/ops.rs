@@ -60,7 +60,8 @@ impl Script {
             });
         }
         for n in 0..large {
-            // Replaces an UPDATE, because later transactions may depend on a schema change.
+            // The large transaction replaces an UPDATE. It must not replace a schema change,
+            // because later transactions may need that change.
             let from = count / 3 + n * count / (3 * large);
             let small = |op: &Op| matches!(op, Op::One((sql, _)) if sql.contains(" t SET"));
             let Some(at) = (from..ops.len()).find(|at| small(&ops[*at])) else { break };

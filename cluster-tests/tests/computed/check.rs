@@ -1,5 +1,6 @@
-//! Tests of the checkers, and of the picture of a run. Checkers must find planted anomalies, accept
-//! correct histories, and agree with a search through all orders of tiny ones.
+//! Tests of the history checkers, and of the timeline that is drawn for a run. A checker must find
+//! planted anomalies and accept correct histories. For a tiny history, it must agree with a search
+//! that tries every order of the operations.
 
 mod adya;
 mod bank;

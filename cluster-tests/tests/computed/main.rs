@@ -1,5 +1,5 @@
-//! Simulated nodes, nodes on fake disks, and the checkers of histories. No test here waits: each
-//! needs a processor all the time.
+//! Simulated nodes, nodes on fake disks, and the checkers of histories. No test here waits in real
+//! time: each test keeps a processor busy.
 
 mod check;
 mod planted;

@@ -11,8 +11,8 @@ use anyhow::{Context, Result, anyhow, ensure};
 use cluster_tests::soak::{Portion, Rung};
 use quire_base::planted::Bug;
 
-/// For each bug: rung, first seed, and count. After a change of the code, another seed may find the
-/// bug. So the test also tries the next seeds.
+/// For each bug: name, rung, first seed, and the number of cases for each seed. After a change of
+/// the code, the first seed may miss the bug. So the test also tries the next seeds.
 const FOUND: &[(&str, Rung, u64, u64)] = &[
     ("ack-before-sync", Rung::Cuts, 1, 1_000),
     ("vote-not-synced", Rung::Cuts, 4, 1_000),

@@ -1,6 +1,6 @@
-//! Rungs R3, R4 and R5: power cuts, damaged bytes and failing calls under whole nodes. The bodies
-//! are in `cluster_tests::storage`. CI runs fixed seeds in at most three minutes on two free cores.
-//! `QUIRE_LONG=1` runs the long form.
+//! Tests of whole nodes with power cuts (R3), damaged bytes (R4) and failing disk calls (R5). Their
+//! code is in `cluster_tests::storage`. CI runs fixed seeds in at most three minutes on two free
+//! cores. `QUIRE_LONG=1` runs many more cases.
 
 use anyhow::{Result, ensure};
 use cluster_tests::storage::{Counts, cuts, damage, fails};

@@ -477,8 +477,8 @@ fn newer(magic: &[u8; 8]) -> Vec<u8> {
     bytes
 }
 
-/// Covers each file type with a format number. `NAME.db`, `NAME.sum` and received files have the
-/// format of `node.toml`, which the test above covers.
+/// Covers each file type that has its own format number. For `NAME.db`, `NAME.sum` and received
+/// files, the number in `node.toml` applies. The test above covers that number.
 #[tokio::test]
 async fn files_of_a_newer_format_are_refused_and_left_as_they_are() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;

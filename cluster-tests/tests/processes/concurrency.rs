@@ -240,8 +240,8 @@ async fn a_busy_transaction_reaches_its_time_limit() -> Result<()> {
     Ok(())
 }
 
-/// A transaction cannot write any more after another one's commit. Past bug: it still kept the
-/// write slot until its ROLLBACK.
+/// A transaction that has read cannot write after another transaction has committed. Past bug: the
+/// refused transaction kept the write slot until its ROLLBACK.
 #[tokio::test]
 async fn a_refused_writer_blocks_no_other() -> Result<()> {
     let cluster = PATIENT.get().await?;
@@ -313,8 +313,8 @@ async fn a_reader_that_stays_open_blocks_no_writer_and_sees_one_version() -> Res
     Ok(())
 }
 
-/// Bytes of log that a node keeps. `LOG_MAX` adds room for the log until the next checkpoint, some
-/// segments, and writes during the checkpoint.
+/// Bytes of log that a node keeps after a purge. `LOG_MAX` is larger. It also allows for the
+/// entries until the next checkpoint, a few more segments, and the writes during that checkpoint.
 const LOG_KEPT: u64 = 32 << 20;
 const LOG_MAX: u64 = 2 * LOG_KEPT + (160 << 20);
 

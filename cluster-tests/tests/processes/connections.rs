@@ -95,7 +95,8 @@ async fn a_long_step_keeps_no_other_client_waiting() -> Result<()> {
     let mut other = Raw::open(address, "shop").await?;
     let mut step = hostile::long_step(address).await?;
     for _ in 0..3 {
-        // Each thread gets a new SQL text: the node moves known slow statements to other threads.
+        // One statement for each CPU core. Each has a new SQL text, because the node moves
+        // statements that it knows as slow to other threads.
         let mut steps = Vec::new();
         for _ in 0..std::thread::available_parallelism()?.get() {
             step = format!("SELECT abs(({step}))");
@@ -232,8 +233,9 @@ async fn stranger(address: &str, promise: Promise) -> Result<Connection> {
     Ok(connection)
 }
 
-/// Past bug: any computer could tell a node that it had forgotten a promise, and the node stayed
-/// silent. It could also get the cluster's id, and send any member request except a vote request.
+/// Past bug: any computer could make a node believe that the node had forgotten a promise. The node
+/// then stayed silent. That computer could also get the cluster's id, and send any member request
+/// except a vote request.
 #[tokio::test]
 async fn a_stranger_is_not_believed_and_learns_no_cluster_id() -> Result<()> {
     let cluster = Cluster::start(1).await?;

@@ -67,7 +67,8 @@ async fn spread_reads_see_what_was_acknowledged() -> Result<()> {
         Ok((client.metrics().refreshes > 0).then_some(()))
     })
     .await?;
-    // A local read may be older than the table. After this, every member has the table.
+    // A local read may see a version without the table. After this loop, every member has the
+    // table.
     for address in cluster.addresses() {
         client.at(&address)?.database("spread").query("SELECT v FROM r", ()).await?;
     }

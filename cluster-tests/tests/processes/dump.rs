@@ -135,7 +135,8 @@ async fn the_answer_has_two_files_and_what_is_not_there_is_said() -> Result<()> 
     Ok(())
 }
 
-/// Transfers between accounts never change their sum, so a mix of two versions shows.
+/// Transfers between accounts never change the sum of the money. So a wrong sum shows that a copy
+/// mixes two versions.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_taken_while_others_write_is_of_one_version() -> Result<()> {
     let cluster = CLUSTER.get().await?;

@@ -16,8 +16,8 @@ use tokio::task::JoinSet;
 
 const WRITERS: usize = 64;
 
-/// Limit for the first new acknowledgement, also on a busy machine. The promise is three seconds,
-/// and the tests print the measured time.
+/// Longest time from a fault to the next acknowledged write, even on a busy machine. The target is
+/// three seconds, and the tests print the measured time.
 const RECOVERY_MAX: Duration = Duration::from_secs(10);
 
 /// Pause of a leader, longer than any election.
@@ -256,7 +256,7 @@ impl Registers {
 
 /// Sets a register to 1, 2, 3, ... A value with an unknown outcome is set again.
 async fn grow(client: Client, registers: Arc<Registers>, key: usize) -> Result<()> {
-    // Short, so that writers leave the paused leader, and its values become stale.
+    // The timeout is short, so writers leave the paused leader. That leader's values become stale.
     let database = client.database("registers").timeout(Duration::from_secs(2));
     let mut value = 1;
     while !registers.stopped() {
@@ -272,7 +272,7 @@ async fn grow(client: Client, registers: Arc<Registers>, key: usize) -> Result<(
     Ok(())
 }
 
-/// Reads one register through the client without end.
+/// Reads one register through the client again and again, until the test stops.
 async fn watch(client: Client, registers: Arc<Registers>, key: usize) -> Result<()> {
     let database = client.database("registers").timeout(Duration::from_secs(2));
     while !registers.stopped() {

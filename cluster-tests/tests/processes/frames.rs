@@ -52,7 +52,8 @@ fn parse() -> Result<Vec<Exchange>> {
     Ok(exchanges)
 }
 
-/// Returns the answer to Leader, in the layout of the connection's handshake.
+/// Builds the expected answer to a Leader request. `on` is the name of the connection. On the
+/// connection `l`, the answer has only the address and no id.
 fn node(on: &str, id: usize, address: &str) -> Result<Vec<u8>> {
     let mut body = if on == "l" { vec![] } else { u64::try_from(id)?.to_le_bytes().to_vec() };
     body.extend(address.as_bytes());

@@ -251,7 +251,8 @@ async fn files_that_were_hurt_cost_no_acknowledged_row() -> Result<()> {
 }
 
 /// Past bug: two members had the last acknowledged row, and one bit of it changed on one of them.
-/// That member cut the row off as a torn write. With the third member it elected a leader.
+/// That member cut the row off as a torn write. Then it and the third member elected a leader that
+/// did not have the row.
 #[tokio::test]
 async fn a_flipped_bit_in_the_last_entry_loses_no_row() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;

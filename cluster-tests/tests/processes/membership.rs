@@ -479,7 +479,7 @@ async fn a_voter_that_stays_away_is_replaced() -> Result<()> {
     Ok(())
 }
 
-/// Without a possible successor, a member keeps its vote.
+/// A stopped member keeps its vote if no other member can take it.
 #[tokio::test]
 async fn a_stopped_member_without_a_replacement_stays_a_voter() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(3)).await?;
@@ -534,8 +534,8 @@ async fn members_that_have_moved_tell_the_others() -> Result<()> {
         listed(&cluster).await?;
         insert(&cluster.client()?, 1).await?;
     }
-    // All at once. Past bug: the first node has no `--join` addresses. It announced itself only at
-    // the members' old addresses, and stayed alone when another node led.
+    // All members move at once. The first node has no `--join` addresses. Past bug: that node
+    // announced itself only at the members' old addresses, and stayed alone when another node led.
     cluster.kill_all()?;
     for moved in 1..=3 {
         cluster.readdress(moved)?;
@@ -686,8 +686,9 @@ async fn replace(cluster: &mut Cluster, old: usize, new: usize) -> Result<()> {
     Ok(())
 }
 
-/// All clients start with old addresses. One keeps the member list in memory, another in a file,
-/// which a third reads at the end. The first rarely refreshes its list.
+/// Two clients start with the old addresses. The first keeps the member list in memory, and rarely
+/// refreshes it. The second keeps the list in a file. At the end, a third client starts from that
+/// file.
 #[tokio::test]
 async fn all_three_members_are_replaced_one_by_one_under_load() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(3)).await?;

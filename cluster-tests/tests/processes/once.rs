@@ -226,7 +226,7 @@ async fn a_first_sending_that_a_repeat_has_overtaken_is_not_run_again() -> Resul
     let (code, text) = said.failure().with_context(|| format!("{said:?}"))?;
     assert!(code == 1101 && text.contains("nothing was executed now"), "{code} {text}");
     assert_eq!(raw.integer("SELECT count(*) FROM t WHERE a = 1").await?, 1);
-    // The connection has an answer now, so its next request counts as younger.
+    // The node has just answered on this connection, so it treats the next request as recent.
     let told = once(&mut late, 3, insert).await?;
     assert_eq!(told.failure(), None);
     Ok(())
@@ -320,8 +320,8 @@ impl AsyncWrite for LosingStream {
     }
 }
 
-/// Returns the number of leader changes. The variable begins with `QUIRE_TEST_`, because nodes
-/// refuse other unknown `QUIRE_` variables.
+/// Returns the number of leader changes to make. The environment variable for it begins with
+/// `QUIRE_TEST_`, because nodes refuse other unknown `QUIRE_` variables.
 fn moves() -> usize {
     let asked = std::env::var("QUIRE_TEST_MOVES").ok().and_then(|count| count.parse().ok());
     let long = std::env::var_os("QUIRE_LONG").is_some();
@@ -448,7 +448,8 @@ enum Move {
     Transfer,
     /// The leader is killed, and starts again when another node leads.
     Kill,
-    /// The leader is paused until another one has executed requests that it also received.
+    /// The leader is paused until a new leader has executed some requests. The paused leader may
+    /// have received the same requests.
     Pause,
 }
 

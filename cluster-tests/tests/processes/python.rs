@@ -42,7 +42,7 @@ async fn the_asyncio_client() -> Result<()> {
     run("asyncio").await
 }
 
-/// This scenario changes the cluster, so it has its own.
+/// This scenario changes the members, so it does not use the shared cluster.
 #[tokio::test]
 async fn its_administration_of_members() -> Result<()> {
     let Some(python) = python() else { return Ok(()) };

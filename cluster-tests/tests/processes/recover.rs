@@ -156,7 +156,7 @@ async fn of_two_directories_the_newer_one_is_taken() -> Result<()> {
     let client = cluster.client()?;
     ensure!(count(&client).await? == before, "acknowledged rows are lost");
     cluster.restart(3)?;
-    // Of two members one votes.
+    // In a cluster of two members, only one is a voter.
     wait_for("the new member to be listed", async || {
         let members = cluster.client()?.cluster().await.unwrap_or_default();
         Ok((members.len() == 2).then_some(()))

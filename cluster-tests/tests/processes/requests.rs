@@ -337,7 +337,7 @@ async fn open_is_answered_where_the_client_was_sent_a_moment_ago() -> Result<()>
 }
 
 /// Past bug: after its node had stopped, an idle client's next statement found a closed connection.
-/// `database/sql` does not repeat it after that error.
+/// Go's `database/sql` does not repeat the statement after that error.
 #[tokio::test]
 async fn a_node_that_stops_answers_idle_clients_ahead() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;

@@ -234,8 +234,8 @@ async fn an_update_that_fails_is_repaired_by_a_patch() -> Result<()> {
 }
 
 /// An update fails, and there is no patch. The operator reverts the upgrade, as docs/upgrades.md
-/// describes. Two nodes were upgraded. So each sees a level above the old build's in the other
-/// node's row.
+/// describes. Nodes 2 and 3 have published the new level. The operator must reset their rows, or
+/// the old build would count as behind on these nodes.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_that_cannot_be_finished_is_taken_back() -> Result<()> {
     let mut fleet = Fleet::old().await?;

@@ -187,7 +187,7 @@ async fn a_member_that_never_catches_up_blocks_no_change() -> Result<()> {
     .await?;
     let patient = patient(&cluster)?;
     let assigning = tokio::spawn(async move { patient.assign(id(full), Role::Voter).await });
-    // Other changes do not wait for it.
+    // Other changes of the members do not wait for this promotion.
     let ghost = cluster_tests::free_address()?;
     for round in 0..3 {
         client.add(9, &ghost).await.with_context(|| format!("round {round}"))?;
@@ -294,7 +294,8 @@ async fn a_vote_is_not_taken_where_the_rest_has_no_majority() -> Result<()> {
     Ok(())
 }
 
-/// A change waits for a missing majority. The next change fails with dqlite's error.
+/// One change of the members waits, because no majority answers. A second change then fails with
+/// dqlite's error.
 #[tokio::test]
 async fn one_change_is_made_at_a_time() -> Result<()> {
     let mut cluster = Cluster::start_by_hand(3).await?;

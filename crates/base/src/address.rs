@@ -3,7 +3,7 @@
 //! A member may be listed with two addresses, separated by a space: one for members, then one for
 //! clients.
 //!
-//! *Invariant*: does not resolve host names and does not rewrite addresses.
+//! *Invariant*: this module does not resolve host names and does not rewrite addresses.
 
 use std::net::IpAddr;
 

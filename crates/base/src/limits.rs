@@ -5,7 +5,8 @@ use std::time::Duration;
 /// Longest name of a database.
 pub const DATABASE_NAME_BYTES_MAX: usize = 128;
 
-/// Largest frame of the client protocol, header included, after authentication.
+/// Largest frame of the client protocol, header included, after the client has asked to open a
+/// database.
 pub const FRAME_BYTES_MAX: usize = 64 << 20;
 
 /// Largest value or table row, so that each fits into a frame. Larger ones get SQLite's error 18.
@@ -136,13 +137,14 @@ pub const LONG_QUERY_WAIT_MAX: Duration = Duration::from_secs(60);
 /// Requests to change the members that run at the same time. Further ones wait.
 pub const CHANGE_REQUESTS_MAX: usize = 64;
 
-/// Deep digests that run at the same time.
+/// Deep digests (`quire digest --deep`, which reads all pages) that run at the same time.
 pub const SCANS_MAX: usize = 2;
 
 const _: () = assert!(LONG_STATEMENTS_MAX < READING_THREADS_MAX);
 const _: () = assert!(LONG_STATEMENTS_MAX + LONG_WRITES_MORE + SCANS_MAX < SQL_THREADS_MAX);
 
-/// A statement that kept a socket thread longer than this runs on the SQL threads the next time.
+/// If a statement blocked a thread that serves clients for longer than this, it runs on the SQL
+/// threads the next time.
 pub const SOCKETS_HELD_UP_MAX: Duration = Duration::from_millis(20);
 
 /// Threads for checkpoints, copies for members, and reads of old log entries. A long checkpoint
@@ -161,7 +163,8 @@ pub const PREVIOUS_NODE_END_MAX: Duration = Duration::from_secs(30);
 /// make all waiting writers fail.
 pub const IDLE_WRITER_MAX: Duration = Duration::from_secs(3);
 
-/// A transaction with the write slot is rolled back after writers have waited this long in all.
+/// A transaction with the write slot is rolled back when other writers have waited for it this long
+/// in total.
 pub const TRANSACTION_MAX: Duration = Duration::from_secs(30);
 
 /// Longest time that a leader waits for a quorum's answer before an append or a read fails. Long
@@ -173,7 +176,8 @@ pub const QUORUM_WAIT_MAX: Duration = Duration::from_secs(2);
 /// stopping node gives its clients.
 pub const LEASE_GAP_WAIT_MAX: Duration = Duration::from_millis(400);
 
-/// A statement of a transaction that took longer than this runs on the SQL threads the next time.
+/// If a statement took longer than this inside a transaction, the statement runs on the SQL threads
+/// the next time.
 pub const SHORT_STATEMENT_MAX: Duration = Duration::from_millis(1);
 
 const _: () = assert!(IDLE_WRITER_MAX.as_millis() < BUSY_TIMEOUT.as_millis());
@@ -181,7 +185,7 @@ const _: () = assert!(IDLE_WRITER_MAX.as_millis() < BUSY_TIMEOUT.as_millis());
 /// Largest remembered result of a request with an id, rows included. Beyond it the request fails.
 pub const REQUEST_RESULT_BYTES_MAX: usize = 64 << 10;
 
-/// Bytes that a remembered request counts in addition to its result.
+/// Bytes that are counted for each remembered request, in addition to the size of its result.
 pub const REQUEST_OVERHEAD_BYTES: u64 = 128;
 
 /// Total size of a database's remembered requests: about 200,000 requests without rows. The oldest
@@ -369,7 +373,8 @@ pub const PREPARED_STATEMENTS_MAX: usize = 4096;
 /// Size of the SQL of all prepared statements of a client's connection: twice the longest SQL text.
 pub const PREPARED_BYTES_MAX: usize = 32 << 20;
 
-/// Sessions that are listed for an operator. Those that block other sessions most come first.
+/// Maximum number of sessions in the list for an operator. The sessions that block other sessions
+/// the most are listed first.
 pub const SESSIONS_LISTED_MAX: usize = 1000;
 
 /// Bytes of a session's statement that an operator sees.

@@ -105,7 +105,8 @@ impl Account {
         to.used_bytes.fetch_add(bytes, Ordering::AcqRel);
     }
 
-    /// True when the account uses more than the share of idle SQLite connections.
+    /// True when the account uses more than the part of the budget that idle SQLite connections may
+    /// keep.
     pub fn is_beyond_idle(&self) -> bool {
         self.used_bytes() > self.memory.bytes_max / IDLE_SHARE
     }

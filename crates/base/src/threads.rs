@@ -5,7 +5,7 @@
 //! |---|---|---|
 //! | consensus | 1 | Raft, peers, clients without an open database, the member's tasks |
 //! | files | up to 4, blocking pool of consensus | checkpoints, copies, old log entries |
-//! | clients | one for each core, and a reserve | client sockets, sessions, short statements |
+//! | clients | one for each core, plus one reserve | client sockets, sessions, short statements |
 //! | SQL | up to 32, blocking pool of clients | all other statements |
 //!
 //! [`Executor::blocking`](super::Executor::blocking) uses the pool of its caller's runtime. The

@@ -38,7 +38,7 @@ macro_rules! blocking_methods {
             $self.runtime.block_on($self.inner.query(sql, params))
         }
 
-        /// Runs one statement and returns its only row. None or several rows are an error.
+        /// Runs one statement and returns its only row. Zero rows or several rows are an error.
         pub fn query_one(
             $self: $receiver,
             sql: &str,

@@ -46,7 +46,8 @@ pub(super) struct Call<'a> {
     pub(super) effect: Effect,
     /// Members that may serve the call, if it is a read.
     pub(super) from: ReadFrom,
-    /// True when the call may leave a transaction open. Then its connection is not used again.
+    /// True when the call may leave a transaction open. Then its connection does not return to the
+    /// pool until the transaction is known to have ended.
     pub(super) opens_transaction: bool,
     /// Id of a call that must be executed only once.
     pub(super) once: Option<&'a RequestId>,

@@ -58,7 +58,8 @@ pub(super) struct Connection {
     out: BytesMut,
     /// Number of pending answers, including one that was read in part.
     pending_answers: usize,
-    /// True when the last request is a statement and was sent whole. Then an Interrupt ends it.
+    /// True when the last request is a statement and was sent completely. An Interrupt request can
+    /// then stop that statement.
     interruptible: bool,
     /// True when an answer missed its deadline. It may still come.
     answer_overdue: bool,

@@ -115,7 +115,8 @@ enum Probe {
 /// Servers that answered and do not lead. They may know why there is no leader.
 type NonLeaders = Vec<(Arc<str>, Box<Connection>)>;
 
-/// An address to ask, and a flag: true to follow its redirect in the same round.
+/// An address to ask, and a flag. If the flag is true and this server names another leader, that
+/// leader is asked in the same round.
 type Question = (String, bool);
 
 impl Leaders {
@@ -329,7 +330,7 @@ impl Leaders {
         }
     }
 
-    /// Asks the servers that answered why there is no leader. Old servers refuse this request.
+    /// Asks each server in `bystanders` why there is no leader. Old servers refuse this request.
     async fn ask_why(&self, bystanders: NonLeaders, deadline: Instant) {
         let answered = deadline.min(Instant::now() + self.options.probe_timeout);
         let ask = |(address, mut connection): (Arc<str>, Box<Connection>)| async move {
@@ -372,9 +373,9 @@ impl Leaders {
         }
     }
 
-    /// Checks a node that says it leads but refused a call before. The node may have lost its
-    /// quorum without noticing. An old server does not know the Status request, and counts as the
-    /// leader.
+    /// Checks a node that says that it leads. If the node refused a call before, asks for its
+    /// status, because it may have lost its quorum without noticing. An old server does not know
+    /// the Status request, and counts as the leader.
     async fn verify(
         &self,
         address: &Arc<str>,

@@ -52,7 +52,7 @@ macro_rules! counters {
 counters! {
     /// Calls: statements and administrative requests. Retries do not count.
     calls,
-    /// Further attempts of calls.
+    /// Attempts of calls after their first attempt.
     retries,
     /// Searches for the leader.
     searches,
@@ -76,7 +76,7 @@ counters! {
     spread_fallbacks,
     /// Calls that ended with [`OutcomeUnknown`](super::DriverError::OutcomeUnknown).
     outcomes_unknown,
-    /// Further runs of transaction closures.
+    /// Runs of transaction closures after their first run.
     transaction_retries,
 }
 

@@ -98,8 +98,8 @@ impl Op {
         deadline: Instant,
     ) -> Result<Response, Fault> {
         let database = u64::from(connection.database_id());
-        // A retry is sent as text, because the server then looks up the request id first. Preparing
-        // could fail, for example for a DROP TABLE that has already run.
+        // A request that may have run already is sent again as text. The server then looks up the
+        // request id first. Preparing could fail, for example for a DROP TABLE that has run.
         let as_text = once.is_some_and(Sending::is_in_doubt);
         let request = match self {
             Op::Plain(request) => return connection.request(request, deadline).await,

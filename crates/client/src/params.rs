@@ -2,7 +2,7 @@
 //!
 //! | Rust | SQLite |
 //! |---|---|
-//! | integers, `bool` | INTEGER; one above `i64::MAX` is an error |
+//! | integers, `bool` | INTEGER; a value above `i64::MAX` is an error |
 //! | floats | REAL |
 //! | `String`, `&str` | TEXT |
 //! | `Vec<u8>`, `&[u8]`, `[u8; N]`, `Bytes` | BLOB |

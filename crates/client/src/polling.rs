@@ -27,10 +27,11 @@ const POLL_MAX: Duration = Duration::from_micros(150);
 /// Largest number of waits between two attempts to poll.
 const SKIPS_MAX: u32 = 256;
 
-/// Reads in a row that bypass tokio. After them, the other tasks of the thread get their turn.
+/// Largest number of reads in a row that bypass tokio. After them, the other tasks of the thread
+/// get their turn.
 const READS_MAX: u32 = 3;
 
-/// Size of such a read. The rest of a longer message is read as usual.
+/// Largest size of a read that bypasses tokio. The rest of a longer message is read as usual.
 const READ_BYTES_MAX: usize = 1024;
 
 /// Permit to poll. There is none with one core, where polling would only delay the other side.

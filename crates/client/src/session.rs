@@ -81,7 +81,8 @@ pub struct Session {
     begun: OpenTransaction,
     /// Connection of the transaction. `None` during a transaction means that it is lost.
     open: Option<Lent>,
-    /// True until a statement fails. After that SQLite may have ended the transaction.
+    /// True while the transaction is known to be open on the server. False after a statement has
+    /// failed, because SQLite may then have ended the transaction.
     certain: bool,
     /// The reason why the transaction was lost.
     cause: String,

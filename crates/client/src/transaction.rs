@@ -184,7 +184,8 @@ impl Transaction {
         self.noted(result)
     }
 
-    /// Begins a savepoint, which can be undone alone. Use the transaction through it.
+    /// Begins a savepoint, which can be undone without the rest of the transaction. Until it ends,
+    /// run the statements on the returned [`Savepoint`].
     pub async fn savepoint(&mut self) -> Result<Savepoint<'_>, DriverError> {
         if self.depth >= SAVEPOINTS_MAX {
             let text = format!("savepoints nest at most {SAVEPOINTS_MAX} deep");
@@ -327,7 +328,7 @@ impl DerefMut for Savepoint<'_> {
 }
 
 impl Savepoint<'_> {
-    /// Keeps the changes, if the transaction is committed.
+    /// Ends the savepoint and keeps its changes. They become durable when the transaction commits.
     pub async fn commit(mut self) -> Result<(), DriverError> {
         self.transaction.control(&format!("RELEASE {}", name(self.depth))).await?;
         self.ended = true;

@@ -1,5 +1,5 @@
 //! Bytes of a file in memory. Copies share blocks until one of them writes, so that copying a whole
-//! disk is cheap. Blocks of zeros are not stored.
+//! disk is cheap. A block that has only ever held zeros is not stored.
 //!
 //! *Invariant*: bytes beyond `len` are zeros in every block.
 

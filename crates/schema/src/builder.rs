@@ -201,7 +201,8 @@ impl Builder {
         self
     }
 
-    /// Sets the notifier of migrations. Without it, other nodes notice at their next check.
+    /// Sets the notifier that tells other nodes about a migration. Without a notifier, they notice
+    /// the migration at their next check.
     pub fn notify(mut self, notify: Arc<dyn Notify>) -> Builder {
         self.parts.notify = Some(notify);
         self

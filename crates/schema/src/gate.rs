@@ -1,8 +1,9 @@
 //! Schema gate: publishes this node's level, and migrates when all nodes have the same level.
 //!
-//! The gate reads all rows first, and ignores pending nodes. An incomparable level is an error. So
-//! is a higher level on another node. If there is no error, this node waits for the nodes with a
-//! lower level.
+//! The gate first reads the levels of all nodes from `quire_nodes`. It ignores rows that have the
+//! column `pending` set. An incomparable level is an error. A higher level on another node is an
+//! error too, unless this node only restarts with its published level. If there is no error, this
+//! node waits for the nodes with a lower level.
 //!
 //! *Invariant*: the level of this node and its decision to wait are committed together. A level is
 //! written only if it differs, so that repeated checks write nothing.
@@ -164,7 +165,8 @@ async fn unclustered(tx: &mut dyn Tx) -> Result<bool, Error> {
     }
 }
 
-/// Decides from all levels: `Ok` to migrate, an error to wait or to fail.
+/// Compares `own` with all levels. `Ok` means that this node may migrate. `Error::GracefulAbort`
+/// means that it must wait. Any other error is a failure.
 pub(super) fn decide(own: &Level, all: &[Level]) -> Result<(), Error> {
     if planted(Bug::GateAlone) {
         return Ok(());

@@ -207,7 +207,8 @@ impl Cluster {
         done
     }
 
-    /// Returns the status, and this node's data if this node migrated.
+    /// Ensures the schema and returns the status. If this node migrated the schema, also returns
+    /// its [`Own`].
     async fn ensure(
         &self,
         address: &str,

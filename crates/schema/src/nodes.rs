@@ -94,7 +94,7 @@ fn single(mut found: Vec<NodeRow>) -> Result<NodeRow, Error> {
     }
 }
 
-/// Returns all nodes that are not pending, sorted by id.
+/// Returns all nodes that are not pending (still joining), sorted by id.
 pub async fn all(tx: &mut dyn Tx) -> Result<Vec<NodeRow>, Error> {
     select(tx, "pending = 0", params![]).await
 }

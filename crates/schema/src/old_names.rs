@@ -3,7 +3,8 @@
 //! Nodes of Quire 0.1 may still run on such a database. So a newer node translates the names in its
 //! statements, and adds its id to `quire_renaming`. The last upgraded node renames the tables.
 //!
-//! *Invariant*: the tables are renamed only when every node has started with this version.
+//! *Invariant*: the tables are renamed only when every node has recorded that it knows the new
+//! names.
 
 use std::time::Duration;
 

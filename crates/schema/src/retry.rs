@@ -85,7 +85,8 @@ impl Deadline {
 pub(super) struct Retries(u32);
 
 impl Retries {
-    /// Waits before the next attempt. Fails with [`Error::Retries`] when none is left.
+    /// Waits before the next attempt. Fails with [`Error::Retries`] when no retry is left, or when
+    /// the pause would reach the deadline.
     pub(super) async fn wait(
         &mut self,
         sleeper: &dyn Sleeper,

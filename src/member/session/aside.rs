@@ -82,8 +82,9 @@ impl Session {
         Ok(Answer::Done(ran, sink))
     }
 
-    /// Reads one slice. If the first slice is displaced, the query waits for a permit and begins
-    /// again: its client has no rows yet. The holder of a write slot does not wait.
+    /// Reads one slice. A slice that runs long without a permit is stopped (*displaced*). If this
+    /// happens to the first slice, the query waits for a permit and begins again. That is safe,
+    /// because its client has no rows yet. The holder of a write slot does not wait.
     async fn read_slice<S: RowSink + Send + 'static>(
         &mut self,
         mut own: Own,

@@ -111,7 +111,8 @@ fn may_end_transaction(failure: &Failure) -> bool {
     }
 }
 
-/// Returns true if the client has no transaction after `sql` failed. `outside`: it had none before.
+/// Returns true if the client has no transaction after `sql` failed. `outside` is true if the
+/// client had no transaction before `sql`.
 ///
 /// A failed BEGIN begins no transaction. After a failed COMMIT the node ends the transaction, even
 /// if SQLite keeps it open. Go's `database/sql` assumes that the transaction has ended.
@@ -127,7 +128,7 @@ fn ends_transaction(sql: &str) -> bool {
 }
 
 impl Session {
-    /// Closes the own connection if it may have seen dropped versions.
+    /// Closes the session's own connection if that connection may have seen dropped versions.
     pub(super) fn leave_old_epoch(&mut self) -> Result<(), Failure> {
         let epoch = self.database.store().epoch();
         if self.own.as_ref().is_some_and(|own| own.borrowed.epoch != epoch) {

@@ -1,5 +1,5 @@
-//! Debts of an answer: the versions above applied that it depends on or made. If an answer has no
-//! delta, its read level may also need a check.
+//! Debts of an answer: the versions above applied that its request has read or written. If the
+//! request wrote nothing, its read level may also need a check.
 //!
 //! *Invariant*: a debt is settled when its version is applied in the same epoch, or by an error.
 

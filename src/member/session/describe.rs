@@ -1,7 +1,7 @@
 //! Prepares statements without running them, to learn their parameters and whether they write.
 //!
-//! *Invariant*: preparing can take seconds. So it runs on a thread that serves clients only with a
-//! permit (a *place*). Otherwise it runs on a thread for SQL.
+//! *Invariant*: preparing can take seconds. So it needs a permit (a *place*) to run on a thread
+//! that serves clients. Without a permit it runs on a thread for SQL.
 
 use std::sync::Arc;
 

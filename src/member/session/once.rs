@@ -123,8 +123,8 @@ impl Session {
         remembered.map_err(Failure::from)
     }
 
-    /// After a statement: removes the node's own changes from the counters. If COMMIT has failed,
-    /// also removes the stored id.
+    /// After a statement: restores the session's counters, because storing a request id changes the
+    /// connection's counters. If COMMIT has failed, also removes the stored id.
     pub(super) fn after_once(&mut self, carried: bool, commits: bool) {
         let Some(own) = &self.own else { return };
         let committing = commits && self.once.is_some() && own.slot.is_some();

@@ -33,7 +33,8 @@ pub fn kind_of(sql: &str) -> Kind {
     }
 }
 
-/// Returns true if the statement writes from its start. SQLite calls BEGIN IMMEDIATE read-only.
+/// Returns true if the statement needs the write slot from its start. SQLite cannot tell us this:
+/// it reports BEGIN IMMEDIATE as read-only.
 pub fn begins_writing(sql: &str) -> bool {
     match Verb::of(sql) {
         Verb::Begin => {

@@ -13,7 +13,8 @@ use quire_base::sql::{self, Verb};
 use super::debts::Debts;
 use super::route::{Kind, kind_of};
 
-/// Size limit of a statement with its parameters for running on a thread that serves sockets.
+/// A statement may run on a thread that serves sockets only if its text and parameters together
+/// have at most this many bytes.
 const SMALL_BYTES_MAX: usize = 64 << 10;
 
 /// Statement or batch that is ready to run.
@@ -33,7 +34,7 @@ pub struct Work<S> {
     pub sink: S,
 }
 
-/// Start of a query that is read slice by slice.
+/// Text and parameters of a query. Its rows are read in several steps: see [`read_slice`].
 #[derive(Clone)]
 pub struct Query {
     sql: Arc<str>,

@@ -258,7 +258,7 @@ mod tests {
         );
     }
 
-    /// A node in a container listens on all its addresses. Other nodes dial a different one.
+    /// A node in a container listens on a wildcard address. Other nodes dial its `address`.
     #[test]
     fn a_node_may_listen_elsewhere_than_it_says() {
         for listen in ["0.0.0.0:9001", "[::]:9001", "10.0.0.1:1"] {

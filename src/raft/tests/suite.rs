@@ -54,7 +54,7 @@ async fn append(store: &mut LogStore, entries: Vec<RaftEntry>) {
     told.await.unwrap().unwrap();
 }
 
-/// Reads are bounded by bytes, and streams continue from page to page.
+/// A limited read returns a bounded number of bytes. A stream continues with further reads.
 #[tokio::test]
 async fn big_entries_are_read_in_pages() {
     let executor = Executor::Threads;

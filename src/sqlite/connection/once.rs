@@ -288,8 +288,8 @@ impl Connection {
     }
 
     /// Fails if the request is so old that its row may have been deleted. Deleted rows are older
-    /// than the oldest remaining row. A first attempt is checked too, because its retry may have
-    /// arrived earlier.
+    /// than the oldest remaining row. A first attempt is checked too: it may be delayed and arrive
+    /// after its own retry.
     fn check_not_forgotten(&self, request: &Request) -> Result<(), SqlError> {
         let Some((position, oldest)) = self.run_own_statement(FIRST, first)? else { return Ok(()) };
         if position == 0 {

@@ -13,7 +13,7 @@ use rusqlite::{Connection, Error, Result, ffi};
 
 use super::{FLAGS, number};
 
-/// Two fractions count as equal if they differ by less than this.
+/// Two fractions count as equal if they differ by at most this.
 const SAME: f64 = 0.001;
 
 pub(super) fn register(connection: &Connection) -> Result<()> {
@@ -149,7 +149,8 @@ impl Numbers {
         let room = self.room * 2 + 256;
         let start = self.start.map_or(std::ptr::null_mut(), NonNull::as_ptr);
         let bytes = (room * size_of::<f64>()) as u64;
-        // SAFETY: `start` is null or came from this call. If the call fails, it stays valid.
+        // SAFETY: `start` is null or came from an earlier `sqlite3_realloc64`. If the call fails,
+        // `start` stays valid.
         let grown = unsafe { ffi::sqlite3_realloc64(start.cast(), bytes) };
         self.start = Some(NonNull::new(grown.cast()).ok_or_else(out_of_memory)?);
         self.room = room;

@@ -169,7 +169,8 @@ async fn a_node_gets_no_thread() {
     assert!(error.contains("the threads of the node"), "{error}");
 }
 
-/// The pool for files grows and shrinks within its fixed limit, with any number of databases.
+/// Counts the threads outside the thread pool for files. That pool grows and shrinks, so only its
+/// fixed limit is checked.
 fn threads_outside_the_file_pool() -> usize {
     let threads = std::fs::read_dir("/proc/self/task").unwrap().flatten();
     let names = threads.filter_map(|task| std::fs::read_to_string(task.path().join("comm")).ok());

@@ -273,7 +273,7 @@ fn difference(script: &[Step]) -> Option<Difference> {
     })
 }
 
-/// Removes steps, and then single statements, while the difference remains.
+/// Removes groups of steps, and then single steps, while the difference remains.
 fn shrink(mut script: Vec<Step>, mut found: Difference) -> (Vec<Step>, Difference) {
     let mut size = script.len();
     while size > 0 {

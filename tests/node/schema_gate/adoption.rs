@@ -62,7 +62,8 @@ async fn a_baseline_skips_updates_only_where_there_are_tables() {
     assert_eq!(error, "the baseline is 3, but there are only 2 updates");
 }
 
-/// Past bug: only numbers were compared, so old and new databases got different schemas.
+/// Past bug: only the numbers of the updates were compared, not their texts, so old and new
+/// databases got different schemas.
 #[tokio::test]
 async fn an_edited_update_is_refused() {
     let database = local();

@@ -60,7 +60,7 @@ impl Machine {
     }
 }
 
-/// Cuts the power at every disk call of the copy and of the patch file's removal.
+/// Cuts the power at every disk call that makes the backup copy or removes the patch file.
 #[tokio::test]
 async fn the_patch_runs_once_whenever_the_power_fails() {
     let first = machine().await;

@@ -436,7 +436,8 @@ async fn the_engines_own_statements_fail() {
     assert!(tables(&database).await.is_empty());
 }
 
-/// `schema` counts the updates of all modules, `quire_schema_modules` those of each.
+/// The table `quire_schema` counts the updates of all modules together. The table
+/// `quire_schema_modules` counts the updates of each module.
 #[tokio::test]
 async fn modules() {
     let of = |a, b| Schema::of([module("a", a), module("b", b)]).unwrap();

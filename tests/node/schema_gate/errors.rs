@@ -10,7 +10,7 @@ fn sqlite(code: u64, message: &str) -> DriverError {
     DriverError::Sqlite { code, message: message.to_owned() }
 }
 
-/// The original program searched the text for words. Here the kind of the error decides.
+/// The kind of an error decides if the error is transient. Words in its text do not matter.
 #[tokio::test]
 async fn which_errors_are_transient() {
     assert!(!transient(sqlite(1, "bad")), "bad");

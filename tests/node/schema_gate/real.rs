@@ -71,7 +71,7 @@ async fn cluster_not_upgradable() {
 }
 
 /// A node publishes its own level even when the gate is closed, and changes no other row. A closed
-/// gate migrates nothing. (The second case of the original test never ran.)
+/// gate migrates nothing.
 #[tokio::test(start_paused = true)]
 async fn update_node_version() {
     let trio = Trio::start().await;
@@ -180,7 +180,8 @@ async fn a_rolling_upgrade() {
         let version = async || select(&*database, "SELECT max(version) FROM quire_schema").await;
         assert_eq!(join(&database, registered(3), 1).await, Ok(Status::Waiting(2)));
         assert_eq!(join(&database, registered(2), 1).await, Ok(Status::Waiting(1)));
-        // An upgraded node cannot go back. Past bug: the last node that served could not restart.
+        // Upgraded node 2 cannot return to the old level. Node 1 was not upgraded, and may restart.
+        // Past bug: node 1, the last node that served, could not restart.
         assert_eq!(join(&database, registered(2), 0).await, Err(BEHIND.to_owned()));
         assert_eq!(join(&database, registered(1), 0).await, Ok(Status::Ready));
         assert_eq!(version().await, ["2"]);
@@ -342,7 +343,7 @@ async fn a_migration_takes_as_long_as_it_takes() {
             let _ = others.execute("INSERT INTO busy VALUES(1)", vec![]).await;
         }
     });
-    // The node ends any other idle transaction.
+    // The node rolls back an idle transaction that is not a migration.
     let mut idle = database.begin().await.unwrap();
     idle.execute("CREATE TABLE idle(x)", vec![]).await.unwrap();
     tokio::time::sleep(Duration::from_secs(4)).await;

@@ -1,5 +1,6 @@
-//! Tables of levels of two modules and named extensions, with the expected result. They come from
-//! microcluster, where the module `quire` is "internal" and `app` "external".
+//! Tables of test cases. A case gives the levels of some nodes and the expected result. A level
+//! here has the versions of two modules, and named extensions. The cases come from microcluster
+//! ("the original"). There the module `quire` is called "internal", and `app` "external".
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -96,7 +96,8 @@ async fn large_texts_are_not_kept() {
     assert_eq!(ask(&mut session, "SELECT count(*) FROM t").await.unwrap(), "40");
 }
 
-/// Repeats `statement`. Run number n fails allocation number n, until a run has no failure.
+/// Repeats `statement`. In run number n, allocation number n fails. Stops after the first run in
+/// which no allocation failed.
 async fn without_each_allocation(
     session: &mut Session,
     statement: &str,

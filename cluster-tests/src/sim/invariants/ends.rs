@@ -6,7 +6,7 @@ use quire_base::NodeId;
 use super::{Invariant, Look};
 use crate::check::Violation;
 
-/// Beginning of the message that refuses a program.
+/// Beginning of the message with which the gate refuses a node's schema.
 const REFUSED: &str = "schema version mismatch";
 
 pub struct Ends;

@@ -1,5 +1,5 @@
-//! The cluster never loses its quorum by its own changes. If most old voters are available when the
-//! voters change, most new voters are available, too.
+//! The cluster never loses its quorum by its own changes. If a majority of the old voters is
+//! available when the voters change, a majority of the new voters is available, too.
 //!
 //! A node that went down a moment ago counts as available, because no member can know it yet.
 

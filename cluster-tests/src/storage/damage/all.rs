@@ -1,4 +1,5 @@
-//! R4 without an undamaged node: each of three stopped nodes has a damaged file.
+//! Test R4 of docs/reliability.md, without an undamaged node: each of three stopped nodes has a
+//! damaged file.
 //!
 //! Each node starts, refuses to start and says why, or waits for a peer to repair its log. A
 //! database with damaged copies is refused with an error that says so, or the copies repair each
@@ -7,7 +8,8 @@
 //! The end of a log stays undamaged: [`super::alone`] tests such damage, which looks like a torn
 //! write.
 //!
-//! *Invariant*: the right content is all that the ledger has as acknowledged.
+//! *Invariant*: a database that the leader serves contains every write that the ledger lists as
+//! acknowledged.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,7 +29,7 @@ use crate::storage::cuts::{self, Run};
 use crate::storage::run::{self, Bounds, CHAINS, Found, Ledger, Reader, SET};
 use crate::storage::{Counts, Dice, Repeat, count, on_a_stopped_clock};
 
-/// Number of damages of one recorded run.
+/// Number of damage cases that are tried on one recorded run.
 const OF_A_RUN: u64 = 30;
 
 /// Time after which every possible repair is done, on the simulated clock.
@@ -35,7 +37,7 @@ const REPAIRED_WITHIN: Duration = Duration::from_secs(20);
 
 type Damages = BTreeMap<NodeId, Damage>;
 
-/// Checks `damages` damages of all three nodes.
+/// Checks `damages` cases. In each case, all three nodes have a damaged file.
 pub fn all_three(seed: u64, damages: u64) -> Result<Counts> {
     let mut counts = Counts::new();
     let mut done = 0;

@@ -138,7 +138,8 @@ proptest::proptest! {
 }
 
 /// The checker must accept every valid history. It may miss a violation among overlapping reads,
-/// because it does not search for their order. So only with one read must the results be equal.
+/// because it does not search for their order. So the checker and the full search must agree only
+/// if the history has one read.
 #[test]
 fn it_agrees_with_a_search_through_all_orders() {
     let (mut right, mut wrong) = (0, 0);

@@ -1,7 +1,8 @@
 //! Transactions that the node ends, for each reason and through each client. The clients continue
 //! after errors, as programs do. Then the database must match the answers that each client got.
 //!
-//! To add a reason, add a [`Way`] to a phase, with the event that happens while all clients pause.
+//! To add a reason, define a [`Way`] and pass it to [`Stage::play`]. Also pass the event that
+//! happens while all clients pause.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -94,7 +95,7 @@ struct Row {
 /// Error texts, empty on success: statements 1 to 3, COMMIT or ROLLBACK, and statement 4.
 type Told = [String; 5];
 
-/// A client in this process after its first statement.
+/// One of the clients in [`OURS`], paused after its first statement.
 enum Paused {
     Session(Session, String),
     Transaction(Transaction, String),

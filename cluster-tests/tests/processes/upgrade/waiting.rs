@@ -38,8 +38,9 @@ fn first_read(cluster: &Cluster, id: usize) -> Result<JoinHandle<Result<Instant>
     }))
 }
 
-/// The last migration wakes the waiting nodes, which apply it before they accept clients. Then a
-/// new node takes over an address, and waits until the old row is gone.
+/// The last upgraded node migrates the schema, and that wakes the waiting nodes. They apply the
+/// migration before they accept clients. Then a new node takes over the address of a removed node,
+/// and waits until that node's row in `quire_nodes` is gone.
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_that_wait_are_woken_and_a_node_is_replaced_at_its_address() -> Result<()> {
     let mut fleet = Fleet::old().await?;

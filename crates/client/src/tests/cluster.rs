@@ -48,7 +48,7 @@ async fn read(client: &Client) {
 }
 
 /// A client knows one old address, and follows while the members are replaced one by one. A new
-/// client with the same store finds the cluster, too, although the old address left it.
+/// client with the same store finds the cluster, too, although no member has the old address.
 #[tokio::test]
 async fn the_client_follows_members_that_all_move() {
     use Role::{Spare, Standby, Voter};

@@ -26,7 +26,8 @@ pub(crate) enum Reply {
     Close,
     /// No answer to this request or to later requests on the connection.
     Hang,
-    /// No answer before an Interrupt. Then this response, if any, and Empty.
+    /// No answer until an Interrupt arrives. Then the server sends this response, if there is one,
+    /// and answers the Interrupt with Empty.
     Stall(Option<Response>),
 }
 

@@ -63,7 +63,8 @@ async fn a_closure_is_run_again_only_where_that_is_allowed_and_nothing_was_kept(
     let not_leader = Response::failure(code::NOT_LEADER, code::NOT_LEADER_TEXT);
     let lost = Response::failure(code::LEADERSHIP_LOST, code::LEADERSHIP_LOST_TEXT);
     let constraint = Response::failure(2067, "UNIQUE constraint failed: t.a");
-    // Answer to the statement, answer to the COMMIT, and true if another run may succeed.
+    // Each case has the answer to the statement, the answer to the COMMIT, and true if the client
+    // may run the closure again.
     let cases = [
         (Some(Reply::One(busy.clone())), None, true),
         (Some(Reply::Close), None, true),

@@ -6,7 +6,8 @@
 //! is small before authentication.
 //!
 //! *Invariant*: the buffer's capacity is at most twice the arrived bytes plus
-//! [`FrameDecoder::READ_BYTES`]. A returned frame leaves no memory behind.
+//! [`FrameDecoder::READ_BYTES`]. The decoder does not keep the memory of a large frame after
+//! returning that frame.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

@@ -151,7 +151,8 @@ impl BadParameter {
 /// Encoded parameters of a request. Cloning them is cheap. `Debug` shows their number only.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Params {
-    /// True for schema 1 of the request, in which the count has 32 bits.
+    /// True for schema 1, false for schema 0. Here a schema is the layout of a request. The number
+    /// of parameters has 32 bits in schema 1, and 8 bits in schema 0.
     wide: bool,
     codes: Bytes,
     values: Bytes,

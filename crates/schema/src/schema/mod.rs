@@ -335,8 +335,8 @@ impl Schema {
     }
 }
 
-/// Relaxes the time limits before a change of the schema. A check without changes keeps the limits.
-/// Otherwise a node that crashes during its check would block all other writers.
+/// Relaxes the time limits before a change of the schema. A check without changes keeps the limits,
+/// so that a node that crashes during its check does not block all other writers.
 async fn allow_long_change(tx: &mut dyn Tx) -> Result<(), Error> {
     tx.exempt().await?;
     tx.set_statement_timeout(STATEMENT_MAX);

@@ -72,7 +72,8 @@ impl Update {
         }
     }
 
-    /// Returns the digest of the SQL. Line ends are ignored, because checkouts may change them.
+    /// Returns the digest of the SQL. CRLF counts as LF, because checkouts may change line ends.
+    /// White space at the end of the text is ignored.
     pub(super) fn digest(&self) -> Option<String> {
         let text = self.text()?.trim_end().replace("\r\n", "\n");
         Some(format!("{:032x}", xxh3_128(text.as_bytes())))

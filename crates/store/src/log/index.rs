@@ -1,6 +1,6 @@
 //! Position of each entry on the disk: segment, offset and length. Takes 16 bytes for each entry.
 //!
-//! *Invariant*: holds consecutive entries that are written.
+//! *Invariant*: the index has only entries that are written to the disk, and it has no gaps.
 
 use std::collections::VecDeque;
 

@@ -18,7 +18,7 @@ pub struct ReadOnlyLog {
     state: LogState,
     index: Index,
     segments: BTreeMap<u64, Arc<dyn DiskFile>>,
-    /// Records that `Log::open` would copy into a new segment, with the number `fresh`.
+    /// Records that `Log::open` would copy into a new segment. `fresh` is that segment's number.
     last_group: Vec<u8>,
     fresh: u64,
 }

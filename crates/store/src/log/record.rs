@@ -1,8 +1,9 @@
 //! Encodes and decodes records and segment headers. `docs/format.md` describes the bytes.
 //!
 //! A record is written in two steps. [`push`] appends it to a buffer, with its link in the hash
-//! chain. [`seal`] completes all records of a full group, when its position is known: group number,
-//! mark on the last record, checksums.
+//! chain. A *group* is the records that are synced together. [`seal`] completes all records of a
+//! group when the group's position is known. It adds the group number, a mark on the last record,
+//! and the checksums.
 //!
 //! A checksum includes the position, so a record is valid only there. This rejects misplaced
 //! blocks, and client data that looks like a record.

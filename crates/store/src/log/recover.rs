@@ -4,9 +4,11 @@
 //! names the segment before it and the number of valid bytes there. All records before the head
 //! were acknowledged, so a bad record there is damage.
 //!
-//! In the head, the first bad record is a torn tail, unless a later group exists. Recovery looks
-//! for a later group in three places: further on in the head, in a later segment with a bad header,
-//! or in the head's own header. A record of the last group with one changed byte is restored.
+//! A *group* is the records that share one sync. A *torn tail* is the rest of an interrupted write.
+//! In the head, the first bad record begins a torn tail, unless a later group exists. Recovery
+//! looks for a later group in three places: further on in the head, in a later segment with a bad
+//! header, and in the head's own header. A record of the last group with one changed byte is
+//! restored.
 //!
 //! The last group may exist only in the page cache, because the earlier process may have died
 //! before its sync. Earlier groups are durable: each was synced before the next was written. So the

@@ -186,7 +186,8 @@ fn repair_header(disk: &dyn Disk) -> Result<Option<Repaired>, LogError> {
     Ok(None)
 }
 
-/// Finds the only header that differs in one byte and fits the first record.
+/// Finds a valid header that differs from the damaged one in one byte and fits the first record.
+/// Returns `None` unless there is exactly one such header.
 fn patched_header(bytes: &[u8], number: u64) -> Option<[u8; SEGMENT_HEADER_BYTES]> {
     let first = bytes.get(SEGMENT_HEADER_BYTES..)?;
     let decoded = decode(first, number, SEGMENT_HEADER_BYTES as u64)?;
@@ -416,7 +417,8 @@ impl Gap {
     fn filled(&self, records: &[Record<'_>]) -> Option<Vec<u8>> {
         let mut bytes = self.bytes.clone();
         let (mut at, mut chain, mut group) = (self.lost.start, self.chain, self.group);
-        // Only the number of groups must be right. Any split works, because all were synced.
+        // Only the number of groups must be right. The records may be split into groups in any way,
+        // because all these groups were synced.
         let next_group = |group: u64| group.max(self.header.group) + 1;
         let mut ends = match self.behind {
             Behind::Segment(_) => 1,
@@ -457,7 +459,8 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    /// Searches on from `entries[next]`. `short` is the number of records without payload to add.
+    /// Continues the search at `entries[next]`. `short` is the number of records without payload
+    /// that must still be added.
     fn run(&mut self, mut next: usize, mut chain: u64, mut state: LogState, short: usize) -> bool {
         let start = self.path.len();
         loop {

@@ -22,7 +22,7 @@ const READ_GAP_BYTES_MAX: u64 = 16 << 10;
 pub struct LogOptions {
     /// Preallocated size of a segment. A larger record gets a larger segment.
     pub segment_bytes: u64,
-    /// Newest entries kept in memory, in bytes, in addition to those not yet written.
+    /// Limit in bytes for the cache of the newest entries. Unwritten entries do not count.
     pub cache_bytes_max: usize,
     /// Last entry that is durable in the databases' files. Damage in older segments is ignored.
     pub covered: Option<LogId>,

@@ -127,7 +127,8 @@ impl Store {
         true
     }
 
-    /// Marks the copy as damaged, so that later deltas are skipped and not refused by the fence.
+    /// Marks the copy as damaged. Later deltas are then skipped. Without the mark, the fence would
+    /// refuse them.
     fn mark_apply_failure(&self, error: PagesError) -> PagesError {
         match error {
             PagesError::Io(_) | PagesError::SnapshotTooOld => {
@@ -381,7 +382,7 @@ impl Store {
     }
 }
 
-/// Returns the parts of the oldest pending version, if this delta made it.
+/// Returns the parts of the oldest pending delta, if `header` is the header of that delta.
 fn own_parts(state: &mut State, header: &DeltaHeader) -> Option<Arc<Parts>> {
     let front = state.pending.front()?;
     let own = front.point.delta == header.id && front.point.digest == header.digest_after;

@@ -10,7 +10,7 @@
 //! gathers the parts again, and each database skips what is at or below its own position.
 //!
 //! *Invariant*: before the record says L, all changes at or below L are durable in the base files.
-//! No open stage has a part at or below L.
+//! No unfinished delta has a part at or below L.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -51,7 +51,8 @@ pub struct Catalog {
     claims: Arc<Claims>,
     /// An install that stopped at an error.
     pub(super) unfinished: Mutex<Option<Arc<install::Plan>>>,
-    /// Last entry of a whole snapshot, if opening the catalog finished the snapshot's install.
+    /// Set if opening the catalog completed the install of a snapshot of all databases. The value
+    /// is the last log entry that the snapshot covers.
     pub(super) installed_at_start: Mutex<Option<LogId>>,
 }
 
@@ -224,8 +225,9 @@ impl Catalog {
         heap + self.node.spill.used_bytes() + growth
     }
 
-    /// Discards parts gathered before `term`, because the log now has an entry of `term`. A copy
-    /// that is catching up keeps its parts: it is at another place in the log.
+    /// Discards the stages (the gathered parts of unfinished deltas) of terms before `term`. The
+    /// log now has an entry of `term`, so these deltas never finish. A repaired copy that is
+    /// catching up keeps its stage: that copy is at another place in the log.
     pub fn discard_stages_before(&self, term: u64) {
         for store in self.all().iter().filter(|store| !store.awaits_catching_up()) {
             store.discard_stage_before(term);

@@ -232,7 +232,7 @@ fn a_late_follower_becomes_what_the_leader_was() {
     assert!(reader.read(2, 0, &mut bytes).unwrap());
     assert_eq!(bytes, *page(2, 2, 9));
     assert!(old.is_retired() && old.snapshot_applied().is_err());
-    // After its files are closed, the replaced copy cannot open them: another copy has their names.
+    // The replaced copy cannot open its closed files again: the new files have the same names.
     follower.catalog.node.close_bases(0);
     let closed = reader.read(2, 0, &mut bytes);
     assert!(matches!(closed, Err(PagesError::SnapshotTooOld)), "{closed:?}");

@@ -208,7 +208,7 @@ impl Catalog {
         covered: impl FnOnce(LogId) -> io::Result<()>,
     ) -> Result<Vec<Arc<Store>>, PagesError> {
         let is_replaced = |store: &&Arc<Store>| plan.whole || plan.moved.contains(&store.id());
-        // A closed file must not be opened again, because another copy gets its name.
+        // The old stores must not open their files again, because the new files get the same names.
         self.all().iter().filter(is_replaced).for_each(|store| store.replace_base());
         plan.carry_out(&**self.disk())?;
         let stores = self.open_moved(plan);

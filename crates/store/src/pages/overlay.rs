@@ -43,7 +43,7 @@ pub(crate) struct Overlay {
     chains: PageMap<Chain>,
     base_version: u64,
     held: Held,
-    /// Number of images at or below the base, counted when the base last moved.
+    /// Number of images at or below the base's version, counted at the last fold.
     below_base: usize,
 }
 
@@ -207,8 +207,9 @@ fn newest(chain: &Chain, version: u64) -> Option<&(u64, Option<Image>)> {
     chain.get(chain.partition_point(|(at, _)| *at <= version).checked_sub(1)?)
 }
 
-/// Of the first `prefix` entries, keeps the mark and the newest one at or below each version in
-/// `keep`. Drops a mark without an entry before it. Returns the number of dropped images.
+/// Drops unneeded entries among the first `prefix` entries. The mark stays. For each version in
+/// `keep`, the newest entry at or below that version stays. If the mark is then the first entry, it
+/// is dropped too. Returns the number of dropped images.
 fn prune(chain: &mut Chain, prefix: usize, keep: &[u64]) -> Held {
     let mut before = Held::of(chain);
     let mut needed: Vec<bool> = chain[..prefix].iter().map(|(_, image)| image.is_none()).collect();

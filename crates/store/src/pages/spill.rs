@@ -93,7 +93,7 @@ impl SpillSpace {
         &self.end
     }
 
-    /// Returns the free space of the disk, which transactions check.
+    /// Returns the [`Room`] that knows the free space of the disk. Transactions check it.
     pub fn room(&self) -> &Arc<Room> {
         &self.room
     }

@@ -56,9 +56,9 @@ impl Plain {
     }
 }
 
-/// Reloads a schema that another connection has changed, without a transaction or a snapshot.
-/// SQLite checks the schema only for statements that read a table, and when a table is missing.
-/// Schema pragmas would use the old one.
+/// Reloads the schema if another connection has changed it. This begins no transaction and takes no
+/// snapshot. SQLite checks the schema only for statements that read a table, and when a table is
+/// missing. Schema pragmas would use the old schema.
 fn look_at_schema(connection: &Connection) {
     assert!(connection.prepare("SELECT * FROM there_is_no_such_table").is_err());
 }

@@ -17,7 +17,8 @@ struct Run {
     disk: FakeDisk,
     random: SplitMix,
     states: Vec<Model>,
-    /// For each batch of calls: first and last disk call, and the index of the last state.
+    /// For each batch of log calls: the number of disk calls before it and after it, and the index
+    /// of its last state in `states`.
     batches: Vec<(u64, u64, usize)>,
     committed: Vec<Option<LogId>>,
 }

@@ -46,7 +46,7 @@ impl Store {
     }
 
     /// Returns the error for a damaged page, and marks the whole copy as damaged. After
-    /// [`Store::serve_undamaged_pages`], only this read fails.
+    /// [`Store::serve_undamaged_pages`] it does not mark the copy, so only this read fails.
     pub(in crate::pages) fn cannot_read(&self, what: String) -> PagesError {
         if !self.is_partial() || self.damaged.load(Ordering::Acquire) {
             return self.set_damaged(what);

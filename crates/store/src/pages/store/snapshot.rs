@@ -18,7 +18,7 @@ use crate::pages::position::Point;
 /// Check that the version being read is still valid.
 pub(in crate::pages) type StillValid<'a> = &'a dyn Fn() -> Result<(), PagesError>;
 
-/// Check for apply's own reads: the applied version always stays valid.
+/// The check for reads made while a delta is applied. The applied version always stays valid.
 pub(in crate::pages) const ALWAYS_VALID: StillValid<'static> = &|| Ok(());
 
 impl Store {
