@@ -175,6 +175,11 @@ impl Raw {
         Ok(self.frame().await?.is_none())
     }
 
+    /// Waits for the end of the connection. Returns true if the server has reset it.
+    pub async fn is_reset(&mut self) -> Result<bool> {
+        Ok(timeout(PATIENCE, self.stream.read_to_end(&mut Vec::new())).await?.is_err())
+    }
+
     /// Closes the connection when an answer has arrived, without reading it.
     pub async fn close_when_readable(self) -> Result<()> {
         timeout(PATIENCE, self.stream.peek(&mut [0])).await??;

@@ -12,7 +12,7 @@ use crate::node::Config;
 use crate::node::config::{LogFormat, Override};
 use quire_client::{Client, DriverError, Options};
 
-use super::process::Failure;
+use super::process::CommandError;
 
 /// Default server of the client commands.
 const DEFAULT_SERVER: &str = "127.0.0.1:9001";
@@ -137,12 +137,12 @@ pub struct NodeArgs {
 
 impl NodeArgs {
     /// Reads the configuration from the file, the environment and the flags, and checks it.
-    pub fn load(&self, log: &LogArgs) -> Result<Config, Failure> {
+    pub fn load(&self, log: &LogArgs) -> Result<Config, CommandError> {
         self.load_without(&[], log)
     }
 
     /// Same as [`NodeArgs::load`], without some variables of the environment.
-    pub fn load_without(&self, variables: &[&str], log: &LogArgs) -> Result<Config, Failure> {
+    pub fn load_without(&self, variables: &[&str], log: &LogArgs) -> Result<Config, CommandError> {
         let environment = std::env::vars_os()
             .filter(|(name, _)| variables.iter().all(|skipped| name != skipped))
             .filter_map(|(name, value)| {
@@ -151,7 +151,7 @@ impl NodeArgs {
         Ok(Config::load(self.config.as_deref(), environment, &self.overrides(log)?)?)
     }
 
-    fn overrides(&self, log: &LogArgs) -> Result<Vec<Override>, Failure> {
+    fn overrides(&self, log: &LogArgs) -> Result<Vec<Override>, CommandError> {
         let mut flags = Vec::new();
         for text in &self.set {
             flags.push(Override::parse(text)?);

@@ -18,7 +18,7 @@ use quire_client::wire::response::UNKNOWN;
 use quire_client::{self, Client, DriverError, Options};
 
 use super::args::{LogArgs, ServerArgs, parse_timeout};
-use super::process::{Failure, runtime, say};
+use super::process::{CommandError, runtime, say};
 use super::{logging, recover, schema};
 
 /// Time that `list` waits for a member to describe itself.
@@ -119,7 +119,7 @@ impl From<RoleName> for quire_client::Role {
     }
 }
 
-pub fn run(command: &ClusterCommand, log: &LogArgs) -> Result<(), Failure> {
+pub fn run(command: &ClusterCommand, log: &LogArgs) -> Result<(), CommandError> {
     if let ClusterCommand::Recover(args) = command {
         return recover::run(args, log);
     }

@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use crate::node::Config;
 
 use super::args::{LogArgs, NodeArgs};
-use super::process::{Failure, say};
+use super::process::{CommandError, say};
 
 #[derive(Clone, Debug, Args)]
 pub struct ConfigArgs {
@@ -28,7 +28,7 @@ enum ConfigCommand {
     Print(Box<NodeArgs>),
 }
 
-pub fn run(args: &ConfigArgs, log: &LogArgs) -> Result<(), Failure> {
+pub fn run(args: &ConfigArgs, log: &LogArgs) -> Result<(), CommandError> {
     match &args.command {
         ConfigCommand::Check { file } => {
             Config::from_file(file)?;

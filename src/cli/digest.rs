@@ -17,7 +17,7 @@ use quire_client::{Client, Digest, Options};
 
 use super::args::{LogArgs, ServerArgs, parse_timeout};
 use super::logging;
-use super::process::{Failure, runtime, say};
+use super::process::{CommandError, runtime, say};
 
 /// Time limit for reading every page of a database.
 const DEEP_MAX: Duration = Duration::from_secs(3600);
@@ -42,7 +42,7 @@ pub struct DigestArgs {
     timeout: Duration,
 }
 
-pub fn run(args: &DigestArgs, log: &LogArgs) -> Result<(), Failure> {
+pub fn run(args: &DigestArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     let (answers, verdict) = runtime()?.block_on(compare(args))?;
     if args.json {

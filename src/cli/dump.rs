@@ -13,7 +13,7 @@ use quire_client::{Dump, Options};
 
 use super::args::{LogArgs, ServerArgs};
 use super::logging;
-use super::process::{Failure, runtime, say};
+use super::process::{CommandError, runtime, say};
 
 #[derive(Clone, Debug, Args)]
 pub struct DumpArgs {
@@ -28,7 +28,7 @@ pub struct DumpArgs {
     file: PathBuf,
 }
 
-pub fn run(args: &DumpArgs, log: &LogArgs) -> Result<(), Failure> {
+pub fn run(args: &DumpArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     // This check only saves a useless download. The hard link in `dump` prevents overwriting.
     if args.file.symlink_metadata().is_ok() {
@@ -39,13 +39,13 @@ pub fn run(args: &DumpArgs, log: &LogArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-fn exists(file: &Path) -> Failure {
+fn exists(file: &Path) -> CommandError {
     let file = file.display();
-    Failure::Usage(format!("{file} exists: name another file, or move it away first"))
+    CommandError::Usage(format!("{file} exists: name another file, or move it away first"))
 }
 
-async fn dump(args: &DumpArgs) -> Result<u64, Failure> {
-    let usage = |error: quire_client::DriverError| Failure::Usage(error.to_string());
+async fn dump(args: &DumpArgs) -> Result<u64, CommandError> {
+    let usage = |error: quire_client::DriverError| CommandError::Usage(error.to_string());
     let mut client = args.server.client(Options::default()).map_err(usage)?;
     if let Some(address) = &args.at {
         client = client.at(address).map_err(usage)?;
@@ -60,7 +60,7 @@ async fn dump(args: &DumpArgs) -> Result<u64, Failure> {
     let placed = match written {
         Ok(()) => fs::hard_link(&partial, &args.file).await.map_err(|error| match error.kind() {
             std::io::ErrorKind::AlreadyExists => exists(&args.file),
-            _ => Failure::Operation(
+            _ => CommandError::Operation(
                 anyhow::Error::new(error).context(args.file.display().to_string()),
             ),
         }),

@@ -10,7 +10,7 @@ use clap::Args;
 use futures::future::join_all;
 
 use super::args::{LogArgs, ServerArgs, parse_timeout};
-use super::process::{Failure, runtime, say};
+use super::process::{CommandError, runtime, say};
 use super::{ask, logging};
 
 #[derive(Clone, Debug, Args)]
@@ -25,7 +25,7 @@ pub struct HealthArgs {
     timeout: Duration,
 }
 
-pub fn run(args: &HealthArgs, log: &LogArgs) -> Result<(), Failure> {
+pub fn run(args: &HealthArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     Ok(runtime()?.block_on(check(&args.server.addresses(), args.live, args.timeout))?)
 }

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::args::{LogArgs, NodeArgs};
 use super::ask::{self, ListedMember};
-use super::process::{Failure, say};
+use super::process::{CommandError, say};
 use quire_disk::create_private_dir;
 
 /// Time limit of a node's stop. After it the node is killed.
@@ -83,7 +83,7 @@ pub fn plan(dir: &Path, addresses: &[String], flags: &[String]) -> Vec<NodePlan>
 }
 
 /// Checks the common configuration (`set`: keys with values) before any node starts.
-pub fn check_settings(set: &[String], log: &LogArgs) -> Result<(), Failure> {
+pub fn check_settings(set: &[String], log: &LogArgs) -> Result<(), CommandError> {
     NodeArgs { set: set.to_vec(), ..NodeArgs::default() }.load_without(&DECIDED_HERE, log).map(drop)
 }
 

@@ -34,7 +34,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-use process::{Failure, runtime};
+use process::{CommandError, runtime};
 
 /// Replicated SQLite: the Raft log is the write-ahead log.
 #[derive(Debug, Parser)]
@@ -83,7 +83,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-fn run(cli: Cli) -> Result<ExitCode, Failure> {
+fn run(cli: Cli) -> Result<ExitCode, CommandError> {
     let log = &cli.log;
     match cli.command {
         // The exit code of `sql` depends on the statements.
@@ -103,7 +103,7 @@ fn run(cli: Cli) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn sql(args: shell::SqlArgs, log: &args::LogArgs) -> Result<ExitCode, Failure> {
+fn sql(args: shell::SqlArgs, log: &args::LogArgs) -> Result<ExitCode, CommandError> {
     logging::start_client(log)?;
     let runtime = runtime()?;
     let outcome = runtime.block_on(shell::run(args));
@@ -111,11 +111,11 @@ fn sql(args: shell::SqlArgs, log: &args::LogArgs) -> Result<ExitCode, Failure> {
     Ok(outcome?)
 }
 
-fn finish(outcome: Result<ExitCode, Failure>) -> ExitCode {
+fn finish(outcome: Result<ExitCode, CommandError>) -> ExitCode {
     let (code, line) = match outcome {
         Ok(code) => return code,
-        Err(Failure::Operation(error)) => (1, format!("{error:#}")),
-        Err(Failure::Usage(line)) => (2, line),
+        Err(CommandError::Operation(error)) => (1, format!("{error:#}")),
+        Err(CommandError::Usage(line)) => (2, line),
     };
     print_error(&line);
     ExitCode::from(code)

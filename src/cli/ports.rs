@@ -4,15 +4,15 @@
 
 use std::net::{Ipv4Addr, TcpListener};
 
-use super::process::Failure;
+use super::process::CommandError;
 
 /// Address on which the nodes of a local cluster listen.
 pub const HOST: Ipv4Addr = Ipv4Addr::LOCALHOST;
 
 /// Checks that the `count` ports from `first` upward exist and are free.
-pub fn check(first: u16, count: u16) -> Result<(), Failure> {
+pub fn check(first: u16, count: u16) -> Result<(), CommandError> {
     let Some(last) = first.checked_add(count.saturating_sub(1)) else {
-        return Err(Failure::Usage(format!(
+        return Err(CommandError::Usage(format!(
             "--port {first}: {count} nodes need as many ports in a row, and the last port is \
              65535: choose a lower --port"
         )));
@@ -23,7 +23,7 @@ pub fn check(first: u16, count: u16) -> Result<(), Failure> {
                 std::io::ErrorKind::AddrInUse => "is in use".to_owned(),
                 _ => format!("cannot be used ({error})"),
             };
-            return Err(Failure::Usage(format!(
+            return Err(CommandError::Usage(format!(
                 "port {port} of {HOST} {why}: choose others with --port ({count} in a row are \
                  needed), or stop what uses it"
             )));
@@ -44,13 +44,13 @@ pub fn find(count: u16) -> std::io::Result<Vec<u16>> {
 mod tests {
     use std::net::TcpListener;
 
-    use super::{Failure, HOST, check, find};
+    use super::{CommandError, HOST, check, find};
 
     #[test]
     fn a_busy_port_is_named_with_the_fix() {
         let taken = TcpListener::bind((HOST, 0)).unwrap();
         let port = taken.local_addr().unwrap().port();
-        let Failure::Usage(line) = check(port, 1).unwrap_err() else { panic!("not usage") };
+        let CommandError::Usage(line) = check(port, 1).unwrap_err() else { panic!("not usage") };
         assert_eq!(
             line,
             format!(
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn ports_end_at_65535() {
-        let Failure::Usage(line) = check(65534, 3).unwrap_err() else { panic!("not usage") };
+        let CommandError::Usage(line) = check(65534, 3).unwrap_err() else { panic!("not usage") };
         assert_eq!(
             line,
             "--port 65534: 3 nodes need as many ports in a row, and the last port is 65535: \

@@ -5,22 +5,22 @@ use std::io::Write;
 use crate::node::ConfigError;
 
 #[derive(Debug)]
-pub enum Failure {
+pub enum CommandError {
     /// The user must first fix the command line, the configuration or the machine: exit code 2.
     Usage(String),
     /// The operation failed: exit code 1.
     Operation(anyhow::Error),
 }
 
-impl From<anyhow::Error> for Failure {
-    fn from(error: anyhow::Error) -> Failure {
-        Failure::Operation(error)
+impl From<anyhow::Error> for CommandError {
+    fn from(error: anyhow::Error) -> CommandError {
+        CommandError::Operation(error)
     }
 }
 
-impl From<ConfigError> for Failure {
-    fn from(error: ConfigError) -> Failure {
-        Failure::Usage(error.to_string())
+impl From<ConfigError> for CommandError {
+    fn from(error: ConfigError) -> CommandError {
+        CommandError::Usage(error.to_string())
     }
 }
 
@@ -31,7 +31,7 @@ pub fn say(line: impl std::fmt::Display) {
     let _ = out.flush();
 }
 
-pub fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
+pub fn runtime() -> Result<tokio::runtime::Runtime, CommandError> {
     tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()

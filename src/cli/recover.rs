@@ -25,7 +25,7 @@ use quire_base::{Env, NodeId};
 
 use super::args::{LogArgs, parse_timeout};
 use super::logging;
-use super::process::{Failure, runtime, say};
+use super::process::{CommandError, runtime, say};
 use crate::raft::connection::NodeDial;
 use quire_client::Dial;
 
@@ -66,13 +66,13 @@ struct RecoveryLine<'a> {
     kept: &'a str,
 }
 
-pub fn run(args: &RecoverArgs, log: &LogArgs) -> Result<(), Failure> {
+pub fn run(args: &RecoverArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     let mut found = Vec::new();
     for dir in &args.dirs {
         let name = dir.display().to_string();
         if found.iter().any(|(other, _)| *other == name) {
-            return Err(Failure::Usage(format!("{name} is named twice")));
+            return Err(CommandError::Usage(format!("{name} is named twice")));
         }
         found.push((name, Offline::open(dir).map_err(refused)?));
     }
@@ -81,7 +81,7 @@ pub fn run(args: &RecoverArgs, log: &LogArgs) -> Result<(), Failure> {
     let newest = (0..found.len()).rev().max_by_key(|i| found[*i].1.last()).unwrap_or(0);
     show(&found, newest, args.json)?;
     if clusters.len() > 1 {
-        return Err(Failure::Usage("the directories are of different clusters".to_owned()));
+        return Err(CommandError::Usage("the directories are of different clusters".to_owned()));
     }
     let (dir, chosen) = found.swap_remove(newest);
     let within = args.timeout;
@@ -106,11 +106,11 @@ pub fn run(args: &RecoverArgs, log: &LogArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-pub fn refused(error: NodeError) -> Failure {
+pub fn refused(error: NodeError) -> CommandError {
     if error.is_configuration() {
-        Failure::Usage(error.to_string())
+        CommandError::Usage(error.to_string())
     } else {
-        Failure::Operation(error.into())
+        CommandError::Operation(error.into())
     }
 }
 
@@ -165,7 +165,7 @@ async fn alive(chosen: &Offline, within: Duration) -> BTreeSet<NodeId> {
     futures::future::join_all(asked).await.into_iter().flatten().collect()
 }
 
-fn check_lost(chosen: &Offline, alive: &BTreeSet<NodeId>) -> Result<(), Failure> {
+fn check_lost(chosen: &Offline, alive: &BTreeSet<NodeId>) -> Result<(), CommandError> {
     if alive.is_empty() {
         return Ok(());
     }
@@ -174,7 +174,7 @@ fn check_lost(chosen: &Offline, alive: &BTreeSet<NodeId>) -> Result<(), Failure>
         .filter_map(|id| Some(format!("{id} ({})", chosen.members.addresses.get(id)?)))
         .collect();
     let named = named.join(", ");
-    Err(Failure::Usage(if chosen.members.is_quorum(alive) {
+    Err(CommandError::Usage(if chosen.members.is_quorum(alive) {
         format!(
             "a quorum of the cluster is alive (members {named} answer), so nothing is lost and \
              nothing was changed: start the stopped members"
@@ -188,7 +188,7 @@ fn check_lost(chosen: &Offline, alive: &BTreeSet<NodeId>) -> Result<(), Failure>
 }
 
 /// Asks the user on a terminal. Without a terminal `--yes` is required.
-fn agree(args: &RecoverArgs, dir: &str, chosen: &Offline) -> Result<(), Failure> {
+fn agree(args: &RecoverArgs, dir: &str, chosen: &Offline) -> Result<(), CommandError> {
     if args.yes {
         return Ok(());
     }
@@ -196,7 +196,7 @@ fn agree(args: &RecoverArgs, dir: &str, chosen: &Offline) -> Result<(), Failure>
         "node {} of {dir} becomes the only member; data that only the lost members had is lost",
         chosen.node()
     );
-    let unchanged = || Failure::Usage(format!("nothing was changed; with --yes, {changes}"));
+    let unchanged = || CommandError::Usage(format!("nothing was changed; with --yes, {changes}"));
     if args.json || !io::stdin().is_terminal() {
         return Err(unchanged());
     }

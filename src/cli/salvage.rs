@@ -17,7 +17,7 @@ use crate::node::salvage::{self, Salvaged};
 
 use super::args::LogArgs;
 use super::logging;
-use super::process::{Failure, say};
+use super::process::{CommandError, say};
 use super::recover::refused;
 
 #[derive(Clone, Debug, Args)]
@@ -28,7 +28,7 @@ pub struct SalvageArgs {
     to: Option<PathBuf>,
 }
 
-pub fn run(args: &SalvageArgs, log: &LogArgs) -> Result<(), Failure> {
+pub fn run(args: &SalvageArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     let to = args.to.clone().unwrap_or_else(|| {
         let mut to = args.dir.components().as_path().as_os_str().to_owned();
@@ -38,9 +38,9 @@ pub fn run(args: &SalvageArgs, log: &LogArgs) -> Result<(), Failure> {
     let databases = salvage::open(&args.dir).map_err(refused)?;
     fs::create_dir(&to).map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => {
-            Failure::Usage(format!("{} exists: name another directory", to.display()))
+            CommandError::Usage(format!("{} exists: name another directory", to.display()))
         }
-        _ => Failure::Operation(anyhow::Error::new(error).context(to.display().to_string())),
+        _ => CommandError::Operation(anyhow::Error::new(error).context(to.display().to_string())),
     })?;
     if databases.is_empty() {
         say(format_args!("{}: no databases", args.dir.display()));

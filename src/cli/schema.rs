@@ -17,7 +17,7 @@ use quire_schema::{self, Local, Module, NodeStatus, Replicated, Schema, standard
 
 use super::args::{LogArgs, ServerArgs};
 use super::logging;
-use super::process::{Failure, runtime, say};
+use super::process::{CommandError, runtime, say};
 
 /// Time limit of a member's answer about its gate.
 const ASK_MAX: Duration = Duration::from_secs(2);
@@ -63,7 +63,7 @@ pub struct Dir {
     dir: PathBuf,
 }
 
-pub fn run(command: &SchemaCommand, log: &LogArgs) -> Result<(), Failure> {
+pub fn run(command: &SchemaCommand, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     Ok(runtime()?.block_on(perform(command))?)
 }

@@ -20,7 +20,7 @@ use crate::node::{Config, Node, NodeError};
 
 use super::args::{LogArgs, NodeArgs};
 use super::logging;
-use super::process::Failure;
+use super::process::CommandError;
 
 /// Time limit of a stop. It includes the handover of leadership and the end of running requests.
 const STOP_MAX: Duration = Duration::from_secs(9);
@@ -37,7 +37,7 @@ pub struct ServeArgs {
     parent_pipe: bool,
 }
 
-pub fn run(args: &ServeArgs, log: &LogArgs) -> Result<(), Failure> {
+pub fn run(args: &ServeArgs, log: &LogArgs) -> Result<(), CommandError> {
     let config = Config { accept_loss: args.accept_loss, ..args.node.load(log)? };
     logging::start(&config.log)?;
     // One thread is enough, because the node has its own threads.
@@ -63,9 +63,9 @@ fn raise_file_limit() {
 async fn serve(
     mut config: Config,
     parent_pipe: bool,
-    load: impl Fn() -> Result<Config, Failure>,
-) -> Result<(), Failure> {
-    let mut stop = Stop::listen(parent_pipe)?;
+    load: impl Fn() -> Result<Config, CommandError>,
+) -> Result<(), CommandError> {
+    let mut stop = StopSignals::listen(parent_pipe)?;
     let mut reload = on(SignalKind::hangup())?;
     let node = tokio::select! {
         started = Node::start(config.clone()) => started.map_err(refused)?,
@@ -110,15 +110,15 @@ async fn serve(
 }
 
 /// Reloads the configuration and applies `limits.disk_budget`. Returns the configuration in effect.
-fn reloaded(node: &Node, now: Config, load: &impl Fn() -> Result<Config, Failure>) -> Config {
+fn reloaded(node: &Node, now: Config, load: &impl Fn() -> Result<Config, CommandError>) -> Config {
     let read = match load() {
         Ok(read) => read,
-        Err(Failure::Usage(line)) => {
+        Err(CommandError::Usage(line)) => {
             tracing::error!(%line, "SIGHUP: the configuration is wrong; the old one stays in \
                                     effect");
             return now;
         }
-        Err(Failure::Operation(error)) => {
+        Err(CommandError::Operation(error)) => {
             tracing::error!(%error, "SIGHUP: the configuration cannot be read; the old one stays \
                                      in effect");
             return now;
@@ -134,16 +134,16 @@ fn reloaded(node: &Node, now: Config, load: &impl Fn() -> Result<Config, Failure
     next
 }
 
-fn refused(error: NodeError) -> Failure {
+fn refused(error: NodeError) -> CommandError {
     if error.is_configuration() {
-        Failure::Usage(error.to_string())
+        CommandError::Usage(error.to_string())
     } else {
-        Failure::Operation(error.into())
+        CommandError::Operation(error.into())
     }
 }
 
-fn on(kind: SignalKind) -> Result<Signal, Failure> {
-    signal(kind).map_err(|error| Failure::from(anyhow!("cannot wait for signals: {error}")))
+fn on(kind: SignalKind) -> Result<Signal, CommandError> {
+    signal(kind).map_err(|error| CommandError::from(anyhow!("cannot wait for signals: {error}")))
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -163,25 +163,27 @@ impl std::fmt::Display for Why {
 }
 
 /// Signals and events that request a stop.
-pub struct Stop {
+pub struct StopSignals {
     terminate: Signal,
     interrupt: Signal,
     parent: Option<pipe::Receiver>,
 }
 
-impl Stop {
+impl StopSignals {
     /// Handles SIGTERM, SIGINT and, with `parent_pipe`, the end of standard input.
-    pub fn listen(parent_pipe: bool) -> Result<Stop, Failure> {
+    pub fn listen(parent_pipe: bool) -> Result<StopSignals, CommandError> {
         let parent = if parent_pipe {
             let no_pipe = |error: std::io::Error| {
-                Failure::Usage(format!("--parent-pipe: standard input is not a pipe ({error})"))
+                CommandError::Usage(format!(
+                    "--parent-pipe: standard input is not a pipe ({error})"
+                ))
             };
             let stdin = std::io::stdin().as_fd().try_clone_to_owned().map_err(no_pipe)?;
             Some(pipe::Receiver::from_owned_fd(stdin).map_err(no_pipe)?)
         } else {
             None
         };
-        Ok(Stop {
+        Ok(StopSignals {
             terminate: on(SignalKind::terminate())?,
             interrupt: on(SignalKind::interrupt())?,
             parent,

@@ -24,7 +24,7 @@ use quire_client::{Client, DriverError, Options, SessionInfo};
 use super::args::{LogArgs, ServerArgs};
 use super::ask::{self, ListedMember};
 use super::logging;
-use super::process::{Failure, runtime, say};
+use super::process::{CommandError, runtime, say};
 
 /// Time limits of a member's answer. Ending a session takes up to 5 s, so that limit is longer.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
@@ -84,7 +84,7 @@ impl std::fmt::Display for Name {
     }
 }
 
-pub fn run(args: &SessionsArgs, log: &LogArgs) -> Result<(), Failure> {
+pub fn run(args: &SessionsArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     let work = async {
         match &args.command {

@@ -17,8 +17,8 @@ use serde::{Deserialize, Serialize};
 
 use super::args::LogArgs;
 use super::local::{self, LocalCluster};
-use super::process::{Failure, runtime, say};
-use super::serve::Stop;
+use super::process::{CommandError, runtime, say};
+use super::serve::StopSignals;
 use super::{logging, ports};
 use quire_disk::create_private_dir;
 
@@ -59,7 +59,7 @@ struct Mark {
     port: u16,
 }
 
-pub fn run(args: &UpArgs, log: &LogArgs) -> Result<(), Failure> {
+pub fn run(args: &UpArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     local::check_settings(&args.set, log)?;
     let before = look(&args.dir)?;
@@ -79,8 +79,12 @@ pub fn run(args: &UpArgs, log: &LogArgs) -> Result<(), Failure> {
     outcome
 }
 
-async fn run_cluster(dir: &Path, addresses: &[String], flags: &[String]) -> Result<(), Failure> {
-    let mut stop = Stop::listen(false)?;
+async fn run_cluster(
+    dir: &Path,
+    addresses: &[String],
+    flags: &[String],
+) -> Result<(), CommandError> {
+    let mut stop = StopSignals::listen(false)?;
     for (id, address) in (1..).zip(addresses) {
         say(format_args!("node {id}  {address}  {}", dir.join(format!("{id}")).display()));
     }
@@ -139,7 +143,7 @@ fn program() -> String {
 }
 
 /// Reads and locks `up.toml`. Returns `None` if the directory is empty or missing.
-fn look(dir: &Path) -> Result<Option<(Mark, File)>, Failure> {
+fn look(dir: &Path) -> Result<Option<(Mark, File)>, CommandError> {
     let name = dir.display();
     let path = dir.join(MARK);
     let text = match std::fs::read_to_string(&path) {
@@ -148,26 +152,29 @@ fn look(dir: &Path) -> Result<Option<(Mark, File)>, Failure> {
             return if is_empty(dir)? {
                 Ok(None)
             } else {
-                Err(Failure::Usage(format!(
+                Err(CommandError::Usage(format!(
                     "{name} is not empty and not a directory of `quire up` (it has no {MARK}): \
                      choose another with --dir"
                 )))
             };
         }
         Err(error) => {
-            return Err(Failure::Usage(format!(
+            return Err(CommandError::Usage(format!(
                 "{name} cannot be used ({error}): choose another directory with --dir"
             )));
         }
     };
     let damaged = |error: toml::de::Error| {
         let why = error.message().trim_end().replace('\n', " ");
-        Failure::Usage(format!("{}: {why}: fix the file, or choose another --dir", path.display()))
+        CommandError::Usage(format!(
+            "{}: {why}: fix the file, or choose another --dir",
+            path.display()
+        ))
     };
     let format = text.parse::<toml::Table>().map_err(damaged)?;
     let format = format.get("format").and_then(toml::Value::as_integer).unwrap_or_default();
     if format > i64::from(FORMAT) {
-        return Err(Failure::Usage(format!(
+        return Err(CommandError::Usage(format!(
             "{name} was written by a newer version of quire (format {format}, this one knows \
              {FORMAT}): use that version, or another --dir"
         )));
@@ -177,22 +184,22 @@ fn look(dir: &Path) -> Result<Option<(Mark, File)>, Failure> {
     Ok(Some((mark, lock)))
 }
 
-fn is_empty(dir: &Path) -> Result<bool, Failure> {
+fn is_empty(dir: &Path) -> Result<bool, CommandError> {
     match std::fs::read_dir(dir) {
         Ok(mut entries) => Ok(entries.next().is_none()),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(true),
-        Err(error) => Err(Failure::Usage(format!(
+        Err(error) => Err(CommandError::Usage(format!(
             "{} cannot be used ({error}): choose another directory with --dir",
             dir.display()
         ))),
     }
 }
 
-fn lock(path: &Path, dir: &Path) -> Result<File, Failure> {
+fn lock(path: &Path, dir: &Path) -> Result<File, CommandError> {
     let file = File::open(path).with_context(|| path.display().to_string())?;
     match file.try_lock() {
         Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(Failure::Usage(format!(
+        Err(TryLockError::WouldBlock) => Err(CommandError::Usage(format!(
             "another `quire up` runs in {}: stop it, or choose another directory with --dir",
             dir.display()
         ))),
@@ -203,7 +210,7 @@ fn lock(path: &Path, dir: &Path) -> Result<File, Failure> {
 }
 
 /// Takes the number of nodes and the first port from the arguments, the directory or the defaults.
-fn decide(args: &UpArgs, before: Option<Mark>) -> Result<Mark, Failure> {
+fn decide(args: &UpArgs, before: Option<Mark>) -> Result<Mark, CommandError> {
     let dir = args.dir.display();
     let kept = before.filter(|_| !args.fresh);
     let mark = Mark {
@@ -213,14 +220,14 @@ fn decide(args: &UpArgs, before: Option<Mark>) -> Result<Mark, Failure> {
     };
     let Some(kept) = kept else { return Ok(mark) };
     if mark.nodes != kept.nodes {
-        return Err(Failure::Usage(format!(
+        return Err(CommandError::Usage(format!(
             "{dir} holds a cluster of {} nodes, not {}: use --nodes {}, another --dir, or --fresh \
              to remove it and start an empty cluster",
             kept.nodes, mark.nodes, kept.nodes
         )));
     }
     if mark.port != kept.port {
-        return Err(Failure::Usage(format!(
+        return Err(CommandError::Usage(format!(
             "the nodes of {dir} have their addresses from port {} upward: use --port {}, another \
              --dir, or --fresh to remove it and start an empty cluster",
             kept.port, kept.port
@@ -244,7 +251,7 @@ fn wait_for_orphans(dir: &Path, mark: Mark) {
 }
 
 /// Prepares the directory. Removes the old content for `--fresh`, and creates a missing directory.
-fn prepare(args: &UpArgs, mark: Mark, lock_before: Option<File>) -> Result<File, Failure> {
+fn prepare(args: &UpArgs, mark: Mark, lock_before: Option<File>) -> Result<File, CommandError> {
     if let Some(lock) = lock_before {
         if !args.fresh {
             return Ok(lock);
@@ -280,21 +287,21 @@ fn remove(path: &Path) -> std::io::Result<()> {
 mod tests {
     use std::path::Path;
 
-    use super::{FORMAT, Failure, MARK, Mark, UpArgs, decide, how_to_connect, look, prepare};
+    use super::{CommandError, FORMAT, MARK, Mark, UpArgs, decide, how_to_connect, look, prepare};
 
     fn args(dir: &Path) -> UpArgs {
         UpArgs { dir: dir.to_owned(), ..UpArgs::default() }
     }
 
-    fn usage<T>(outcome: Result<T, Failure>) -> String {
+    fn usage<T>(outcome: Result<T, CommandError>) -> String {
         match outcome {
-            Err(Failure::Usage(line)) => line,
+            Err(CommandError::Usage(line)) => line,
             _ => panic!("not refused"),
         }
     }
 
     /// Runs the part of `up` that concerns the directory.
-    fn up(args: &UpArgs) -> Result<Mark, Failure> {
+    fn up(args: &UpArgs) -> Result<Mark, CommandError> {
         let before = look(&args.dir)?;
         let mark = decide(args, before.as_ref().map(|(mark, _)| *mark))?;
         prepare(args, mark, before.map(|(_, lock)| lock))?;

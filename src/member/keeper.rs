@@ -18,7 +18,7 @@ use super::roles::{Known, Next, next_change, successor_of};
 use super::state::{Keeper, Traits};
 use super::{Member, membership};
 use crate::raft::messages::Question;
-use crate::raft::{ChangeFailure, Turn};
+use crate::raft::{ChangeFailure, ChangeTurn};
 use quire_base::{MemberInfo, NodeId, Role};
 
 /// Interval between two checks of the members.
@@ -161,8 +161,8 @@ impl Memory {
 
     async fn carry_out(&mut self, member: &Arc<Member>, next: Next) {
         let changed = match next {
-            Next::Assign(id, role) => member.core.assign(id, role, Turn::Now).await,
-            Next::Swap(old, new) => member.core.swap(old, new, Turn::Now).await,
+            Next::Assign(id, role) => member.core.assign(id, role, ChangeTurn::Now).await,
+            Next::Swap(old, new) => member.core.swap(old, new, ChangeTurn::Now).await,
         };
         match (changed, next) {
             (Ok(()), Next::Assign(id, role)) => {
@@ -304,8 +304,8 @@ impl Member {
         let Some(successor) = self.find_successor_of(leaver).await else { return Ok(false) };
         // A leader keeps its vote until it has handed leadership over.
         match leaver == self.id {
-            true => self.core.assign(successor, Role::Voter, Turn::Wait).await?,
-            false => self.core.swap(leaver, successor, Turn::Wait).await?,
+            true => self.core.assign(successor, Role::Voter, ChangeTurn::Wait).await?,
+            false => self.core.swap(leaver, successor, ChangeTurn::Wait).await?,
         }
         let what = "a member replaced a voter that is stopping";
         tracing::info!(node = successor, instead_of = leaver, "{what}");

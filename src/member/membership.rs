@@ -19,7 +19,7 @@ use super::{Failure, Member};
 use crate::raft::calls::CallError;
 use crate::raft::machine::applied_members;
 use crate::raft::messages::{Question, Refusal};
-use crate::raft::{ChangeFailure, Turn};
+use crate::raft::{ChangeFailure, ChangeTurn};
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{MemberInfo, NodeId, Role, address};
 
@@ -114,7 +114,7 @@ pub enum Past {
 
 /// Answer to a node that asks to be a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Admission {
+pub enum JoinAnswer {
     /// The node is a member at its address.
     Member {
         /// Number of entries that the leader has applied. A leader of an earlier build gives 0.
@@ -180,7 +180,7 @@ impl Member {
         if id == 0 {
             return Err(ChangeFailure::IdNotValid);
         }
-        self.core.add(id, address, Turn::Now).await
+        self.core.add(id, address, ChangeTurn::Now).await
     }
 
     pub async fn assign_role(
@@ -192,14 +192,14 @@ impl Member {
         if id == self.id && role != Role::Voter {
             return self.have_successor_change(ASSIGN, role).await;
         }
-        self.core.assign(id, role, Turn::Now).await
+        self.core.assign(id, role, ChangeTurn::Now).await
     }
 
     pub async fn remove_member(self: &Arc<Member>, id: NodeId) -> Result<(), ChangeFailure> {
         self.check_leads()?;
         self.check_disks_without(id)?;
         if id != self.id {
-            return self.core.remove(id, Turn::Now).await;
+            return self.core.remove(id, ChangeTurn::Now).await;
         }
         self.have_successor_change(REMOVE, Role::Spare).await?;
         self.note_removed(true);
@@ -244,9 +244,9 @@ impl Member {
                      until it has caught up",
                 );
             };
-            self.core.swap(old, successor, Turn::Wait).await?;
+            self.core.swap(old, successor, ChangeTurn::Wait).await?;
         }
-        self.core.remove(old, Turn::Wait).await
+        self.core.remove(old, ChangeTurn::Wait).await
     }
 
     /// Hands leadership to the voter `to`, or to any voter for 0, and waits until it leads.
@@ -461,8 +461,8 @@ impl Member {
         let (word, role) = (reader.u8().map_err(malformed)?, reader.u8().map_err(malformed)?);
         let role = Role::from_code(u64::from(role));
         let done = match (word, role) {
-            (REMOVE, _) => self.core.remove(from, Turn::Wait).await,
-            (ASSIGN, Some(role)) => self.core.assign(from, role, Turn::Wait).await,
+            (REMOVE, _) => self.core.remove(from, ChangeTurn::Wait).await,
+            (ASSIGN, Some(role)) => self.core.assign(from, role, ChangeTurn::Wait).await,
             // The change is completed even if the asking node has stopped by then.
             (STOPPING, _) => {
                 let member = self.clone();
@@ -488,22 +488,22 @@ impl Member {
 
     /// On the leader: admits a node as a member, or stores its new address. Returns `None` if this
     /// leader cannot be sure that a quorum agrees with the answer.
-    pub async fn admit_node(&self, id: NodeId, past: Past, address: &str) -> Option<Admission> {
+    pub async fn admit_node(&self, id: NodeId, past: Past, address: &str) -> Option<JoinAnswer> {
         let members = self.leadership().members;
         // A voter without a log or vote has lost entries that it had acknowledged.
         let is_empty = matches!(past, Past::Fresh | Past::Told);
         let changed = match members.iter().find(|member| member.id == id) {
             None if matches!(past, Past::Member | Past::Told | Past::Forgot) => {
-                return self.is_certainly_not_member(id).await.then_some(Admission::Removed);
+                return self.is_certainly_not_member(id).await.then_some(JoinAnswer::Removed);
             }
             // Any node may ask for any id, so the leader first pings that id at `address`.
             None if !self.answers_at(id, address).await => {
-                return Some(Admission::Refused(format!(
+                return Some(JoinAnswer::Refused(format!(
                     "node {id} does not answer at {address}: set its `address` to one that the \
                      other members can reach"
                 )));
             }
-            None => match self.core.add(id, address, Turn::Wait).await {
+            None => match self.core.add(id, address, ChangeTurn::Wait).await {
                 Ok(()) => {
                     tracing::info!(node = id, address, "a node has joined");
                     self.note_joined(id);
@@ -516,7 +516,7 @@ impl Member {
             Some(known)
                 if known.address != address && self.runs_elsewhere(known, address).await =>
             {
-                return Some(Admission::Runs(known.address.clone()));
+                return Some(JoinAnswer::Runs(known.address.clone()));
             }
             Some(known) if past == Past::Forgot || is_empty && known.votes() => {
                 self.remove_vote(known, address).await
@@ -530,13 +530,13 @@ impl Member {
             // Checks the applied membership, because the newest one may not be committed yet.
             Ok(()) => {
                 let entries = self.core.applied_index().map_or(0, |index| index + 1);
-                self.has_applied(id).await.then_some(Admission::Member { entries })
+                self.has_applied(id).await.then_some(JoinAnswer::Member { entries })
             }
-            Err(ChangeFailure::AddressInUse) => Some(Admission::Refused(format!(
+            Err(ChangeFailure::AddressInUse) => Some(JoinAnswer::Refused(format!(
                 "another member has the address {address}: give node {id} another address, or \
                  remove that member first"
             ))),
-            Err(failure) => Some(Admission::Refused(failure.to_string())),
+            Err(failure) => Some(JoinAnswer::Refused(failure.to_string())),
         }
     }
 
@@ -574,7 +574,7 @@ impl Member {
             // Without automatic roles, only this task restores the vote.
             let (core, id) = (self.core.clone(), known.id);
             tokio::spawn(async move {
-                if let Err(failure) = core.assign(id, Role::Voter, Turn::Wait).await {
+                if let Err(failure) = core.assign(id, Role::Voter, ChangeTurn::Wait).await {
                     let what = "a member did not get its vote back: make it a voter with `quire \
                                 cluster assign`";
                     tracing::warn!(node = id, why = %failure, "{what}");

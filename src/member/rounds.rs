@@ -87,13 +87,13 @@ impl Rounds {
 
     /// Takes the readers of the next round. `last` is the size of the round that has just ended. A
     /// round costs as much processor time as several reads. So if many clients read, this function
-    /// waits a moment for most of them.
+    /// waits a moment for most of them. The others keep the cores busy during the round.
     pub async fn gather(&self, last: usize) -> Vec<Reader> {
         let crowd = last + self.waiting.lock().readers.len();
         self.is_crowded.store(crowd >= CROWD_MIN, Ordering::Relaxed);
         if crowd >= CROWD_MIN {
             // After the timeout, the round begins with fewer readers.
-            let _ = tokio::time::timeout(GATHER_MAX, self.until_waiting(crowd * 7 / 8)).await;
+            let _ = tokio::time::timeout(GATHER_MAX, self.until_waiting(crowd * 5 / 8)).await;
         }
         self.until_waiting(1).await;
         std::mem::take(&mut self.waiting.lock().readers)

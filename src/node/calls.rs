@@ -10,9 +10,10 @@ use std::sync::{Arc, OnceLock, Weak};
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use crate::member::Member;
-use crate::member::membership::{Admission, Past};
+use crate::member::membership::{JoinAnswer, Past};
 use crate::raft::messages::{Question, Refusal, put_entry, read_entry};
 use crate::raft::peers::PeerHooks;
 use crate::raft::snapshot::SnapshotSink;
@@ -24,7 +25,7 @@ use quire_disk::{Disk, Room};
 use quire_store::log::{self, Log};
 
 use super::ended::{self, End};
-use super::founding::{Founding, NodeStatus, Standing};
+use super::founding::{ANSWER_MAX, Founding, FoundingState, NodeStatus};
 use super::gate::NodeGate;
 use super::identity::StoredIdentity;
 
@@ -68,7 +69,7 @@ const MALFORMED: Malformed = Malformed::expected("a join");
 /// Answer to [`Question::Join`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum Joined {
-    Answered(Admission),
+    Answered(JoinAnswer),
     /// Address of the leader; empty if it is unknown or cannot confirm its leadership.
     AskLeader(String),
 }
@@ -76,13 +77,13 @@ pub enum Joined {
 fn encode_joined(joined: &Joined) -> Bytes {
     let number;
     let (kind, text) = match joined {
-        Joined::Answered(Admission::Member { entries }) => {
+        Joined::Answered(JoinAnswer::Member { entries }) => {
             number = entries.to_string();
             (MEMBER, number.as_str())
         }
-        Joined::Answered(Admission::Removed) => (REMOVED, ""),
-        Joined::Answered(Admission::Refused(why)) => (REFUSED, why.as_str()),
-        Joined::Answered(Admission::Runs(at)) => (RUNS, at.as_str()),
+        Joined::Answered(JoinAnswer::Removed) => (REMOVED, ""),
+        Joined::Answered(JoinAnswer::Refused(why)) => (REFUSED, why.as_str()),
+        Joined::Answered(JoinAnswer::Runs(at)) => (RUNS, at.as_str()),
         Joined::AskLeader(leader) => (ASK_LEADER, leader.as_str()),
     };
     let mut out = vec![kind];
@@ -97,11 +98,11 @@ pub fn decode_joined(bytes: &[u8]) -> Result<Joined, Malformed> {
     Ok(match kind {
         MEMBER => {
             let entries = if text.is_empty() { Ok(0) } else { text.parse() };
-            Joined::Answered(Admission::Member { entries: entries.map_err(|_| MALFORMED)? })
+            Joined::Answered(JoinAnswer::Member { entries: entries.map_err(|_| MALFORMED)? })
         }
-        REMOVED => Joined::Answered(Admission::Removed),
-        REFUSED => Joined::Answered(Admission::Refused(text)),
-        RUNS => Joined::Answered(Admission::Runs(text)),
+        REMOVED => Joined::Answered(JoinAnswer::Removed),
+        REFUSED => Joined::Answered(JoinAnswer::Refused(text)),
+        RUNS => Joined::Answered(JoinAnswer::Runs(text)),
         ASK_LEADER => Joined::AskLeader(text),
         _ => return Err(MALFORMED),
     })
@@ -143,6 +144,8 @@ pub struct Hooks {
     member: OnceLock<Weak<Member>>,
     gate: OnceLock<Weak<NodeGate>>,
     founding: OnceLock<Weak<Founding>>,
+    /// Time of the last question of another founder.
+    asked_at: Mutex<Option<Instant>>,
 }
 
 impl Hooks {
@@ -154,10 +157,10 @@ impl Hooks {
         list: Vec<String>,
     ) -> Arc<Hooks> {
         let (stored, member, gate) = (Mutex::new(stored), OnceLock::new(), OnceLock::new());
-        let founding = OnceLock::new();
+        let (founding, asked_at) = (OnceLock::new(), Mutex::new(None));
         Arc::new_cyclic(|own| {
             let own = own.clone();
-            Hooks { own, disk, log, executor, stored, list, member, gate, founding }
+            Hooks { own, disk, log, executor, stored, list, member, gate, founding, asked_at }
         })
     }
 
@@ -165,9 +168,9 @@ impl Hooks {
     pub fn status_for(&self, to: &str) -> NodeStatus {
         let stored = self.stored.lock().clone();
         let standing = match stored.cluster_id() {
-            0 => Standing::Empty,
-            _ if stored.founding => Standing::Founds,
-            _ => Standing::Belongs,
+            0 => FoundingState::Empty,
+            _ if stored.founding => FoundingState::Founds,
+            _ => FoundingState::Belongs,
         };
         let members = self.member.get().and_then(Weak::upgrade).map(|member| member.core().view());
         let members = members.into_iter().flat_map(|view| view.members);
@@ -185,16 +188,19 @@ impl Hooks {
         let own = self.status_for(&asked.address);
         let founding = self.founding.get().and_then(Weak::upgrade);
         let agrees = !self.list.is_empty() && own.list == asked.list;
+        if agrees && own.standing == FoundingState::Empty {
+            *self.asked_at.lock() = Some(Instant::now());
+        }
         if let Some(founding) = founding
             && agrees
-            && (own.standing, asked.standing) == (Standing::Empty, Standing::Founds)
+            && (own.standing, asked.standing) == (FoundingState::Empty, FoundingState::Founds)
         {
             founding.take_part(asked.cluster).await.map_err(Refusal::new)?;
         }
         let own = self.status_for(&asked.address);
         // Any computer may ask. Only founders need the cluster's id, and only until there is a
         // leader.
-        let cluster = if agrees && own.standing == Standing::Founds { own.cluster } else { 0 };
+        let cluster = if agrees && own.standing == FoundingState::Founds { own.cluster } else { 0 };
         Ok(NodeStatus { cluster, ..own }.encode())
     }
 
@@ -411,7 +417,9 @@ impl PeerHooks for Hooks {
     }
 
     fn is_founding(&self) -> bool {
-        self.stored.lock().founding
+        // Another founder may begin its log, and call this node, before this node has been told.
+        let was_asked = self.asked_at.lock().is_some_and(|at| at.elapsed() < ANSWER_MAX);
+        was_asked || self.stored.lock().founding
     }
 
     fn join_cluster(&self, cluster: u64) -> io::Result<()> {
@@ -479,16 +487,16 @@ mod tests {
             assert_eq!(decode_join(&encode_join(7, past, "a:1")), Ok((7, past, "a:1")));
         }
         for (bytes, joined) in [
-            (&b"\x0041"[..], Joined::Answered(Admission::Member { entries: 41 })),
+            (&b"\x0041"[..], Joined::Answered(JoinAnswer::Member { entries: 41 })),
             (b"\x01b:2", Joined::AskLeader("b:2".to_owned())),
-            (b"\x02", Joined::Answered(Admission::Removed)),
-            (b"\x03no", Joined::Answered(Admission::Refused("no".to_owned()))),
-            (b"\x04b:2", Joined::Answered(Admission::Runs("b:2".to_owned()))),
+            (b"\x02", Joined::Answered(JoinAnswer::Removed)),
+            (b"\x03no", Joined::Answered(JoinAnswer::Refused("no".to_owned()))),
+            (b"\x04b:2", Joined::Answered(JoinAnswer::Runs("b:2".to_owned()))),
         ] {
             assert_eq!(encode_joined(&joined), bytes);
             assert_eq!(decode_joined(bytes), Ok(joined));
         }
-        let earlier = Joined::Answered(Admission::Member { entries: 0 });
+        let earlier = Joined::Answered(JoinAnswer::Member { entries: 0 });
         assert_eq!(decode_joined(b"\0"), Ok(earlier));
         assert!(decode_joined(&[]).is_err() && decode_joined(&[5]).is_err());
         assert_eq!(encode_entries_wanted(&(5..7)), &b"\x05\0\0\0\0\0\0\0\x07\0\0\0\0\0\0\0"[..]);

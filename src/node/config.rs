@@ -54,7 +54,7 @@ pub struct Config {
     pub accept_loss: bool,
     /// True when unencrypted traffic is allowed on addresses other than loopback. Default false.
     pub insecure: bool,
-    pub member: Member,
+    pub member: MemberSettings,
     pub roles: Roles,
     pub schema: Schema,
     pub timeouts: Timeouts,
@@ -65,7 +65,7 @@ pub struct Config {
 /// Properties of this member that the leader uses when it assigns roles.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Member {
+pub struct MemberSettings {
     /// Number of the node's rack or zone. Voters are spread over different numbers. Default 0.
     pub failure_domain: u64,
     /// Rank as a voter: the leader prefers nodes with a lower weight. Default 0.
@@ -263,7 +263,7 @@ impl Default for Config {
             wait: false,
             accept_loss: false,
             insecure: false,
-            member: Member::default(),
+            member: MemberSettings::default(),
             roles: Roles::default(),
             schema: Schema::default(),
             timeouts: Timeouts::default(),

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use crate::raft::calls::{CallClient, CallError};
 use crate::raft::connection::{ConnectError, Identity};
-use crate::raft::messages::{Question, Request};
+use crate::raft::messages::{PeerRequest, Question};
 use quire_base::NodeId;
 use quire_base::codec::{Malformed, Reader};
 
@@ -97,7 +97,7 @@ async fn tell_one(hooks: &Hooks, id: NodeId, dialer: &Arc<dyn Dial>, member: &st
     let (new, own) = hooks.cluster_and_address();
     let client = CallClient::new(dialer.clone(), Identity::new(id, old), 0, address.to_owned());
     let end = End { old, new, address: own };
-    match client.ask(Request::of(Question::Ended, end.encode()), ANSWER_MAX).await {
+    match client.ask(PeerRequest::of(Question::Ended, end.encode()), ANSWER_MAX).await {
         Ok(_) => {
             tracing::warn!(
                 address,

@@ -27,7 +27,7 @@ use futures::future::join_all;
 use crate::raft::Core;
 use crate::raft::calls::CallClient;
 use crate::raft::connection::Identity;
-use crate::raft::messages::{Question, Request};
+use crate::raft::messages::{PeerRequest, Question};
 use crate::raft::network::Network;
 use crate::raft::peers::PeerHooks as _;
 use quire_base::codec::{Malformed, Reader};
@@ -37,12 +37,13 @@ use super::calls::Hooks;
 use super::{Config, NodeError};
 use quire_client::Dial;
 
-const ANSWER_MAX: Duration = Duration::from_secs(2);
+/// Time limit of a question to another founder.
+pub const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 /// Relation of a node to its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Standing {
+pub enum FoundingState {
     Empty = 0,
     /// The node is a founder, and has not heard from a leader yet.
     Founds = 1,
@@ -52,7 +53,7 @@ pub enum Standing {
 /// Description that a node gives of itself, as a question and as an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeStatus {
-    pub standing: Standing,
+    pub standing: FoundingState,
     /// Node's cluster, or 0.
     pub cluster: u64,
     /// In a question the asker's id. In an answer the id listed for the asker's address, or 0.
@@ -80,9 +81,9 @@ impl NodeStatus {
         let malformed = Malformed::expected("a founder's word");
         let mut reader = Reader::new(bytes);
         let standing = match reader.u8()? {
-            0 => Standing::Empty,
-            1 => Standing::Founds,
-            2 => Standing::Belongs,
+            0 => FoundingState::Empty,
+            1 => FoundingState::Founds,
+            2 => FoundingState::Belongs,
             _ => return Err(malformed),
         };
         let (cluster, id) = (reader.u64()?, reader.u64()?);
@@ -115,14 +116,14 @@ impl Founding {
     /// Succeeds when there is a cluster for this node. An error says what the node waits for.
     pub async fn attempt(&self) -> Result<(), String> {
         let own = self.hooks.status_for(&self.address);
-        let has_begun = own.standing == Standing::Founds && self.hooks.has_history();
-        if self.list.is_empty() || own.standing == Standing::Belongs || has_begun {
+        let has_begun = own.standing == FoundingState::Founds && self.hooks.has_history();
+        if self.list.is_empty() || own.standing == FoundingState::Belongs || has_begun {
             return Ok(());
         }
         let others = self.list.iter().filter(|address| **address != self.address);
         // Sends `Empty`, because `Founds` would make the receiver begin its log. That must not
         // happen before all nodes have answered.
-        let question = NodeStatus { standing: Standing::Empty, ..own.clone() }.encode();
+        let question = NodeStatus { standing: FoundingState::Empty, ..own.clone() }.encode();
         let ask = |address: &String| {
             let (address, body) = (address.clone(), question.clone());
             async move {
@@ -134,7 +135,7 @@ impl Founding {
         };
         let answers = join_all(others.map(ask)).await;
         let told = || answers.iter().filter_map(|(_, told)| told.as_ref());
-        if told().any(|told| told.standing == Standing::Belongs) {
+        if told().any(|told| told.standing == FoundingState::Belongs) {
             return Ok(());
         }
         if let Some(other) = told().find(|told| told.list != self.list) {
@@ -167,7 +168,7 @@ impl Founding {
         }
         let cluster = if founded == 0 { self.env.random.next_u64().max(1) } else { founded };
         self.enter(cluster).await?;
-        let word = NodeStatus { standing: Standing::Founds, cluster, ..own }.encode();
+        let word = NodeStatus { standing: FoundingState::Founds, cluster, ..own }.encode();
         let tell = |(address, _): &(String, _)| {
             let (address, word) = (address.clone(), word.clone());
             async move {
@@ -205,7 +206,7 @@ pub async fn known_as(
     env: &Env,
 ) -> Option<Option<NodeId>> {
     let own = NodeStatus {
-        standing: Standing::Empty,
+        standing: FoundingState::Empty,
         cluster: 0,
         id: 0,
         address: config.address.clone(),
@@ -215,11 +216,11 @@ pub async fn known_as(
     let asker = Identity::new(env.random.next_u64() | 1 << 63, 0);
     let ask = |address: &String| {
         let client = CallClient::new(dialer.clone(), asker.clone(), 0, address.clone());
-        let request = Request::of(Question::Found, own.encode());
+        let request = PeerRequest::of(Question::Found, own.encode());
         async move {
             let answer = client.ask(request, limits::JOIN_CHECK_MAX).await.ok()?;
             let told = NodeStatus::decode(&answer).ok()?;
-            (told.standing == Standing::Belongs).then_some(told.id)
+            (told.standing == FoundingState::Belongs).then_some(told.id)
         }
     };
     let others = config.cluster.iter().filter(|address| **address != config.address);
@@ -273,7 +274,7 @@ mod tests {
     fn the_bytes_are_the_drawn_ones() {
         let list = vec!["a:1".to_owned(), "b:2".to_owned()];
         let address = "a:1".to_owned();
-        let told = NodeStatus { standing: Standing::Founds, cluster: 7, id: 1, address, list };
+        let told = NodeStatus { standing: FoundingState::Founds, cluster: 7, id: 1, address, list };
         let bytes = told.encode();
         assert_eq!(bytes, &b"\x01\x07\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0a:1\na:1\nb:2"[..]);
         assert_eq!(NodeStatus::decode(&bytes), Ok(told));

@@ -15,10 +15,10 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 
-use crate::member::membership::{Admission, Past};
+use crate::member::membership::{JoinAnswer, Past};
 use crate::raft::calls::{CallClient, CallError};
 use crate::raft::connection::Identity;
-use crate::raft::messages::{Question, Request};
+use crate::raft::messages::{PeerRequest, Question};
 use crate::server::Listener;
 use quire_base::{Env, NodeId, limits};
 use quire_disk::Disk;
@@ -160,10 +160,10 @@ async fn give_vote_up(
         for address in peers.keys() {
             let client = CallClient::new(dialer.clone(), identity.clone(), 0, address.clone());
             let body = calls::encode_join(stored.id, Past::Forgot, &config.listed_address());
-            let request = Request::of(Question::Join, body);
+            let request = PeerRequest::of(Question::Join, body);
             what = match client.ask_patiently(request, limits::JOIN_TIMEOUT).await {
                 Ok(answer) => match calls::decode_joined(&answer) {
-                    Ok(Joined::Answered(Admission::Member { .. })) => {
+                    Ok(Joined::Answered(JoinAnswer::Member { .. })) => {
                         tracing::info!("this node's vote was removed until it has caught up");
                         return Ok(());
                     }
@@ -276,7 +276,7 @@ impl LogRepair<'_> {
         let (mut wanted, mut bytes) = (self.gap.needs(), 0);
         while !wanted.is_empty() && bytes < self.gap.bytes_lost() {
             let body = encode_entries_wanted(&wanted);
-            let asked = client.ask(Request::of(Question::Entries, body), ANSWER_MAX).await;
+            let asked = client.ask(PeerRequest::of(Question::Entries, body), ANSWER_MAX).await;
             let some = match asked {
                 Ok(answer) => decode_entries(answer).unwrap_or_default(),
                 Err(error) => return Ok(RepairAttempt::NoAnswer(error)),

@@ -39,7 +39,7 @@ use tokio::time::Instant;
 
 use crate::member::roles::Targets;
 use crate::member::{Member, MemberOptions, MemberParts, RoleOptions};
-use crate::raft::config::{Timeouts, raft_config, without_drift};
+use crate::raft::config::{RaftTimeouts, raft_config, without_drift};
 use crate::raft::connection::{ConnectError, Identity, NodeDial, connect};
 use crate::raft::frames::Channel;
 use crate::raft::holds::PurgeHolds;
@@ -668,8 +668,8 @@ fn sockets(config: &Config) -> Arc<Sockets> {
     Sockets::new(count(limits.connections), count(limits.connections_per_address))
 }
 
-fn timeouts_of(config: &Config) -> Timeouts {
-    Timeouts {
+fn timeouts_of(config: &Config) -> RaftTimeouts {
+    RaftTimeouts {
         heartbeat: config.timeouts.heartbeat,
         election_min: config.timeouts.election_min,
         election_max: config.timeouts.election_max,
@@ -680,7 +680,7 @@ fn memory_limit(config: &Config) -> u64 {
     config.limits.memory.unwrap_or_else(machine::default_memory_limit)
 }
 
-fn member_options(config: &Config, timeouts: &Timeouts) -> MemberOptions {
+fn member_options(config: &Config, timeouts: &RaftTimeouts) -> MemberOptions {
     let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
     MemberOptions {
         busy_timeout: config.timeouts.busy,
@@ -709,7 +709,7 @@ fn member_options(config: &Config, timeouts: &Timeouts) -> MemberOptions {
 
 async fn build(
     stored: &StoredIdentity,
-    timeouts: &Timeouts,
+    timeouts: &RaftTimeouts,
     network: &Network,
     log: &Log,
     machine: &Machine,

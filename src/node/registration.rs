@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use crate::member::Member;
-use crate::member::membership::{Admission, Past};
+use crate::member::membership::{JoinAnswer, Past};
 use crate::raft::Core;
 use crate::raft::connection::Identity;
 use crate::raft::messages::Question;
@@ -181,9 +181,9 @@ impl Belonging {
     }
 
     /// Handles the leader's answer. `past` is what this node said in its question.
-    async fn told(&self, past: Past, answer: Admission) -> Result<(), String> {
+    async fn told(&self, past: Past, answer: JoinAnswer) -> Result<(), String> {
         match answer {
-            Admission::Member { entries } => {
+            JoinAnswer::Member { entries } => {
                 self.member.note_removed(false);
                 // The leader removed this node's vote before it answered.
                 if self.network.promises().is_silent() && past != Past::Member {
@@ -195,12 +195,12 @@ impl Belonging {
                 let kept = self.hooks.remember_joined(entries).await;
                 kept.map_err(|error| format!("cannot write node.toml: {error}"))
             }
-            Admission::Removed => {
+            JoinAnswer::Removed => {
                 self.member.note_removed(true);
                 Err("this node was removed from the cluster".to_owned())
             }
-            Admission::Refused(why) => Err(why),
-            Admission::Runs(at) => {
+            JoinAnswer::Refused(why) => Err(why),
+            JoinAnswer::Runs(at) => {
                 self.network.promises().fall_silent();
                 let why = format!(
                     "node {} already runs at {at}, and this is a copy of its data directory: stop \

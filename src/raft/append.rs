@@ -34,7 +34,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, Sleep};
 
-use super::connection::{ConnectError, Connection, Identity, PeerAddress, connect};
+use super::connection::{ConnectError, Identity, PeerAddress, PeerConnection, connect};
 use super::frames::{Channel, kind};
 use super::messages::{decode_appended, encode_append};
 use super::promises::Promise;
@@ -59,7 +59,7 @@ const PAUSE: Duration = Duration::from_millis(2);
 const PAUSE_BYTES_MAX: usize = 32 << 10;
 
 /// Answer to one append, as openraft expects it.
-pub type Answer = StreamAppendResult<TypeConfig>;
+pub type AppendResult = StreamAppendResult<TypeConfig>;
 
 struct SentAppend {
     sequence: u64,
@@ -72,7 +72,7 @@ struct SentAppend {
 }
 
 struct AppendLink {
-    connection: Connection,
+    connection: PeerConnection,
     waiting: VecDeque<SentAppend>,
     /// Number of waiting requests that belong to the current session.
     live: usize,
@@ -102,7 +102,7 @@ enum Event {
 }
 
 impl AppendLink {
-    fn new(connection: Connection, client: &AppendClient) -> AppendLink {
+    fn new(connection: PeerConnection, client: &AppendClient) -> AppendLink {
         let now = Instant::now();
         AppendLink {
             connection,
@@ -198,7 +198,7 @@ impl AppendLink {
     }
 
     /// Reads an answer. `None` if its session has ended.
-    fn answered(&mut self, frame: Option<(u8, Bytes)>) -> io::Result<Option<Answer>> {
+    fn answered(&mut self, frame: Option<(u8, Bytes)>) -> io::Result<Option<AppendResult>> {
         let (sequence, room_bytes, answer) = match frame {
             Some((kind::APPENDED, body)) => decode_appended(body)?,
             Some(_) => return Err(invalid("unexpected frame")),
@@ -228,7 +228,7 @@ impl AppendLink {
 
     /// Sends the requests of `input` and returns the next answer of this session. `None` when the
     /// input has ended and all its requests are answered.
-    async fn next_answer<S>(&mut self, input: &mut Option<S>) -> io::Result<Option<Answer>>
+    async fn next_answer<S>(&mut self, input: &mut Option<S>) -> io::Result<Option<AppendResult>>
     where
         S: Stream<Item = AppendRequest> + Unpin,
     {
@@ -328,7 +328,7 @@ fn invalid(what: &'static str) -> io::Error {
 enum LinkState {
     Closed,
     /// A separate task, because a session may end before the connection is open.
-    Dialing(JoinHandle<Result<Connection, ConnectError>>),
+    Dialing(JoinHandle<Result<PeerConnection, ConnectError>>),
     Open(Box<AppendLink>),
 }
 
@@ -370,7 +370,7 @@ impl AppendClient {
     pub async fn session<'s, S>(
         &'s mut self,
         input: S,
-    ) -> Result<impl Stream<Item = Result<Answer, AppendError>> + Send + 's, AppendError>
+    ) -> Result<impl Stream<Item = Result<AppendResult, AppendError>> + Send + 's, AppendError>
     where
         S: Stream<Item = AppendRequest> + Send + Unpin + 's,
     {

@@ -16,9 +16,9 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use super::connection::{ConnectError, Connection, Identity, PeerAddress, connect};
+use super::connection::{ConnectError, Identity, PeerAddress, PeerConnection, connect};
 use super::frames::{Channel, kind};
-use super::messages::{Question, Refusal, Request, decode_answer, encode_request};
+use super::messages::{PeerRequest, Question, Refusal, decode_answer, encode_request};
 use quire_base::{Fate, limits};
 use quire_client::Dial;
 
@@ -47,7 +47,7 @@ impl CallError {
 }
 
 struct PendingCall {
-    request: Request,
+    request: PeerRequest,
     answer: Caller,
 }
 
@@ -93,7 +93,7 @@ impl CallClient {
         CallClient { asked }
     }
 
-    pub async fn ask(&self, request: Request, limit: Duration) -> Result<Bytes, CallError> {
+    pub async fn ask(&self, request: PeerRequest, limit: Duration) -> Result<Bytes, CallError> {
         let deadline = Instant::now() + limit;
         let (tell, told) = oneshot::channel();
         let asked = PendingCall { request, answer: Caller { tell, deadline } };
@@ -111,13 +111,13 @@ impl CallClient {
     /// example because its machine was switched off.
     pub async fn ask_patiently(
         &self,
-        request: Request,
+        request: PeerRequest,
         limit: Duration,
     ) -> Result<Bytes, CallError> {
         let is_gone = async {
             loop {
                 tokio::time::sleep(limits::PEER_SILENCE_MAX).await;
-                let there = Request::of(Question::Ping, Bytes::new());
+                let there = PeerRequest::of(Question::Ping, Bytes::new());
                 match self.ask(there, limits::PEER_SILENCE_MAX).await {
                     Ok(_) | Err(CallError::Refused(_)) => {}
                     Err(error) => return error,
@@ -147,7 +147,7 @@ fn fail(
 
 /// Sends requests over a connection until it breaks or all clients are dropped.
 async fn ask(
-    connection: Connection,
+    connection: PeerConnection,
     first: PendingCall,
     questions: &mut mpsc::Receiver<PendingCall>,
 ) {
@@ -162,7 +162,7 @@ async fn ask(
 }
 
 async fn exchange(
-    mut connection: Connection,
+    mut connection: PeerConnection,
     first: PendingCall,
     questions: &mut mpsc::Receiver<PendingCall>,
     waiting: &mut BTreeMap<u64, Caller>,

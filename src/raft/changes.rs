@@ -112,7 +112,7 @@ type Changed = Result<(), ChangeFailure>;
 
 /// Behaviour of a new change while another change is still running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Turn {
+pub enum ChangeTurn {
     /// The change is refused.
     Now,
     /// The change waits for a while.
@@ -121,7 +121,7 @@ pub enum Turn {
 
 impl Core {
     /// Adds a member as a spare.
-    pub async fn add(&self, id: NodeId, address: &str, turn: Turn) -> Changed {
+    pub async fn add(&self, id: NodeId, address: &str, turn: ChangeTurn) -> Changed {
         let address = address.to_owned();
         self.in_turn(turn, move |core| async move {
             core.check_address_free(id, &address)?;
@@ -136,7 +136,7 @@ impl Core {
 
     /// Gives a member another role. A member catches up before it gets a vote, and other changes
     /// may run meanwhile.
-    pub async fn assign(&self, id: NodeId, role: Role, turn: Turn) -> Changed {
+    pub async fn assign(&self, id: NodeId, role: Role, turn: ChangeTurn) -> Changed {
         if role == Role::Voter {
             self.leading()?;
             self.member_without(role, id)?;
@@ -164,7 +164,7 @@ impl Core {
 
     /// Gives `new` a vote and makes the voter `old` a spare, in one change of the voters. Two
     /// changes would leave one voter too few or too many in between.
-    pub async fn swap(&self, old: NodeId, new: NodeId, turn: Turn) -> Changed {
+    pub async fn swap(&self, old: NodeId, new: NodeId, turn: ChangeTurn) -> Changed {
         self.leading()?;
         self.member_without(Role::Voter, new)?;
         self.catch_up(new).await?;
@@ -182,7 +182,7 @@ impl Core {
         .await
     }
 
-    pub async fn remove(&self, id: NodeId, turn: Turn) -> Changed {
+    pub async fn remove(&self, id: NodeId, turn: ChangeTurn) -> Changed {
         self.in_turn(turn, move |core| async move {
             let member = core.member(id).ok_or(ChangeFailure::IdNotValid)?;
             let only = BTreeSet::from([id]);
@@ -201,7 +201,7 @@ impl Core {
     /// member's old acknowledgements could make it look caught up.
     pub async fn take_vote(&self, id: NodeId, address: &str) -> Changed {
         let peer = Peer::spare(address);
-        self.in_turn(Turn::Wait, move |core| async move {
+        self.in_turn(ChangeTurn::Wait, move |core| async move {
             let member = core.member(id).ok_or(ChangeFailure::IdNotValid)?;
             let set = Change::SetNodes(BTreeMap::from([(id, peer)]));
             if member.votes() {
@@ -221,7 +221,7 @@ impl Core {
     /// Another member may still be listed there, because members may have swapped addresses.
     pub async fn set_address(&self, id: NodeId, address: &str) -> Changed {
         let address = address.to_owned();
-        self.in_turn(Turn::Wait, move |core| async move {
+        self.in_turn(ChangeTurn::Wait, move |core| async move {
             let role = match core.member(id).ok_or(ChangeFailure::IdNotValid)?.role {
                 Role::Standby => Role::Standby,
                 Role::Voter | Role::Spare => Role::Spare,
@@ -237,7 +237,7 @@ impl Core {
         if !self.is_joint() {
             return Ok(());
         }
-        self.in_turn(Turn::Now, |_| async { Ok(()) }).await
+        self.in_turn(ChangeTurn::Now, |_| async { Ok(()) }).await
     }
 
     /// Number of entries that each member lacks, the leader included. Contains only members that
@@ -261,7 +261,7 @@ impl Core {
     }
 
     /// Runs one change to its end, after the previous one.
-    async fn in_turn<F>(&self, turn: Turn, change: impl FnOnce(Core) -> F) -> Changed
+    async fn in_turn<F>(&self, turn: ChangeTurn, change: impl FnOnce(Core) -> F) -> Changed
     where
         F: Future<Output = Changed> + Send + 'static,
     {
@@ -280,12 +280,12 @@ impl Core {
         task.await.unwrap_or_else(stopping)
     }
 
-    async fn take_turn(&self, turn: Turn) -> Result<OwnedMutexGuard<()>, ChangeFailure> {
+    async fn take_turn(&self, turn: ChangeTurn) -> Result<OwnedMutexGuard<()>, ChangeFailure> {
         self.leading()?;
         let changes = self.changes.clone();
         match turn {
-            Turn::Now => changes.try_lock_owned().map_err(|_| ChangeFailure::InProgress),
-            Turn::Wait => {
+            ChangeTurn::Now => changes.try_lock_owned().map_err(|_| ChangeFailure::InProgress),
+            ChangeTurn::Wait => {
                 let waited = tokio::time::timeout(TURN_MAX, changes.lock_owned()).await;
                 waited.map_err(|_| ChangeFailure::InProgress)
             }

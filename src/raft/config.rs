@@ -42,7 +42,7 @@ use openraft::{Config, ConfigError, SnapshotPolicy};
 use quire_base::planted::{Bug, planted};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Timeouts {
+pub struct RaftTimeouts {
     /// Interval of the leader's heartbeats.
     pub heartbeat: Duration,
     pub election_min: Duration,
@@ -50,9 +50,9 @@ pub struct Timeouts {
     pub election_max: Duration,
 }
 
-impl Default for Timeouts {
-    fn default() -> Timeouts {
-        Timeouts {
+impl Default for RaftTimeouts {
+    fn default() -> RaftTimeouts {
+        RaftTimeouts {
             heartbeat: Duration::from_millis(100),
             election_min: Duration::from_millis(200),
             election_max: Duration::from_millis(450),
@@ -68,7 +68,7 @@ pub fn without_drift(lease: Duration) -> Duration {
     lease - lease / CLOCK_DRIFT_PARTS
 }
 
-impl Timeouts {
+impl RaftTimeouts {
     /// Lease that each follower grants the leader.
     pub fn lease(&self) -> Duration {
         self.election_max
@@ -86,7 +86,7 @@ impl Timeouts {
 }
 
 /// Builds openraft's configuration. Fails if the intervals contradict each other.
-pub fn raft_config(timeouts: &Timeouts) -> Result<Config, ConfigError> {
+pub fn raft_config(timeouts: &RaftTimeouts) -> Result<Config, ConfigError> {
     Config {
         cluster_name: "quire".to_owned(),
         heartbeat_interval: millis(timeouts.heartbeat),
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn what_safety_needs_is_set() {
-        let config = raft_config(&Timeouts::default()).unwrap();
+        let config = raft_config(&RaftTimeouts::default()).unwrap();
         assert_eq!(config.enable_leader_restore, Some(false));
         assert_eq!(config.enable_pre_vote, Some(true));
         assert_eq!(config.allow_log_reversion, Some(true));
@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn writes_come_back_within_three_seconds_of_a_kill() {
-        let left = Duration::from_secs(3) - Timeouts::default().failover_max();
+        let left = Duration::from_secs(3) - RaftTimeouts::default().failover_max();
         assert!(left >= Duration::from_millis(500), "{left:?} left for votes and the first entry");
     }
 
@@ -154,7 +154,7 @@ mod tests {
     /// leader.
     #[test]
     fn in_the_middle_they_come_back_within_a_second() {
-        let timeouts = Timeouts::default();
+        let timeouts = RaftTimeouts::default();
         let spread = timeouts.election_max - timeouts.election_min;
         let campaign = timeouts.lease() + timeouts.election_min + spread / 3;
         let left = Duration::from_secs(1) - campaign;
@@ -163,7 +163,8 @@ mod tests {
 
     #[test]
     fn timeouts_that_make_no_sense_are_refused() {
-        let timeouts = Timeouts { election_min: Duration::from_millis(50), ..Timeouts::default() };
+        let timeouts =
+            RaftTimeouts { election_min: Duration::from_millis(50), ..RaftTimeouts::default() };
         assert!(raft_config(&timeouts).is_err());
     }
 }

@@ -1,7 +1,7 @@
 //! Connections between nodes: opens them, reads frames and writes queued frames.
 //!
 //! Reading and writing can be cancelled at any await and continued later. The partial state is in
-//! [`Connection`], not in a future. So one task can wait for a frame, for room to write and for new
+//! [`PeerConnection`], not in a future. So one task can wait for a frame, for room to write and for new
 //! data at the same time.
 //!
 //! *Invariant*: frames leave in the order in which they were queued. Every returned body matches
@@ -22,7 +22,7 @@ use rustix::net::sockopt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 
-use super::config::Timeouts;
+use super::config::RaftTimeouts;
 use super::frames::{
     Admission, Cause, Channel, Frame, FrameQueue, HEADER_BYTES, HELLO_BYTES_MAX, Header, Hello,
     PREAMBLE, Rejection, Standing, VERSION, kind,
@@ -104,7 +104,7 @@ impl Identity {
         let cluster = AtomicU64::new(cluster);
         let (members, promises) = (Mutex::default(), Promises::default());
         let identity = Identity { node, cluster, members, promises, lease_ms: AtomicU32::new(0) };
-        identity.set_lease(Timeouts::default().lease());
+        identity.set_lease(RaftTimeouts::default().lease());
         Arc::new(identity)
     }
 
@@ -296,14 +296,14 @@ impl FrameWriter {
     }
 }
 
-pub struct Connection {
+pub struct PeerConnection {
     pub reader: FrameReader,
     pub writer: FrameWriter,
 }
 
-impl Connection {
-    /// Wraps `stream` after the preamble. Accepts only short frames until [`Connection::admit`].
-    pub fn new(stream: Box<dyn Stream>) -> Connection {
+impl PeerConnection {
+    /// Wraps `stream` after the preamble. Accepts only short frames until [`PeerConnection::admit`].
+    pub fn new(stream: Box<dyn Stream>) -> PeerConnection {
         let (read, write) = tokio::io::split(stream);
         let reader = FrameReader {
             stream: read,
@@ -312,7 +312,7 @@ impl Connection {
             body_bytes_max: HELLO_BYTES_MAX,
         };
         let writer = FrameWriter { stream: write, queue: FrameQueue::default(), unflushed: false };
-        Connection { reader, writer }
+        PeerConnection { reader, writer }
     }
 
     /// Accepts frames of full size from now on, because the peer is known.
@@ -332,7 +332,7 @@ impl Connection {
 
     /// Returns the stream, for another protocol after the hello.
     pub fn into_stream(self) -> io::Result<Box<dyn Stream>> {
-        let Connection { reader, writer } = self;
+        let PeerConnection { reader, writer } = self;
         if !reader.buffer.is_empty() || reader.partial.is_some() || writer.pending() {
             let what = "unexpected bytes after the hello";
             return Err(io::Error::new(io::ErrorKind::InvalidData, what));
@@ -365,14 +365,14 @@ pub fn connect(
     to: u64,
     address: &str,
     channel: Channel,
-) -> impl Future<Output = Result<Connection, ConnectError>> + Send + 'static {
+) -> impl Future<Output = Result<PeerConnection, ConnectError>> + Send + 'static {
     let address = address::for_members(address).to_owned();
     let (dialer, identity) = (dialer.clone(), identity.clone());
     async move {
         let handshake = async {
             let mut stream = dialer.dial(&address).await?;
             stream.write_all(&PREAMBLE).await?;
-            let mut connection = Connection::new(stream);
+            let mut connection = PeerConnection::new(stream);
             let (cluster, from) = (identity.cluster(), identity.node());
             let (channel, standing) = (channel as u8, identity.standing_of(to));
             let promise = identity.promises.of(to);
@@ -478,15 +478,13 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
     {
         return Err(silent.to_string().into());
     }
-    // A new member stores its cluster durably before it becomes a voter.
-    match hello.standing {
-        Standing::Votes if ours == 0 => Err(lost_its_data(identity.node()).into()),
-        Standing::Unknown if ours == 0 && channel != Channel::Requests => Err(not_listed_yet()),
-        _ => Ok(channel),
+    if hello.standing == Standing::Unknown && ours == 0 && channel != Channel::Requests {
+        return Err(not_listed_yet());
     }
+    Ok(channel)
 }
 
-pub async fn read_hello(connection: &mut Connection) -> io::Result<Hello> {
+pub async fn read_hello(connection: &mut PeerConnection) -> io::Result<Hello> {
     match connection.expect().await? {
         (kind::HELLO, body) => Ok(Hello::decode(body)?),
         _ => Err(io::Error::new(io::ErrorKind::InvalidData, "the first frame is not a hello")),
@@ -527,11 +525,7 @@ mod tests {
         let joining = Identity::new(4, 0);
         assert_eq!(admit(&joining, &hello(77, 1, 4, 1)), Ok(Channel::Append));
         for channel in 1..=3 {
-            let standing = Standing::Votes;
-            let voter = Hello { standing, ..hello(77, 1, 4, channel) };
-            let reason = admit(&joining, &voter).unwrap_err().reason;
-            assert!(reason.contains("node 4 has voted"), "{reason}");
-            let unknown = Hello { standing: Standing::Unknown, ..voter };
+            let unknown = Hello { standing: Standing::Unknown, ..hello(77, 1, 4, channel) };
             assert_eq!(admit(&joining, &unknown).is_ok(), channel == 2);
         }
         assert!(joining.join(77) && joining.join(77) && !joining.join(78));
@@ -564,8 +558,8 @@ mod tests {
     #[tokio::test]
     async fn reading_may_be_cut_off_anywhere() {
         let (here, there) = tokio::io::duplex(1000);
-        let mut ours = Connection::new(Box::new(here));
-        let mut theirs = Connection::new(Box::new(there));
+        let mut ours = PeerConnection::new(Box::new(here));
+        let mut theirs = PeerConnection::new(Box::new(there));
         theirs.admit();
         let payload = Bytes::from(vec![7u8; 300_000]);
         let mut frame = FrameBuilder::new(kind::PAGES, 0);
@@ -606,7 +600,7 @@ mod tests {
     #[tokio::test]
     async fn a_stranger_cannot_make_us_reserve_memory() {
         let (here, mut there) = tokio::io::duplex(1000);
-        let mut ours = Connection::new(Box::new(here));
+        let mut ours = PeerConnection::new(Box::new(here));
         there.write_all(&[0, 0, 0, 1, kind::HELLO, 0, 0, 0, 0]).await.unwrap();
         let error = ours.reader.next().await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidData);

@@ -15,7 +15,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::config::Timeouts;
+use super::config::RaftTimeouts;
 use quire_base::Clock;
 use quire_base::planted::{Bug, planted};
 
@@ -37,7 +37,11 @@ pub struct LeaseOutstanding {
 
 impl LeaseGuard {
     /// Begins the guard at the start of a node. `uninitialised`: the node has neither log nor vote.
-    pub fn at_start(clock: Arc<dyn Clock>, timeouts: &Timeouts, uninitialised: bool) -> LeaseGuard {
+    pub fn at_start(
+        clock: Arc<dyn Clock>,
+        timeouts: &RaftTimeouts,
+        uninitialised: bool,
+    ) -> LeaseGuard {
         let free = uninitialised || planted(Bug::LeaseForgotten);
         let wait = if free { Duration::ZERO } else { timeouts.lease_guard() };
         let until = clock.monotonic() + wait;
@@ -73,7 +77,7 @@ mod tests {
     #[test]
     fn a_restarted_node_waits_a_lease_and_the_drift() {
         let clock = Arc::new(Hand(AtomicU64::new(5_000)));
-        let timeouts = Timeouts::default();
+        let timeouts = RaftTimeouts::default();
         let guard = LeaseGuard::at_start(clock.clone(), &timeouts, false);
         assert_eq!(guard.check(), Err(LeaseOutstanding { left: Duration::from_millis(495) }));
         clock.0.store(5_494, Ordering::SeqCst);
@@ -85,6 +89,6 @@ mod tests {
     #[test]
     fn a_fresh_node_waits_for_nothing() {
         let clock = Arc::new(Hand(AtomicU64::new(0)));
-        assert_eq!(LeaseGuard::at_start(clock, &Timeouts::default(), true).check(), Ok(()));
+        assert_eq!(LeaseGuard::at_start(clock, &RaftTimeouts::default(), true).check(), Ok(()));
     }
 }

@@ -118,7 +118,7 @@ pub fn decode_appended(body: Bytes) -> Result<(u64, u64, AppendAnswer), Malforme
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Request {
+pub enum PeerRequest {
     Vote(VoteRequest),
     /// Asks if the receiver would grant a vote. Changes no state.
     PreVote(VoteRequest),
@@ -131,9 +131,9 @@ pub enum Request {
     },
 }
 
-impl Request {
-    pub fn of(question: Question, body: Bytes) -> Request {
-        Request::Call { kind: question as u8, body }
+impl PeerRequest {
+    pub fn of(question: Question, body: Bytes) -> PeerRequest {
+        PeerRequest::Call { kind: question as u8, body }
     }
 }
 
@@ -205,24 +205,24 @@ impl Refusal {
 const FATES: [Fate; 5] =
     [Fate::Reject, Fate::RetryHere, Fate::RetryElsewhere, Fate::OutcomeUnknown, Fate::Fatal];
 
-pub fn encode_request(id: u64, request: &Request) -> Frame {
+pub fn encode_request(id: u64, request: &PeerRequest) -> Frame {
     let mut frame = FrameBuilder::new(kind::REQUEST, 64);
     let fields = frame.fields();
     fields.put_u64_le(id);
     match request {
-        Request::Vote(vote) | Request::PreVote(vote) => {
-            fields.put_u8(if matches!(request, Request::Vote(_)) { 1 } else { 2 });
+        PeerRequest::Vote(vote) | PeerRequest::PreVote(vote) => {
+            fields.put_u8(if matches!(request, PeerRequest::Vote(_)) { 1 } else { 2 });
             put_vote(fields, log_vote(&vote.vote));
             put_log_id_option(fields, vote.last_log_id.as_ref().map(log_id));
             fields.put_u8(u8::from(vote.leadership_transfer));
         }
-        Request::Transfer(transfer) => {
+        PeerRequest::Transfer(transfer) => {
             fields.put_u8(3);
             put_vote(fields, log_vote(transfer.from_leader()));
             fields.put_u64_le(*transfer.to_node_id());
             put_log_id_option(fields, transfer.last_log_id().map(log_id));
         }
-        Request::Call { kind, body } => {
+        PeerRequest::Call { kind, body } => {
             fields.put_u8(4);
             fields.put_u8(*kind);
             frame.payload(body);
@@ -231,7 +231,7 @@ pub fn encode_request(id: u64, request: &Request) -> Frame {
     frame.finish()
 }
 
-pub fn decode_request(body: Bytes) -> Result<(u64, Request), Malformed> {
+pub fn decode_request(body: Bytes) -> Result<(u64, PeerRequest), Malformed> {
     let mut reader = Reader::shared(body);
     let id = reader.u64()?;
     let request = match reader.u8()? {
@@ -240,17 +240,17 @@ pub fn decode_request(body: Bytes) -> Result<(u64, Request), Malformed> {
             let last = reader.log_id_option()?.map(raft_log_id);
             let mut request = VoteRequest::new(vote, last);
             request.leadership_transfer = reader.flag()?;
-            if which == 1 { Request::Vote(request) } else { Request::PreVote(request) }
+            if which == 1 { PeerRequest::Vote(request) } else { PeerRequest::PreVote(request) }
         }
         3 => {
             let from = raft_vote(reader.vote()?);
             let to = reader.u64()?;
             let last = reader.log_id_option()?.map(raft_log_id);
-            Request::Transfer(TransferRequest::new(from, to, last))
+            PeerRequest::Transfer(TransferRequest::new(from, to, last))
         }
         4 => {
             let kind = reader.u8()?;
-            return Ok((id, Request::Call { kind, body: reader.rest() }));
+            return Ok((id, PeerRequest::Call { kind, body: reader.rest() }));
         }
         _ => return Err(Malformed::expected("a valid request kind")),
     };
@@ -430,10 +430,10 @@ mod tests {
             let mut ask = VoteRequest::new(vote, last);
             ask.leadership_transfer = flag;
             for request in [
-                Request::Vote(ask.clone()),
-                Request::PreVote(ask),
-                Request::Transfer(TransferRequest::new(vote, number, last)),
-                Request::Call { kind: call_kind, body: call.clone().into() },
+                PeerRequest::Vote(ask.clone()),
+                PeerRequest::PreVote(ask),
+                PeerRequest::Transfer(TransferRequest::new(vote, number, last)),
+                PeerRequest::Call { kind: call_kind, body: call.clone().into() },
             ] {
                 let got = decode_request(body(&encode_request(number, &request))).unwrap();
                 prop_assert_eq!(got, (number, request));

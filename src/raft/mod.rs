@@ -49,7 +49,7 @@ pub(crate) mod transfer;
 pub(crate) mod types;
 pub(crate) mod view;
 
-pub use self::changes::{ChangeFailure, Turn};
+pub use self::changes::{ChangeFailure, ChangeTurn};
 pub use self::core::{Core, CoreView, Raft, WriteFailure};
 pub use types::{Command, Outcome};
 #[cfg(test)]

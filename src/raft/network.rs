@@ -26,12 +26,12 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
-use super::append::{Answer, AppendClient, AppendError};
+use super::append::{AppendClient, AppendError, AppendResult};
 use super::calls::{CallClient, CallError};
 use super::connection::{Identity, PeerAddress, connect};
 use super::frames::Channel;
 use super::lease::LeaseGuard;
-use super::messages::{Question, Request, decode_transfer_answer, decode_vote_answer};
+use super::messages::{PeerRequest, Question, decode_transfer_answer, decode_vote_answer};
 use super::promises::Promises;
 use super::snapshot::SnapshotHandle;
 use super::transfer;
@@ -44,7 +44,7 @@ use quire_client::Dial;
 
 type RpcError = RPCError<TypeConfig>;
 type RpcFailure = StreamingError<TypeConfig>;
-type Answers<'s> = BoxStream<'s, Result<Answer, RpcError>>;
+type Answers<'s> = BoxStream<'s, Result<AppendResult, RpcError>>;
 
 /// Pauses between attempts to reach a peer, in milliseconds. The last one repeats.
 const PAUSES_MS: [u64; 4] = [50, 100, 200, 400];
@@ -101,7 +101,7 @@ impl Network {
         limit: Duration,
     ) -> Result<Bytes, CallError> {
         let known = self.shared.known(target, address);
-        known.calls.ask(Request::of(question, body), limit).await
+        known.calls.ask(PeerRequest::of(question, body), limit).await
     }
 
     /// Sends a request to node `target` at exactly this address. If `target` is 0, any node may
@@ -115,7 +115,7 @@ impl Network {
         limit: Duration,
     ) -> Result<Bytes, CallError> {
         let calls = self.shared.new_calls(target, address.to_owned().into());
-        calls.ask(Request::of(question, body), limit).await
+        calls.ask(PeerRequest::of(question, body), limit).await
     }
 
     /// Sends a request to any node at `address`. The answer may take long: see
@@ -128,7 +128,7 @@ impl Network {
         limit: Duration,
     ) -> Result<Bytes, CallError> {
         let calls = self.shared.new_calls(0, address.to_owned().into());
-        calls.ask_patiently(Request::of(question, body), limit).await
+        calls.ask_patiently(PeerRequest::of(question, body), limit).await
     }
 
     /// Copies the addresses from the membership, and forgets removed members.
@@ -232,7 +232,7 @@ fn append_error(error: AppendError) -> RpcError {
 
 impl PeerClient {
     /// Sends a request that belongs to an election.
-    async fn ask(&self, request: Request, option: &RPCOption) -> Result<Bytes, RpcError> {
+    async fn ask(&self, request: PeerRequest, option: &RPCOption) -> Result<Bytes, RpcError> {
         let identity = &self.shared.identity;
         identity.promises().check(identity.node()).map_err(NetworkError::from_string)?;
         self.shared.lease.check().map_err(NetworkError::from_string)?;
@@ -310,7 +310,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: VoteRequest,
         option: RPCOption,
     ) -> Result<VoteAnswer, RpcError> {
-        let answer = self.ask(Request::Vote(request), &option).await?;
+        let answer = self.ask(PeerRequest::Vote(request), &option).await?;
         Ok(decode_vote_answer(answer).map_err(NetworkError::from_string)?)
     }
 
@@ -319,7 +319,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: VoteRequest,
         option: RPCOption,
     ) -> Result<VoteAnswer, RpcError> {
-        let answer = self.ask(Request::PreVote(request), &option).await?;
+        let answer = self.ask(PeerRequest::PreVote(request), &option).await?;
         Ok(decode_vote_answer(answer).map_err(NetworkError::from_string)?)
     }
 
@@ -328,7 +328,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: TransferRequest,
         option: RPCOption,
     ) -> Result<TransferAnswer, RpcError> {
-        let answer = self.ask(Request::Transfer(request), &option).await?;
+        let answer = self.ask(PeerRequest::Transfer(request), &option).await?;
         Ok(decode_transfer_answer(answer).map_err(NetworkError::from_string)?)
     }
 

@@ -22,11 +22,13 @@ use openraft::EntryPayload;
 use openraft::storage::RaftStateMachine;
 use parking_lot::Mutex;
 
-use super::connection::{Connection, Identity, admit, lost_its_data, not_listed_yet, read_hello};
+use super::connection::{
+    Identity, PeerConnection, admit, lost_its_data, not_listed_yet, read_hello,
+};
 use super::frames::{Admission, Cause, Channel, Hello, Rejection, Standing, kind};
 use super::lease::LeaseGuard;
 use super::messages::{
-    Question, Refusal, Request, decode_append, decode_request, encode_answer, encode_appended,
+    PeerRequest, Question, Refusal, decode_append, decode_request, encode_answer, encode_appended,
     encode_transfer_answer, encode_vote_answer,
 };
 use super::promises::{Promise, Silent};
@@ -148,7 +150,7 @@ pub trait PeerHooks: Send + Sync + 'static {
         true
     }
 
-    /// True when this node is a founder of its cluster and has not begun its log.
+    /// True while this node takes part in founding a cluster.
     fn is_founding(&self) -> bool {
         false
     }
@@ -184,7 +186,7 @@ pub async fn serve(
     handler: Arc<PeerHandler>,
     admitted: impl FnOnce(Channel),
 ) -> Result<Option<Box<dyn Stream>>, TransferError> {
-    let mut connection = Connection::new(Box::new(stream));
+    let mut connection = PeerConnection::new(Box::new(stream));
     let handshake = admit_peer(&mut connection, &handler);
     let limited = tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, handshake).await;
     let peer = limited.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
@@ -202,7 +204,7 @@ pub async fn serve(
 
 /// Answers the hello. `None` after a refusal.
 async fn admit_peer(
-    connection: &mut Connection,
+    connection: &mut PeerConnection,
     handler: &PeerHandler,
 ) -> io::Result<Option<(Hello, Channel)>> {
     let hello = read_hello(connection).await?;
@@ -282,11 +284,12 @@ impl PeerHandler {
 
 async fn enter(handler: &PeerHandler, hello: &Hello) -> Result<Channel, Rejection> {
     let channel = admit(&handler.identity, hello)?;
-    if hello.standing == Standing::Votes && !handler.hooks.has_history() {
+    // A new member stores its cluster and begins its log before it becomes a voter.
+    let is_empty = handler.identity.cluster() == 0 || !handler.hooks.has_history();
+    if hello.standing == Standing::Votes && is_empty {
         if handler.hooks.is_founding() {
             return Err(not_listed_yet());
         }
-        // This node knows its cluster, but has lost its acknowledgements and votes.
         return Err(lost_its_data(handler.identity.node()).into());
     }
     if channel != Channel::Requests && handler.identity.cluster() == 0 {
@@ -357,7 +360,7 @@ impl Appends {
 }
 
 async fn serve_appends(
-    mut connection: Connection,
+    mut connection: PeerConnection,
     handler: &PeerHandler,
     from: NodeId,
 ) -> io::Result<()> {
@@ -393,13 +396,13 @@ async fn serve_appends(
 }
 
 /// True for the requests that a node needs before it belongs to a cluster.
-fn is_open_to_all(request: &Request) -> bool {
+fn is_open_to_all(request: &PeerRequest) -> bool {
     let open = [Question::Join, Question::Found, Question::Ping];
-    matches!(request, Request::Call { kind, .. } if open.iter().any(|it| *it as u8 == *kind))
+    matches!(request, PeerRequest::Call { kind, .. } if open.iter().any(|it| *it as u8 == *kind))
 }
 
 async fn serve_requests(
-    mut connection: Connection,
+    mut connection: PeerConnection,
     handler: &Arc<PeerHandler>,
     hello: &Hello,
 ) -> io::Result<()> {
@@ -438,7 +441,7 @@ pub async fn lend_entries(
     identity: &Identity,
     read: impl Fn(Bytes) -> BoxFuture<'static, Result<Bytes, Refusal>>,
 ) -> io::Result<()> {
-    let mut connection = Connection::new(stream);
+    let mut connection = PeerConnection::new(stream);
     let hello = read_hello(&mut connection).await?;
     if hello.cluster != identity.cluster() || hello.channel() != Some(Channel::Requests) {
         let reason =
@@ -453,7 +456,7 @@ pub async fn lend_entries(
     while let Some((kind::REQUEST, body)) = connection.reader.next().await? {
         let (id, request) = decode_request(body)?;
         let answer = match request {
-            Request::Call { kind, body } if kind == Question::Entries as u8 => read(body).await,
+            PeerRequest::Call { kind, body } if kind == Question::Entries as u8 => read(body).await,
             _ => Err(Refusal::new("this node repairs its log: try again later")),
         };
         connection.send(encode_answer(id, &answer)).await?;
@@ -461,8 +464,12 @@ pub async fn lend_entries(
     Ok(())
 }
 
-async fn answer(handler: &PeerHandler, from: NodeId, request: Request) -> Result<Bytes, Refusal> {
-    if let Request::Call { kind, body } = request {
+async fn answer(
+    handler: &PeerHandler,
+    from: NodeId,
+    request: PeerRequest,
+) -> Result<Bytes, Refusal> {
+    if let PeerRequest::Call { kind, body } = request {
         let answer = handler.hooks.call(from, kind, body).await?;
         if answer.len() + 64 > limits::PEER_FRAME_BYTES_MAX {
             return Err(Refusal::new("the answer is too large"));
@@ -478,29 +485,31 @@ async fn answer(handler: &PeerHandler, from: NodeId, request: Request) -> Result
     handler.check_not_silent().map_err(Refusal::new)?;
     handler.lease.check().map_err(Refusal::new)?;
     let vote = match &request {
-        Request::Vote(asked) | Request::PreVote(asked) => Some(&asked.vote),
-        Request::Transfer(asked) => Some(asked.from_leader()),
-        Request::Call { .. } => None,
+        PeerRequest::Vote(asked) | PeerRequest::PreVote(asked) => Some(&asked.vote),
+        PeerRequest::Transfer(asked) => Some(asked.from_leader()),
+        PeerRequest::Call { .. } => None,
     };
     vote.map_or(Ok(()), |vote| handler.check_term(from, vote)).map_err(Refusal::new)?;
     let answer = match request {
-        Request::Vote(vote) => handler.raft.vote(vote).await.map(|a| encode_vote_answer(&a)),
-        Request::PreVote(vote) => handler.raft.pre_vote(vote).await.map(|a| encode_vote_answer(&a)),
-        Request::Transfer(transfer)
+        PeerRequest::Vote(vote) => handler.raft.vote(vote).await.map(|a| encode_vote_answer(&a)),
+        PeerRequest::PreVote(vote) => {
+            handler.raft.pre_vote(vote).await.map(|a| encode_vote_answer(&a))
+        }
+        PeerRequest::Transfer(transfer)
             if *transfer.to_node_id() == handler.identity.node() && !handler.hooks.may_lead() =>
         {
             return Err(Refusal::new("a database is damaged on this node"));
         }
-        Request::Transfer(transfer) => {
+        PeerRequest::Transfer(transfer) => {
             handler.raft.transfer(transfer).await.map(|a| encode_transfer_answer(&a))
         }
-        Request::Call { .. } => unreachable!("answered above"),
+        PeerRequest::Call { .. } => unreachable!("answered above"),
     };
     answer.map_err(Refusal::new)
 }
 
 async fn serve_snapshots(
-    mut connection: Connection,
+    mut connection: PeerConnection,
     handler: &PeerHandler,
     from: NodeId,
 ) -> Result<(), TransferError> {

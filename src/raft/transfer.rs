@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
 
-use super::connection::Connection;
+use super::connection::PeerConnection;
 use super::fields::ReadFields as _;
 use super::fields::{put_log_id_option, put_text, put_vote};
 use super::frames::{Frame, FrameBuilder, kind};
@@ -61,14 +61,14 @@ async fn local<T: Send + 'static>(
     executor.blocking(work).await.unwrap_or_else(|| Err(stopping())).map_err(TransferError::Local)
 }
 
-async fn next(connection: &mut Connection) -> Result<(u8, Reader<Bytes>), TransferError> {
+async fn next(connection: &mut PeerConnection) -> Result<(u8, Reader<Bytes>), TransferError> {
     let silence = limits::SNAPSHOT_SILENCE_MAX;
     let frame = tokio::time::timeout(silence, connection.expect()).await;
     let (frame_kind, body) = frame.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
     Ok((frame_kind, Reader::shared(body)))
 }
 
-async fn put(connection: &mut Connection, frame: Frame) -> Result<(), TransferError> {
+async fn put(connection: &mut PeerConnection, frame: Frame) -> Result<(), TransferError> {
     let silence = limits::SNAPSHOT_SILENCE_MAX;
     let sent = tokio::time::timeout(silence, connection.send(frame)).await;
     Ok(sent.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?)
@@ -95,7 +95,7 @@ fn blocks(databases: &[DatabaseOffer]) -> impl Iterator<Item = Block> {
 }
 
 struct Sender<'a> {
-    connection: &'a mut Connection,
+    connection: &'a mut PeerConnection,
     source: Arc<dyn SnapshotSource>,
     executor: Executor,
     in_flight: usize,
@@ -105,7 +105,7 @@ struct Sender<'a> {
 
 /// Sends a snapshot and waits until it is installed. Returns the receiver's vote.
 pub async fn send(
-    connection: &mut Connection,
+    connection: &mut PeerConnection,
     from: u64,
     vote: &RaftVote,
     meta: SnapshotMeta,
@@ -219,7 +219,7 @@ impl Sender<'_> {
     async fn put(&mut self, frame: Frame) -> Result<(), TransferError> {
         self.connection.writer.push(frame);
         while self.connection.writer.pending() {
-            let Connection { reader, writer } = &mut *self.connection;
+            let PeerConnection { reader, writer } = &mut *self.connection;
             let frame = tokio::select! {
                 biased;
                 written = writer.write_some() => {
@@ -281,7 +281,7 @@ fn check_ranges(ranges: &[PageRange], pages: PageRange) -> Result<(), TransferEr
     Ok(())
 }
 
-fn push_offer(connection: &mut Connection, vote: &RaftVote, offer: &SnapshotOffer) {
+fn push_offer(connection: &mut PeerConnection, vote: &RaftVote, offer: &SnapshotOffer) {
     let mut frame = FrameBuilder::new(kind::OFFER, 256);
     let fields = frame.fields();
     put_vote(fields, log_vote(vote));
@@ -301,7 +301,7 @@ fn push_offer(connection: &mut Connection, vote: &RaftVote, offer: &SnapshotOffe
 }
 
 async fn read_offer(
-    connection: &mut Connection,
+    connection: &mut PeerConnection,
     from: u64,
 ) -> Result<Option<(RaftVote, SnapshotOffer)>, TransferError> {
     let mut reader = match connection.reader.next().await? {
@@ -335,7 +335,7 @@ async fn read_offer(
 }
 
 struct Receiver<'a> {
-    connection: &'a mut Connection,
+    connection: &'a mut PeerConnection,
     sink: Option<Box<dyn SnapshotSink>>,
     executor: Executor,
     offer: SnapshotOffer,
@@ -344,7 +344,7 @@ struct Receiver<'a> {
 /// Receives one snapshot from node `from` into the sink that `open` makes. Passes it to `install`,
 /// which returns this node's vote. `false` if the peer closed the connection without an offer.
 pub async fn receive<I, F>(
-    connection: &mut Connection,
+    connection: &mut PeerConnection,
     from: u64,
     executor: Executor,
     open: impl FnOnce() -> io::Result<Box<dyn SnapshotSink>> + Send + 'static,
@@ -477,7 +477,7 @@ impl Receiver<'_> {
 
 /// Waits for `work`, and sends `ALIVE` frames to the sender meanwhile.
 async fn alive<T>(
-    connection: &mut Connection,
+    connection: &mut PeerConnection,
     work: impl Future<Output = Result<T, TransferError>>,
 ) -> Result<T, TransferError> {
     let mut work = std::pin::pin!(work);

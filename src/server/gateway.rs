@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
@@ -22,10 +22,13 @@ use crate::sqlite::Cancel;
 use quire_base::limits;
 use quire_base::memory::{Exhausted, Held};
 use quire_base::threads::note_blocking;
-use quire_client::wire::{Frame, FrameDecoder, Handshake, Header, Response, code, request};
+use quire_client::wire::{
+    Frame, FrameDecoder, Handshake, Header, Request, Response, code, request,
+};
 
 use super::cores::avoid_senders_core;
 use super::listen::{CLOSED_FOR_ANOTHER, ConnectionContext};
+use super::peek::Peek;
 use super::request::{Client, Origin, Said};
 use super::sessions::{self, SessionRecord};
 use super::sockets::{SocketPlace, SocketState, WatchedStream};
@@ -34,6 +37,7 @@ use quire_client::Polling;
 struct Socket {
     stream: WatchedStream,
     decoder: FrameDecoder,
+    peek: Peek,
     ahead: VecDeque<Frame>,
     ended: bool,
     /// Size limit of a frame. It applies after the client asks to open a database.
@@ -129,7 +133,7 @@ impl Socket {
         }
         self.waits_since = None;
         let deadline = self.deadline();
-        let read = self.stream.read_buf(self.decoder.space());
+        let read = self.peek.read(&mut self.stream, &mut self.decoder);
         let got = match deadline {
             Some(deadline) => tokio::time::timeout_at(deadline, read).await.map_err(|_| {
                 let what = "a request did not arrive completely in time (timeouts.frame)";
@@ -212,6 +216,7 @@ pub async fn serve(
     let mut socket = Socket {
         stream,
         decoder: FrameDecoder::new(limits::FRAME_BYTES_BEFORE_OPEN_MAX),
+        peek: Peek::default(),
         ahead: VecDeque::new(),
         ended: false,
         frame_bytes_max: context.frame_bytes_max,
@@ -377,6 +382,7 @@ async fn answer_requests(
             sent = answer(socket, client, record, frame) => sent?,
             () = place.closed(), if may_close => return Ok(ConnectionEnd::ClosedForAnother),
         }
+        socket.peek.take(&socket.stream)?;
         answered += 1;
         interrupted = record.is_asked_to_end();
         socket.running_bytes = 0;
@@ -403,14 +409,24 @@ async fn answer(
 ) -> io::Result<()> {
     let cancel = Cancel::default();
     let mut out = BytesMut::new();
+    let request = Request::decode(&frame);
+    let may_peek = request.as_ref().is_ok_and(|request| client.is_dqlite_read(request));
+    if !may_peek {
+        socket.peek.take(&socket.stream)?;
+    }
     let mut said = {
         // This future is large, so it is pinned here and not copied.
-        let first = std::pin::pin!(client.answer(&frame, &cancel, &mut out));
+        let first = std::pin::pin!(client.answer(request, &cancel, &mut out));
         run_while_reading(socket, record, &cancel, first).await?
     };
     loop {
         match said {
-            Said::All => return send_part(socket, client, record, &cancel, &out).await,
+            Said::All => {
+                send_part(socket, client, record, &cancel, &out).await?;
+                // The next request is probably of the same kind.
+                socket.peek.is_wanted = may_peek;
+                return Ok(());
+            }
             Said::Part => {}
             // The Empty that answers the Interrupt also ends the query.
             Said::Interrupted => return Ok(()),

@@ -8,6 +8,7 @@
 //! | `closings` | log lines about closed connections |
 //! | [`gateway`] | one client's connection: requests in, answers out |
 //! | `cores` | moves a polling thread away from the CPU core of its client |
+//! | `peek` | saves one packet for each query of go-dqlite |
 //! | `request` | the answer to each request; `request::batch`: several statements in one |
 //! | `refusal` | the code and the text of each error |
 //! | `change` | requests that change the members of the cluster |
@@ -29,6 +30,7 @@ mod cores;
 mod dump;
 pub(crate) mod gateway;
 pub(crate) mod listen;
+mod peek;
 mod refusal;
 mod request;
 mod schema;

@@ -19,7 +19,9 @@ use quire_base::{DatabaseName, Freshness, ReadLevel, RequestId, address, limits,
 use quire_client::wire::error::Answer;
 use quire_client::wire::request::{DIGEST_DEEP, HELLO_FOLLOWER_READS, HELLO_NO_TIME_LIMIT};
 use quire_client::wire::response::{self, Digest, NodeInfo};
-use quire_client::wire::{self, Frame, Handshake, Params, Request, Response, Text, Value, code};
+use quire_client::wire::{
+    self, Handshake, Params, Request, Response, Text, Value, WireError, code,
+};
 use quire_store::pages::Store;
 
 use super::admin;
@@ -104,6 +106,8 @@ pub struct Client {
     /// Set when a limit on clients or file descriptors was reached. The connection is then closed.
     refused: bool,
     legacy: bool,
+    /// Set when the client knows our own requests.
+    said_hello: bool,
     follower_reads: bool,
     /// Set when the client accepts texts that contain a NUL.
     takes_nul: bool,
@@ -154,6 +158,7 @@ impl Client {
             place,
             refused: false,
             legacy: handshake == Handshake::Legacy,
+            said_hello: false,
             follower_reads: false,
             takes_nul: false,
             named_itself: false,
@@ -185,9 +190,27 @@ impl Client {
         self.place.give_client_back();
     }
 
-    pub async fn answer(&mut self, frame: &Frame, cancel: &Cancel, out: &mut BytesMut) -> Said {
+    /// True if a plain dqlite client sends a query that only reads, and no writer waits for it.
+    pub fn is_dqlite_read(&self, request: &Request) -> bool {
+        let Some(open) = self.open.as_ref().filter(|_| !self.said_hello) else { return false };
+        let only_reads = match request {
+            Request::Query { statement, .. } => {
+                open.statements.get(*statement).is_some_and(|sql| sql::is_read_only(&sql))
+            }
+            Request::QuerySql { sql, .. } => sql.as_str().is_some_and(sql::is_read_only),
+            _ => false,
+        };
+        only_reads && !open.session.holds_write_slot()
+    }
+
+    pub async fn answer(
+        &mut self,
+        request: Result<Request, WireError>,
+        cancel: &Cancel,
+        out: &mut BytesMut,
+    ) -> Said {
         self.sending = None;
-        let request = match Request::decode(frame) {
+        let request = match request {
             Ok(request) => request,
             Err(error) => {
                 return match error.answer() {
@@ -267,6 +290,7 @@ impl Client {
                 Response::Empty
             }
             Request::Hello { version, flags } => {
+                self.said_hello = true;
                 self.follower_reads = flags & HELLO_FOLLOWER_READS != 0;
                 if flags & HELLO_NO_TIME_LIMIT != 0
                     && let Some(open) = &mut self.open

@@ -8,9 +8,9 @@ use bytes::BytesMut;
 use cluster_tests::chaos::hostile;
 use cluster_tests::raw::{Raw, Said, exec_sql, open, query_sql};
 use cluster_tests::{Cluster, Options, wait_for};
-use quire::raft::connection::Connection;
+use quire::raft::connection::PeerConnection;
 use quire::raft::frames::{Channel, Hello, PREAMBLE, Standing, VERSION};
-use quire::raft::messages::{Question, Request as PeerRequest, decode_answer, encode_request};
+use quire::raft::messages::{PeerRequest, Question, decode_answer, encode_request};
 use quire::raft::promises::Promise;
 use quire_client::DriverError;
 use quire_client::wire::{Handshake, Params, Request, Response};
@@ -222,10 +222,10 @@ async fn leaked_connections_shut_out_their_own_program_alone() -> Result<()> {
 }
 
 /// Opens a connection as a joining node, which never sends a request.
-async fn stranger(address: &str, promise: Promise) -> Result<Connection> {
+async fn stranger(address: &str, promise: Promise) -> Result<PeerConnection> {
     let mut stream = TcpStream::connect(address).await?;
     stream.write_all(&PREAMBLE).await?;
-    let mut connection = Connection::new(Box::new(stream));
+    let mut connection = PeerConnection::new(Box::new(stream));
     let (channel, standing) = (Channel::Requests as u8, Standing::Unknown);
     let hello = Hello { version: VERSION, cluster: 0, from: 99, to: 0, channel, standing, promise };
     connection.send(hello.encode()).await?;
@@ -482,5 +482,27 @@ async fn a_thousand_clients_may_connect_at_one_moment() -> Result<()> {
     for mut client in clients.context("while the node accepts no connections")? {
         ensure!(client.ask(&Request::Leader).await?.failure().is_none());
     }
+    Ok(())
+}
+
+/// A node leaves a query's bytes in its socket until the answer, which saves a packet. If it did
+/// that with a write, its death would reset the connection. Go would then run the write again.
+#[tokio::test]
+async fn a_node_that_dies_during_a_write_resets_no_connection() -> Result<()> {
+    let endless = "WITH RECURSIVE c(n) AS (VALUES (1) UNION ALL SELECT n FROM c)";
+    let write = format!("{endless} INSERT INTO t SELECT count(*) FROM c RETURNING n");
+    let mut cluster = Cluster::start(1).await?;
+    let mut writer = cluster.raw("shop").await?;
+    writer.run("CREATE TABLE t(n)").await?;
+    writer.integer("SELECT 1").await?;
+    writer.send(&[query_sql(&write)]).await?;
+    let client = cluster.client()?;
+    wait_for("the write to run", async || {
+        let mut sessions = client.sessions().await?.sessions.into_iter();
+        Ok(sessions.find(|it| it.statement.to_string().starts_with("WITH")))
+    })
+    .await?;
+    cluster.kill(1)?;
+    ensure!(!writer.is_reset().await?);
     Ok(())
 }

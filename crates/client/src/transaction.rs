@@ -165,7 +165,8 @@ impl Transaction {
         params: Params,
     ) -> Result<RowStream<'_>, DriverError> {
         self.ready(sql).await?;
-        self.session.run_stream(sql, params).await
+        let result = self.session.run_stream(sql, params).await;
+        result.inspect_err(|error| self.worth_repeating = is_worth_repeating(error))
     }
 
     /// Runs several statements in one round trip. All of them take effect in the transaction, or
@@ -275,7 +276,7 @@ impl Transaction {
 
     fn noted<T>(&mut self, result: Result<T, DriverError>) -> Result<T, DriverError> {
         if let Err(error) = &result {
-            self.worth_repeating = matches!(error.fate(), Fate::RetryHere | Fate::RetryElsewhere);
+            self.worth_repeating = is_worth_repeating(error);
         }
         result
     }
@@ -286,6 +287,10 @@ impl Transaction {
         }
         Err(DriverError::Invalid("the transaction was lost by an earlier error".to_owned()))
     }
+}
+
+fn is_worth_repeating(error: &DriverError) -> bool {
+    matches!(error.fate(), Fate::RetryHere | Fate::RetryElsewhere)
 }
 
 impl Drop for Transaction {

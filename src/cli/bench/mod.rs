@@ -25,11 +25,11 @@ use quire_base::ReadLevel;
 
 use super::args::LogArgs;
 use super::local::{self, LocalCluster};
-use super::process::{Failure, runtime, say};
-use super::serve::Stop;
+use super::process::{CommandError, runtime, say};
+use super::serve::StopSignals;
 use super::{logging, ports};
 use measure::Figures;
-use report::Outcome;
+use report::Measurement;
 use workload::{Case, Workload};
 use yardstick::LocalFile;
 
@@ -90,12 +90,12 @@ fn seconds(text: &str) -> Result<f64, String> {
     }
 }
 
-pub fn run(args: &BenchArgs, log: &LogArgs) -> Result<(), Failure> {
+pub fn run(args: &BenchArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     local::check_settings(&args.set, log)?;
     let base = args.dir.clone().unwrap_or_else(std::env::temp_dir);
     if !base.is_dir() {
-        return Err(Failure::Usage(format!(
+        return Err(CommandError::Usage(format!(
             "--dir {}: there is no such directory",
             base.display()
         )));
@@ -148,14 +148,14 @@ impl Drop for Scratch {
     }
 }
 
-type Measured = (Vec<Outcome>, Figures);
+type Measured = (Vec<Measurement>, Figures);
 
 async fn until_stopped(
     args: &BenchArgs,
     log: &LogArgs,
     scratch: &Path,
-) -> Result<Measured, Failure> {
-    let mut stop = Stop::listen(false)?;
+) -> Result<Measured, CommandError> {
+    let mut stop = StopSignals::listen(false)?;
     if !args.server.is_empty() {
         return tokio::select! {
             measured = measure(args, &args.server, scratch) => Ok(measured?),
@@ -268,7 +268,7 @@ impl Measurements {
             let cluster = medians(&self.cluster, *case).context("nothing was measured")?;
             let local = medians(&self.local, local_case(*case));
             let errors = self.errors.iter().filter(|(c, _)| c == case).map(|(_, n)| n).sum();
-            outcomes.push(Outcome { case: *case, cluster, local, errors });
+            outcomes.push(Measurement { case: *case, cluster, local, errors });
         }
         match Figures::medians(&self.disk) {
             Some(disk) => Ok((outcomes, disk)),

@@ -11,7 +11,7 @@ use super::measure::Figures;
 use super::workload::{Case, Workload};
 
 #[derive(Clone, Copy, Debug)]
-pub struct Outcome {
+pub struct Measurement {
     pub case: Case,
     pub cluster: Figures,
     /// Figures of the local file, if the case runs there.
@@ -20,7 +20,7 @@ pub struct Outcome {
     pub errors: u64,
 }
 
-impl Outcome {
+impl Measurement {
     fn ratio(&self) -> Option<f64> {
         Some(self.cluster.rate_per_s / self.local?.rate_per_s)
     }
@@ -40,7 +40,7 @@ struct ResultLine<'a> {
     errors: u64,
 }
 
-pub fn json(outcomes: &[Outcome], disk: Figures) -> anyhow::Result<Vec<String>> {
+pub fn json(outcomes: &[Measurement], disk: Figures) -> anyhow::Result<Vec<String>> {
     let disk = ResultLine {
         workload: "fdatasync",
         read: None,
@@ -52,7 +52,7 @@ pub fn json(outcomes: &[Outcome], disk: Figures) -> anyhow::Result<Vec<String>> 
         ratio_to_local: None,
         errors: 0,
     };
-    let line = |outcome: &Outcome| ResultLine {
+    let line = |outcome: &Measurement| ResultLine {
         workload: outcome.case.workload.name(),
         read: outcome.case.level.map(ReadLevel::name),
         clients: outcome.case.clients,
@@ -71,7 +71,7 @@ fn tenth(value: f64) -> f64 {
     (value * 10.0).round() / 10.0
 }
 
-pub fn table(outcomes: &[Outcome], disk: Figures) -> String {
+pub fn table(outcomes: &[Measurement], disk: Figures) -> String {
     let mut table = Table::new();
     table.load_style(presets::UTF8_FULL_CONDENSED);
     let titles =
@@ -153,13 +153,13 @@ pub fn cases_of_bars() -> Vec<Case> {
 }
 
 /// Compares the outcomes with the minimum ratios: a line for each, and true if all are reached.
-pub fn check(outcomes: &[Outcome]) -> (Vec<String>, bool) {
+pub fn check(outcomes: &[Measurement]) -> (Vec<String>, bool) {
     let mut lines = Vec::new();
     let mut passed = true;
     for Bar { case, against, least } in BARS {
         let find = |case: Case| outcomes.iter().find(|outcome| outcome.case == case);
         let (ratio, to) = match against {
-            Against::Local => (find(case).and_then(Outcome::ratio), "local SQLite"),
+            Against::Local => (find(case).and_then(Measurement::ratio), "local SQLite"),
             Against::Ping => {
                 let ping = find(Case { clients: case.clients, ..PING });
                 let both = find(case).zip(ping);
@@ -181,14 +181,14 @@ pub fn check(outcomes: &[Outcome]) -> (Vec<String>, bool) {
 
 #[cfg(test)]
 mod tests {
-    use super::{Case, Figures, Outcome, Workload, cases_of_bars, check, json};
+    use super::{Case, Figures, Measurement, Workload, cases_of_bars, check, json};
 
     fn figures(rate_per_s: f64) -> Figures {
         Figures { rate_per_s, p50_us: 100.04, p99_us: 900.0 }
     }
 
-    fn outcomes(cluster: f64, local: f64) -> Vec<Outcome> {
-        let outcome = |case: Case| Outcome {
+    fn outcomes(cluster: f64, local: f64) -> Vec<Measurement> {
+        let outcome = |case: Case| Measurement {
             case,
             cluster: figures(if case.workload == Workload::Ping { 1000.0 } else { cluster }),
             local: (case.workload == Workload::Insert).then(|| figures(local)),

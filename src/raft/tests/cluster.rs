@@ -18,7 +18,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-use super::super::config::{Timeouts, raft_config};
+use super::super::config::{RaftTimeouts, raft_config};
 use super::super::connection::{Identity, NodeDial, prepare_tcp};
 use super::super::frames::PREAMBLE;
 use super::super::lease::LeaseGuard;
@@ -92,7 +92,7 @@ impl Node {
         let log = Log::open(Arc::new(self.disk.clone()), env.executor, LogOptions::default());
         let log = log.unwrap();
         log.set_purge_limit(Some(u64::MAX));
-        let timeouts = Timeouts::default();
+        let timeouts = RaftTimeouts::default();
         let state = log.state();
         let fresh = state.last.is_none() && state.vote.is_none();
         let lease = Arc::new(LeaseGuard::at_start(env.clock.clone(), &timeouts, fresh));

@@ -18,11 +18,11 @@ use tokio::sync::{Semaphore, oneshot};
 
 use super::super::append::AppendClient;
 use super::super::calls::{CallClient, CallError};
-use super::super::config::Timeouts;
-use super::super::connection::{Connection, Identity, connect};
+use super::super::config::RaftTimeouts;
+use super::super::connection::{Identity, PeerConnection, connect};
 use super::super::frames::{Channel, PREAMBLE};
 use super::super::lease::LeaseGuard;
-use super::super::messages::{Refusal, Request};
+use super::super::messages::{PeerRequest, Refusal};
 use super::super::network::Network;
 use super::super::peers::{PeerHandler, PeerHooks, PeerRaft, Stopped, serve};
 use super::super::snapshot::*;
@@ -126,7 +126,7 @@ impl PeerHooks for Hooks {
 
 fn handler(node: u64, cluster: u64, fresh: bool) -> (Arc<PeerHandler>, Arc<Door>, Arc<Hooks>) {
     let (door, hooks) = (Arc::new(Door::default()), Arc::new(Hooks::default()));
-    let lease = LeaseGuard::at_start(Env::real().clock, &Timeouts::default(), fresh);
+    let lease = LeaseGuard::at_start(Env::real().clock, &RaftTimeouts::default(), fresh);
     let handler = PeerHandler {
         raft: door.clone(),
         identity: Identity::new(node, cluster),
@@ -448,11 +448,11 @@ async fn a_node_without_a_cluster_neither_votes_nor_joins_as_a_voter() {
     let vote = VoteRequest::new(raft_vote(Vote { term: 1, node: 1, committed: false }), None);
     for known in [ignorant, member_knowing(2, Role::Standby)] {
         let client = CallClient::new(pipes.clone(), known, 2, "pipe".to_owned());
-        for request in [Request::Vote(vote.clone()), Request::PreVote(vote.clone())] {
+        for request in [PeerRequest::Vote(vote.clone()), PeerRequest::PreVote(vote.clone())] {
             let refused = client.ask(request, limit).await;
             assert!(matches!(refused, Err(CallError::Refused(_))), "{refused:?}");
         }
-        let call = Request::Call { kind: 1, body: Bytes::new() };
+        let call = PeerRequest::Call { kind: 1, body: Bytes::new() };
         assert!(client.ask(call, limit).await.is_ok(), "it is asked who it is");
     }
     assert_eq!(handler.identity.cluster(), 0, "a call made it join");
@@ -475,7 +475,7 @@ async fn calls_overtake_each_other() {
     let limit = Duration::from_secs(5);
     let ask = |ms: u8, len: usize| {
         let body = Bytes::from(vec![ms; len]);
-        client.ask(Request::Call { kind: ms, body }, limit)
+        client.ask(PeerRequest::Call { kind: ms, body }, limit)
     };
     let slow = ask(200, 60_000);
     let quick = async {
@@ -491,7 +491,7 @@ async fn calls_overtake_each_other() {
     let refused = ask(0, 0).await.unwrap_err();
     assert!(matches!(refused, CallError::Refused(why) if why.reason == "not for node 1"));
     let body = Bytes::new();
-    let late = client.ask(Request::Call { kind: 200, body }, Duration::from_millis(20)).await;
+    let late = client.ask(PeerRequest::Call { kind: 200, body }, Duration::from_millis(20)).await;
     assert!(matches!(late, Err(CallError::Late)));
 }
 
@@ -501,7 +501,7 @@ async fn an_unreachable_peer_is_said_to_be_so_and_tried_again() {
     let pipes = Pipes::to(&handler);
     pipes.down.store(true, Ordering::SeqCst);
     let client = calls(&pipes);
-    let call = || Request::Call { kind: 1, body: Bytes::new() };
+    let call = || PeerRequest::Call { kind: 1, body: Bytes::new() };
     let limit = Duration::from_secs(5);
     let error = client.ask(call(), limit).await.unwrap_err();
     assert!(matches!(error, CallError::Unreachable(_)), "{error}");
@@ -516,9 +516,9 @@ async fn a_restarted_node_takes_no_part_in_elections() {
         let (handler, ..) = handler(2, CLUSTER, fresh);
         let client = calls(&Pipes::to(&handler));
         for request in [
-            Request::Vote(VoteRequest::new(vote, None)),
-            Request::PreVote(VoteRequest::new(vote, None)),
-            Request::Transfer(TransferRequest::new(vote, 2, None)),
+            PeerRequest::Vote(VoteRequest::new(vote, None)),
+            PeerRequest::PreVote(VoteRequest::new(vote, None)),
+            PeerRequest::Transfer(TransferRequest::new(vote, 2, None)),
         ] {
             let answer = client.ask(request, Duration::from_secs(5)).await;
             assert_eq!(answer.is_ok(), granted, "{answer:?}");
@@ -532,7 +532,7 @@ async fn a_restarted_node_takes_no_part_in_elections() {
 async fn strangers_ask_for_no_votes_and_no_term_comes_from_nowhere() {
     let ask = |term| {
         let vote = raft_vote(Vote { term, node: 1, committed: false });
-        Request::Vote(VoteRequest::new(vote, None))
+        PeerRequest::Vote(VoteRequest::new(vote, None))
     };
     let limit = Duration::from_secs(5);
     let (handler, ..) = handler(2, CLUSTER, true);
@@ -567,7 +567,7 @@ async fn a_restarted_node_asks_for_no_vote() {
     let vote = VoteRequest::new(raft_vote(Vote { term: 1, node: 1, committed: false }), None);
     let (handler, ..) = handler(2, CLUSTER, true);
     for (fresh, asked) in [(true, true), (false, false)] {
-        let lease = LeaseGuard::at_start(Env::real().clock, &Timeouts::default(), fresh);
+        let lease = LeaseGuard::at_start(Env::real().clock, &RaftTimeouts::default(), fresh);
         let identity = Identity::new(1, CLUSTER);
         let dialer = Pipes::to(&handler);
         let mut network = Network::new(dialer, identity, Arc::new(lease), Executor::Threads);
@@ -700,7 +700,7 @@ async fn transfer(pipes: &Arc<Pipes>, source: &Arc<Source>) -> Result<RaftVote, 
     let dialer: Arc<dyn Dial> = pipes.clone();
     let identity = Identity::new(1, CLUSTER);
     let dial = connect(&dialer, &identity, 2, "pipe", Channel::Snapshot);
-    let mut connection: Connection = dial.await.map_err(|error| error.to_string())?;
+    let mut connection: PeerConnection = dial.await.map_err(|error| error.to_string())?;
     let vote = raft_vote(Vote { term: 5, node: 1, committed: true });
     let meta = SnapshotMeta {
         last_log_id: Some(raft_log_id(LogId { term: 5, index: 99 })),
@@ -755,7 +755,7 @@ async fn a_receiver_that_refuses_says_why() {
 #[tokio::test(start_paused = true)]
 async fn a_silent_receiver_of_a_snapshot_is_given_up_soon() {
     let (near, _silent) = tokio::io::duplex(1 << 20);
-    let mut connection = Connection::new(Box::new(near));
+    let mut connection = PeerConnection::new(Box::new(near));
     let (vote, meta) = (append_of(1, 0).vote, SnapshotMeta::default());
     let sent = transfer::send(&mut connection, 1, &vote, meta, source(b""), Executor::Inline);
     assert!(matches!(tokio::time::timeout(Duration::from_secs(20), sent).await, Ok(Err(_))));

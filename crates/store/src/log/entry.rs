@@ -74,9 +74,9 @@ pub(super) fn index_of(id: Option<LogId>) -> Option<u64> {
 pub enum LogError {
     /// A record is bad, although later ones were acknowledged.
     #[error(
-        "segment {segment} of the Raft log is damaged at byte {offset}, so entries {first_index} \
-         to {last_index} and the votes there are lost on this node: remove this member from the \
-         cluster, empty its data directory, and join the cluster again"
+        "segment {segment:016x} of the Raft log is damaged at byte {offset}, so entries \
+         {first_index} to {last_index} and the votes there are lost on this node: remove this \
+         member from the cluster, empty its data directory, and join the cluster again"
     )]
     Damaged {
         /// First entry that may be lost.
@@ -100,8 +100,8 @@ pub enum LogError {
         bytes: u64,
     },
     #[error(
-        "segment {segment} of the Raft log has format {found}, but this version reads only format \
-         1: start the newer version"
+        "segment {segment:016x} of the Raft log has format {found}, but this version reads only \
+         format 1: start the newer version"
     )]
     Format { segment: u64, found: u32 },
     #[error("the Raft log cannot be opened: {0}")]

@@ -232,7 +232,8 @@ fn read_run(run: &[(u64, Place, Arc<dyn DiskFile>)], out: &mut Vec<Entry>) -> io
                 return Err(io::Error::new(
                     io::ErrorKind::InvalidData,
                     format!(
-                        "entry {index} of the Raft log is damaged: segment {segment}, byte {offset}"
+                        "entry {index} of the Raft log is damaged: segment {segment:016x}, byte \
+                         {offset}"
                     ),
                 ));
             }

@@ -1,0 +1,116 @@
+//! Saves one packet for each query of go-dqlite.
+//!
+//! That client sends a request as two small packets. Linux then sends an acknowledgement of its own
+//! when a read empties the socket. So the node only *peeks* at such a request, and takes its bytes
+//! from the socket after the answer. The answer carries the acknowledgement.
+//!
+//! A socket that closes with bytes in it resets the connection. After a reset, go-dqlite repeats the
+//! statement. That is harmless only for a statement that reads.
+//!
+//! *Invariant*: the gateway calls [`Peek::take`] before it runs a request that may write.
+
+use std::any::Any;
+use std::io::{self, ErrorKind};
+
+use rustix::net::{RecvFlags, recv};
+use tokio::io::{AsyncReadExt, Interest};
+use tokio::net::TcpStream;
+
+use quire_client::wire::FrameDecoder;
+
+use super::sockets::WatchedStream;
+
+/// Largest size of a peek. The rest of a longer request is read as usual.
+const BYTES_MAX: usize = 512;
+
+#[derive(Default)]
+pub struct Peek {
+    /// Set when the next read should only peek.
+    pub is_wanted: bool,
+    /// Bytes that the decoder has got, and that are still in the socket.
+    bytes: usize,
+}
+
+impl Peek {
+    /// Adds the next bytes of `stream` to `decoder`. Returns 0 at the end. Can be cancelled.
+    pub async fn read(
+        &mut self,
+        stream: &mut WatchedStream,
+        decoder: &mut FrameDecoder,
+    ) -> io::Result<usize> {
+        if let Some(socket) = tcp(stream).filter(|_| self.is_wanted || self.bytes > 0) {
+            socket.readable().await?;
+            self.take(stream)?;
+            if std::mem::take(&mut self.is_wanted) && self.peek(socket, decoder)? {
+                return Ok(self.bytes);
+            }
+        }
+        stream.read_buf(decoder.space()).await
+    }
+
+    /// Returns true if the socket had bytes.
+    fn peek(&mut self, socket: &TcpStream, decoder: &mut FrameDecoder) -> io::Result<bool> {
+        let mut buffer = [0; BYTES_MAX];
+        let peeked = socket.try_io(Interest::READABLE, || {
+            (self.bytes, _) = recv(socket, &mut buffer, RecvFlags::PEEK)?;
+            // After a short peek the socket has nothing new. This error makes tokio wait for more.
+            if self.bytes < BYTES_MAX { Err(ErrorKind::WouldBlock.into()) } else { Ok(()) }
+        });
+        decoder.push(&buffer[..self.bytes]);
+        match peeked {
+            Err(error) if error.kind() != ErrorKind::WouldBlock => Err(error),
+            _ => Ok(self.bytes > 0),
+        }
+    }
+
+    /// Takes the peeked bytes from the socket.
+    pub fn take(&mut self, stream: &WatchedStream) -> io::Result<()> {
+        while self.bytes > 0 {
+            let socket = tcp(stream).ok_or(ErrorKind::Unsupported)?;
+            match recv(socket, &mut [0; BYTES_MAX][..self.bytes], RecvFlags::empty())? {
+                (0, _) => return Err(ErrorKind::UnexpectedEof.into()),
+                (taken, _) => self.bytes -= taken,
+            }
+        }
+        Ok(())
+    }
+}
+
+fn tcp(stream: &WatchedStream) -> Option<&TcpStream> {
+    let stream: &dyn Any = stream.stream();
+    stream.downcast_ref()
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncWriteExt;
+    use tokio::net::TcpListener;
+
+    use super::super::Sockets;
+    use super::*;
+
+    /// Each byte arrives once, also when a request comes in pieces or is longer than a peek.
+    #[tokio::test]
+    async fn peeked_bytes_stay_in_the_socket_and_are_read_once() -> io::Result<()> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let mut client = TcpStream::connect(listener.local_addr()?).await?;
+        let place = Sockets::new(1, 0).admit(None, false).unwrap();
+        let mut stream = WatchedStream::new(Box::new(listener.accept().await?.0), &place);
+        let (mut peek, mut decoder) = (Peek::default(), FrameDecoder::new(1 << 20));
+        let mut sent = Vec::new();
+        for (fill, bytes) in (1..).zip([8, 40, BYTES_MAX, BYTES_MAX + 1, 1, 3 * BYTES_MAX]) {
+            client.write_all(&vec![fill; bytes]).await?;
+            sent.resize(sent.len() + bytes, fill);
+            peek.is_wanted = true;
+            while decoder.buffered_bytes() < sent.len() {
+                assert!(peek.read(&mut stream, &mut decoder).await? > 0);
+            }
+            assert!(fill > 1 || peek.bytes == bytes);
+        }
+        drop(client);
+        peek.is_wanted = true;
+        assert_eq!(peek.read(&mut stream, &mut decoder).await?, 0);
+        assert_eq!(decoder.space()[..], sent);
+        Ok(())
+    }
+}
