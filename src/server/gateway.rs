@@ -412,6 +412,7 @@ async fn answer(
     let request = Request::decode(&frame);
     let may_peek = request.as_ref().is_ok_and(|request| client.is_dqlite_read(request));
     if !may_peek {
+        socket.peek.is_wanted = false;
         socket.peek.take(&socket.stream)?;
     }
     let mut said = {
@@ -424,7 +425,7 @@ async fn answer(
             Said::All => {
                 send_part(socket, client, record, &cancel, &out).await?;
                 // The next request is probably of the same kind.
-                socket.peek.is_wanted = may_peek;
+                socket.peek.is_wanted = may_peek && socket.decoder.buffered_bytes() == 0;
                 return Ok(());
             }
             Said::Part => {}

@@ -56,7 +56,7 @@ impl Peek {
             // After a short peek the socket has nothing new. This error makes tokio wait for more.
             if self.bytes < BYTES_MAX { Err(ErrorKind::WouldBlock.into()) } else { Ok(()) }
         });
-        decoder.push(&buffer[..self.bytes]);
+        decoder.space().extend_from_slice(&buffer[..self.bytes]);
         match peeked {
             Err(error) if error.kind() != ErrorKind::WouldBlock => Err(error),
             _ => Ok(self.bytes > 0),

@@ -105,6 +105,8 @@ async fn a_cluster_comes_up_loses_a_node_stops_and_is_resumed() -> Result<()> {
         let last = log.rsplit_once("stopping").map_or("", |(_, last)| last);
         assert!(last.contains("the parent process ended"), "node {id}: {log}");
         assert!(!last.contains("no other node became leader"), "node {id}: {log}");
+        // Past bug: a founder that was told last logged that it had lost its data.
+        assert!(!log.contains("its data directory is empty"), "node {id}: {log}");
     }
     assert!(!pids.into_iter().any(runs));
     for id in 1..=3 {

@@ -125,6 +125,22 @@ async fn a_closure_is_run_again_only_where_that_is_allowed_and_nothing_was_kept(
     assert_eq!(fake.sql()[0], "BEGIN IMMEDIATE");
 }
 
+/// Past bug: a closure was not run again when its refused statement was a stream of rows.
+#[tokio::test]
+async fn a_closure_is_run_again_after_a_refused_stream() {
+    let fake = Fake::tcp().await;
+    let db = client(&[&fake]).database("db");
+    let mut runs = 0;
+    let options = TransactionOptions { begin: Begin::Deferred, retries_max: 1 };
+    let refused = db.transaction_with(options, |mut tx| {
+        runs += 1;
+        fake.fail_next(kind::QUERY_SQL, code::BUSY, code::LOCKED);
+        async move { tx.query_stream("SELECT 1", ()).await.map(drop) }
+    });
+    assert!(refused.await.is_err());
+    assert_eq!(runs, 2);
+}
+
 #[tokio::test]
 async fn a_closure_may_end_its_transaction_and_must_not_keep_it() {
     let fake = Fake::tcp().await;
