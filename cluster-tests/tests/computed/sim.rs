@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 
 use cluster_tests::sim::many::Many;
 
-/// Number of seeds in CI. The first 17 find all planted bugs. `QUIRE_LONG=1` selects a longer run.
-const SEEDS: u64 = 50;
+/// Numbers of seeds: by default, in CI, and with `QUIRE_LONG=1`. The first 17 find all planted bugs.
+const SEEDS: u64 = 17;
+const SEEDS_CI: u64 = 50;
 const SEEDS_LONG: u64 = 5_000;
 
 /// In CI no further seed begins after this time, so a slow machine runs fewer.
@@ -21,7 +22,8 @@ fn many(bug: Option<&'static str>) -> Many<'static> {
 #[test]
 fn what_must_hold_holds_in_every_simulation() {
     let long = std::env::var("QUIRE_LONG").is_ok();
-    let (seeds, began) = (if long { SEEDS_LONG } else { SEEDS }, Instant::now());
+    let seeds = if long { SEEDS_LONG } else { crate::short_or_ci(SEEDS, SEEDS_CI) };
+    let began = Instant::now();
     let (mut done, mut acknowledged, mut simulated) = (0, 0, 0.0);
     let (mut violations, mut traces) = (Vec::new(), BTreeMap::new());
     many(None).run(1..=seeds, |ended| {
@@ -44,7 +46,7 @@ fn what_must_hold_holds_in_every_simulation() {
     assert!(acknowledged > done * 100);
     // A seed must give the same trace again, or a bug could not be reproduced. Seeds 13, 16 and 17
     // start with nodes that have an older schema and wait for each other.
-    for seed in [1, 2, 3, 13, 16, 17] {
+    for seed in [1, 13, 2, 16, 3, 17].into_iter().take(crate::short_or_ci(2, 6) as usize) {
         assert_eq!(many(None).one(seed).report.map(|report| report.trace), Ok(traces[&seed]));
     }
 }

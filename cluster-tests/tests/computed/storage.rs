@@ -74,7 +74,7 @@ fn damage_of_what_a_follower_receives() -> Result<()> {
 
 #[test]
 fn calls_that_fail() -> Result<()> {
-    let counts = tell("R5", fails::calls(5, how_many(200, 2_000)))?;
+    let counts = tell("R5", fails::calls(5, how_many(crate::short_or_ci(60, 200), 2_000)))?;
     for end in ["nodes that stopped", "nodes that continued"] {
         ensure!(count(&counts, end) > 0, "{end}: none of {counts:?}");
     }
