@@ -12,29 +12,37 @@ use quire_client::params;
 /// Text of one row. The tests search the log files for it.
 const MARK: &str = "a row that will be lost";
 
-/// Starts nodes with five rows. The middle one contains [`MARK`].
+/// Starts nodes with five rows. The middle one contains [`MARK`]. It is not in the last group of any
+/// log, where damage would look like a torn write.
 async fn start(options: Options) -> Result<Cluster> {
     let cluster = Cluster::start_with(options).await?;
     let database = cluster.client()?.database("shop");
     database.execute("CREATE TABLE t(id INTEGER PRIMARY KEY, body)", params![]).await?;
     for id in 1..=5 {
-        let body = if id == 3 { MARK.repeat(900) } else { "another row".repeat(2000) };
-        database.execute("INSERT INTO t VALUES(?, ?)", params![id, body]).await?;
+        let text = if id == 3 { MARK.to_owned() } else { format!("this is the row number {id}") };
+        database.execute("INSERT INTO t VALUES(?, ?)", params![id, text.repeat(900)]).await?;
+        if id == 3 || id == 5 {
+            for node in cluster.running() {
+                wait_for("the row to be in a log", async || find(cluster.dir(node), &text)).await?;
+            }
+        }
     }
     ensure!(cluster.quire(&["digest", "shop"])?.status.success());
     Ok(cluster)
 }
 
+/// Returns the name of the log file that contains `text`, and the position there.
+fn find(dir: &Path, text: &str) -> Result<Option<(String, usize)>> {
+    Ok(files(dir)?.into_iter().find_map(|(name, bytes)| {
+        Some((name, bytes.windows(text.len()).position(|window| window == text.as_bytes())?))
+    }))
+}
+
 /// Overwrites 700 bytes of the marked row in the log of a stopped node.
 fn lose_some(dir: &Path) -> Result<()> {
-    for (path, bytes) in files(dir)? {
-        let found = bytes.windows(MARK.len()).position(|window| window == MARK.as_bytes());
-        if let Some(at) = found {
-            let file = std::fs::File::options().write(true).open(dir.join("log").join(path))?;
-            return Ok(file.write_all_at(&[0xE5; 700], at as u64 + 100)?);
-        }
-    }
-    anyhow::bail!("the row is not in the log")
+    let (name, at) = find(dir, MARK)?.context("the row is not in the log")?;
+    let file = std::fs::File::options().write(true).open(dir.join("log").join(name))?;
+    Ok(file.write_all_at(&[0xE5; 700], at as u64 + 100)?)
 }
 
 fn files(dir: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
