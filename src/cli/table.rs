@@ -2,7 +2,7 @@
 //!
 //! | mode | NULL | blob | text |
 //! |---|---|---|---|
-//! | table | `NULL` | `x'00ff'` | unchanged, but control characters are escaped |
+//! | table | `NULL` | `x'00ff'` | unchanged, but control characters except `\n` are escaped |
 //! | jsonl | `null` | a string of hexadecimal digits | a string |
 //! | csv (RFC 4180) | empty | hexadecimal digits | quoted where needed, `""` if empty |
 //!
@@ -146,7 +146,7 @@ fn hex(blob: &[u8]) -> String {
     })
 }
 
-/// Escapes control characters, so that stored bytes cannot control the terminal.
+/// Escapes control characters except `\n`, so that stored bytes cannot control the terminal.
 fn printable(text: &str) -> String {
     text.chars().fold(String::with_capacity(text.len()), |mut shown, c| {
         if c.is_control() && c != '\n' {

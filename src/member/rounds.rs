@@ -87,7 +87,7 @@ impl Rounds {
 
     /// Takes the readers of the next round. `last` is the size of the round that has just ended. A
     /// round costs as much processor time as several reads. So if many clients read, this function
-    /// waits a moment for most of them. The others keep the cores busy during the round.
+    /// waits a moment for most of them. It does not wait for all: the cores would then be idle.
     pub async fn gather(&self, last: usize) -> Vec<Reader> {
         let crowd = last + self.waiting.lock().readers.len();
         self.is_crowded.store(crowd >= CROWD_MIN, Ordering::Relaxed);

@@ -147,7 +147,7 @@ fn read_membership(reader: &mut Reader<Bytes>) -> Result<Membership, Malformed> 
         nodes.insert(id, Peer { address, role });
     }
     if configs.is_empty() && nodes.is_empty() {
-        // This is a node without a cluster. openraft knows its membership only as the default.
+        // A node without a cluster has no members. openraft uses `Membership::default()` for that.
         return Ok(Membership::default());
     }
     Membership::new(configs, nodes).map_err(|_| Malformed::expected("a valid membership"))

@@ -190,7 +190,7 @@ impl Client {
         self.place.give_client_back();
     }
 
-    /// True if a plain dqlite client sends a query that only reads, and no writer waits for it.
+    /// True for a query that only reads, from a client without Hello and without the write slot.
     pub fn is_dqlite_read(&self, request: &Request) -> bool {
         let Some(open) = self.open.as_ref().filter(|_| !self.said_hello) else { return false };
         let only_reads = match request {

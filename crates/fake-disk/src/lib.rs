@@ -316,7 +316,7 @@ impl FakeDisk {
         self.shared.inner.lock().foreign_locks.insert(path.to_owned(), level);
     }
 
-    /// Counts a mutating call. Returns the planned fault, if any; else runs and records the call.
+    /// Counts, runs and records a mutating call. With a planned fault, it fails part of the way.
     fn call(&self, op: Op) -> io::Result<Option<InodeId>> {
         let mut inner = self.shared.inner.lock();
         if matches!(op, Op::Sync { .. }) {

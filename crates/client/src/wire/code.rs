@@ -22,7 +22,7 @@ pub const ABORT_ROLLBACK: u64 = 516;
 pub const NOMEM: u64 = 7;
 /// SQLITE_INTERRUPT: the statement was interrupted.
 pub const INTERRUPT: u64 = 9;
-/// SQLITE_IOERR, sent with [`EXEC_FAILED`].
+/// SQLITE_IOERR: the node cannot serve the request, for example because it is stopping.
 pub const IOERR: u64 = 10;
 /// SQLITE_CORRUPT: the member's copy of the database is damaged.
 pub const CORRUPT: u64 = 11;
@@ -89,7 +89,7 @@ pub const NONEMPTY_TAIL: &str = "nonempty statement tail";
 pub const ROWS_YIELDED: &str = "rows yielded when none expected for EXEC request";
 /// Text of [`NONE`].
 pub const EMPTY_STATEMENT: &str = "empty statement";
-/// Text of [`IOERR`].
+/// Text that dqlite sends with [`IOERR`]. Quire only reads it.
 pub const EXEC_FAILED: &str = "leader exec failed";
 /// Text of [`INTERRUPT`].
 pub const INTERRUPTED: &str = "interrupted";

@@ -9,7 +9,7 @@ use bytes::{BufMut, BytesMut};
 use super::error::WireError;
 use quire_base::codec::Reader;
 
-/// Length of a word in bytes; every field begins at a multiple of it.
+/// Length of a word in bytes. Texts and blobs are padded to whole words.
 pub(super) const WORD: usize = 8;
 
 /// Unread fields of a body. An error names the field, for the author of the client.

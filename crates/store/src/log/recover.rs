@@ -5,10 +5,10 @@
 //! were acknowledged, so a bad record there is damage.
 //!
 //! A *group* is the records that share one sync. A *torn tail* is the rest of an interrupted write.
-//! In the head, the first bad record begins a torn tail, unless a later group exists. Recovery
-//! looks for a later group in three places: further on in the head, in a later segment with a bad
-//! header, and in the head's own header. A record of the last group with one changed byte is
-//! restored.
+//! In the head, the first bad record begins a torn tail, unless a later group was written. Then the
+//! bad record is damage. A later group has three signs: its record further on in the head, its
+//! record in a later segment with a bad header, or its number in the head's header. A record of the
+//! last group with one changed byte is restored.
 //!
 //! The last group may exist only in the page cache, because the earlier process may have died
 //! before its sync. Earlier groups are durable: each was synced before the next was written. So the
@@ -256,7 +256,7 @@ fn read_head(
     } else {
         recovered.previous = header.segment;
         recovered.previous_end = kept_end as u64;
-        // Includes the last group, because its copy may get lost.
+        // The file is cut after the last group, not before it, because the copy may get lost.
         recovered.needed.push((file.clone(), tail.end as u64));
         recovered.segments.push((header.segment, file));
     }
