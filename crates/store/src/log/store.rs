@@ -24,7 +24,7 @@ pub struct LogOptions {
     pub segment_bytes: u64,
     /// Limit in bytes for the cache of the newest entries. Unwritten entries do not count.
     pub cache_bytes_max: usize,
-    /// Last entry in the databases' files. An old segment that ends by then may be damaged.
+    /// Last entry in the databases' files. Damage is ignored in old segments without a later entry.
     pub covered: Option<LogId>,
 }
 
