@@ -272,6 +272,10 @@ fn check(disk: &FakeDisk, written: Option<&BTreeSet<Known>>) {
     let _ = newest_membership(disk);
     let looked = ReadOnlyLog::at(disk, None).map(|look| (look.state(), look.indices()));
     let opened = Log::open(Arc::new(disk.clone()), Executor::Inline, OPTIONS);
+    if matches!(opened, Err(LogError::EndLost { .. } | LogError::EndDamaged { .. })) {
+        // Only opening checks the end of the log.
+        return;
+    }
     assert_eq!(looked.is_ok(), opened.is_ok(), "looking and opening find the same");
     let log = match opened {
         Ok(log) => log,

@@ -1,6 +1,6 @@
 //! Arguments that several commands share.
 //!
-//! *Invariant*: an argument name has the same meaning in every command.
+//! *Invariant*: an argument of this file has the same meaning in every command that uses it.
 
 use std::path::PathBuf;
 use std::sync::Once;
@@ -97,7 +97,8 @@ pub struct NodeArgs {
     /// Address for clients, if it differs from the one for members
     #[arg(long, value_name = "ADDRESS")]
     pub advertise: Option<String>,
-    /// Addresses of all founding nodes, the same list on each; --address is found in it
+    /// Addresses of all founding nodes, the same list on each; without --address, the node picks
+    /// its own address from the list
     #[arg(long, value_name = "ADDRESSES", value_delimiter = ',')]
     pub cluster: Vec<String>,
     /// Members of the cluster to join

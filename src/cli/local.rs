@@ -5,7 +5,7 @@
 //! copies warnings from there to its own stderr. A node's standard input is a pipe from this
 //! process. When this process ends, the pipe ends, and the node stops (`serve --parent-pipe`).
 //!
-//! *Invariant*: every child process is stopped by its own id. None outlives this process by more
+//! *Invariant*: signals go only to children of this process. None outlives this process by more
 //! than a graceful stop.
 
 use std::fs::{File, OpenOptions};
@@ -46,7 +46,7 @@ const LOG_BYTES_MAX: u64 = 64 << 20;
 
 const LOG_POLL: Duration = Duration::from_millis(200);
 
-/// Environment variables that this process replaces by flags for each node.
+/// Environment variables that the nodes do not inherit, because this process configures them.
 const DECIDED_HERE: [&str; 8] = [
     "QUIRE_CONFIG",
     "QUIRE_DATA_DIR",

@@ -5,8 +5,8 @@
 //! in use and a data directory of another cluster. An error is one line on stderr. Logs go to
 //! stderr, and results to stdout.
 //!
-//! *Invariant*: only this module reads the command line and decides exit codes. Modules below it
-//! print nothing, with one exception: an embedded node without logging prints why it ended.
+//! *Invariant*: only this module reads the command line and decides exit codes. Code outside `cli`
+//! prints nothing, with one exception: an embedded node without logging prints why it ended.
 
 mod args;
 pub mod ask;

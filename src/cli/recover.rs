@@ -187,7 +187,7 @@ fn check_lost(chosen: &Offline, alive: &BTreeSet<NodeId>) -> Result<(), CommandE
     }))
 }
 
-/// Asks the user on a terminal. Without a terminal `--yes` is required.
+/// Asks the user on a terminal. Without a terminal, or with `--json`, `--yes` is required.
 fn agree(args: &RecoverArgs, dir: &str, chosen: &Offline) -> Result<(), CommandError> {
     if args.yes {
         return Ok(());

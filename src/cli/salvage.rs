@@ -1,10 +1,10 @@
 //! `quire salvage`: copies the databases of a stopped node to SQLite files. It also works on
 //! damaged databases that no other member has.
 //!
-//! A damaged page becomes an empty page in the file. SQLite can read every table without such
-//! pages. To get all undamaged rows, use `.recover` of the sqlite3 shell on the file.
+//! A damaged page becomes an empty page in the file. SQLite can read every table that has no such
+//! page. To get all undamaged rows, use `.recover` of the sqlite3 shell on the file.
 //!
-//! *Invariant*: no existing file is changed.
+//! *Invariant*: no existing file is changed, except to finish an interrupted checkpoint or install.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Write as _};

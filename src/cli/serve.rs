@@ -16,11 +16,12 @@ use tokio::net::unix::pipe;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::node::{Config, Node, NodeError};
+use crate::node::{Config, Node};
 
 use super::args::{LogArgs, NodeArgs};
 use super::logging;
 use super::process::CommandError;
+use super::recover::refused;
 
 /// Time limit of a stop. It includes the handover of leadership and the end of running requests.
 const STOP_MAX: Duration = Duration::from_secs(9);
@@ -29,7 +30,7 @@ const STOP_MAX: Duration = Duration::from_secs(9);
 pub struct ServeArgs {
     #[command(flatten)]
     node: NodeArgs,
-    /// Start without the lost end of the Raft log, if no other node votes
+    /// Start although the last entries of the Raft log are lost; only if this is the only voter
     #[arg(long)]
     accept_loss: bool,
     /// Stop when standard input (a pipe) ends, so that the node ends with its parent process
@@ -132,14 +133,6 @@ fn reloaded(node: &Node, now: Config, load: &impl Fn() -> Result<Config, Command
         tracing::warn!("SIGHUP: all other changes take effect at the next start");
     }
     next
-}
-
-fn refused(error: NodeError) -> CommandError {
-    if error.is_configuration() {
-        CommandError::Usage(error.to_string())
-    } else {
-        CommandError::Operation(error.into())
-    }
 }
 
 fn on(kind: SignalKind) -> Result<Signal, CommandError> {

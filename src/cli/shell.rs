@@ -1,7 +1,7 @@
 //! `quire sql`: runs statements from the command line, a file, standard input or a shell.
 //!
 //! A script runs in one session, so it can use BEGIN .. COMMIT. The first failed statement ends it
-//! with exit code 1, SQLite's message and the statement's first line. In the interactive shell a
+//! with exit code 1, SQLite's message and the statement's line number. In the interactive shell a
 //! failed statement does not end the shell.
 //!
 //! *Invariant*: results go to standard output, everything else to standard error.

@@ -98,7 +98,7 @@ async fn run_cluster(
     }
     tokio::select! {
         () = cluster.stop() => {}
-        // When this process exits, the nodes' standard input closes. That makes the nodes stop.
+        // Dropping the cluster kills the nodes that have not stopped yet.
         () = stop.second_signal() => return Err(anyhow!("ended at once by a second signal").into()),
     }
     outcome?;

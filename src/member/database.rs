@@ -95,7 +95,8 @@ impl Pool {
 pub struct Borrowed {
     /// In a box, because the futures of a request move it many times.
     pub connection: Box<Connection>,
-    /// Epoch in which the connection was opened. It is not used in a later one.
+    /// Epoch in which a connection on the head was opened, the only one in which it is valid.
+    /// Always 0 for a reader.
     pub epoch: u64,
 }
 

@@ -94,7 +94,7 @@ pub struct MemberStatus {
     pub trouble: Option<String>,
     /// Number of log entries that the member lacks. Only the leader knows this.
     pub behind: Option<u64>,
-    /// Bytes of free space on the member's disk. Only the leader knows this.
+    /// Free bytes beyond the reserve on the member's disk. A follower knows only its own.
     pub room_bytes: Option<u64>,
 }
 

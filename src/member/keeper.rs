@@ -4,7 +4,7 @@
 //! A new member is promoted as soon as it has caught up. Every other change waits some seconds. So
 //! an operator can add a member and then set its role by hand.
 //!
-//! *Invariant*: only the leader changes roles, and only while `roles.automatic` is on.
+//! *Invariant*: the keeper changes roles only on the leader, and only if `roles.automatic` is on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -159,7 +159,8 @@ impl Member {
         self.published.notify_one();
     }
 
-    /// Stops writes and drops all pending transactions, because this node does not lead.
+    /// Stops writes and drops all pending transactions. Called when this node does not lead, and
+    /// before each confirmation of its leadership.
     async fn close(&self, view: &CoreView) {
         let was_open = self.leadership.borrow().open_term.is_some();
         self.leadership.send_if_modified(|now| {
@@ -208,7 +209,7 @@ impl Member {
         });
     }
 
-    /// Stops accepting writes. Names no leader until one accepts writes.
+    /// Stops accepting writes. This node then no longer names itself as the leader.
     pub(super) fn stop_leading(&self) {
         self.leadership.send_modify(|now| {
             if now.open_term.take().is_some() {

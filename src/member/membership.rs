@@ -271,7 +271,7 @@ impl Member {
 
     /// Returns the first of `candidates` that may lead, and prefers those that admit clients. The
     /// error says why there is none. The candidates are asked again until `limit` has passed,
-    /// because a member may have just started.
+    /// because a member may have just started. If no candidate answers, fails at once.
     ///
     /// This check is necessary: a node that may not lead, or lacks much of the log, ignores a
     /// handover. Then there is no leader until the next election.

@@ -35,7 +35,7 @@ struct Proposer {
     member: Arc<Member>,
     sender: mpsc::Sender<Proposed>,
     parts: Arc<Semaphore>,
-    /// Index of the database that comes first in the next round.
+    /// Index of the database that came first in the last round.
     turn: usize,
     discarded: Option<DeltaId>,
 }

@@ -5,43 +5,72 @@
 //!
 //! *Invariant*: a linearizable read depends on no clock.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use futures::channel::oneshot;
+use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
 use super::database::Database;
+use super::rounds::Reader;
 use super::{Failure, Member};
 use crate::raft::config::without_drift;
-use crate::raft::messages::Question;
+use crate::raft::messages::{Question, Refusal};
+use crate::raft::terms::{TermRounds, own_term};
 use quire_base::planted::{Bug, planted};
-use quire_base::wake_pipe::woken_by_pipe;
 use quire_base::{DatabaseName, Freshness, ReadLevel};
 
 /// Time limit of [`Member::try_to_catch_up`].
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 
-pub fn spawn_rounds(member: &Arc<Member>) -> JoinHandle<()> {
+/// Wait for the voters' terms, after which openraft's round starts too.
+const TERMS_ALONE_MAX: Duration = Duration::from_millis(10);
+
+/// Starts the task that runs the quorum rounds. On the runtime of the clients, a round and its
+/// reads need no other thread.
+pub fn spawn_rounds(member: &Arc<Member>, runtime: &Handle) -> JoinHandle<()> {
     let member = member.clone();
-    tokio::spawn(async move {
+    let mut terms = TermRounds::new(member.log.clone(), member.network.clone());
+    runtime.spawn(async move {
         let mut last = 0;
         loop {
             let waiting = member.reads.gather(last).await;
             last = waiting.len();
             let limit = member.options.commit_timeout;
-            let round = tokio::time::timeout(limit, member.core.read_index());
-            let index = match round.await {
-                Ok(Ok(index)) => Some(index),
-                Ok(Err(_)) | Err(_) => None,
-            };
+            // A read on a follower waits for the commit index. Only openraft's round sends that.
+            let terms = (!waiting.iter().any(|reader| reader.is_remote)).then_some(&mut terms);
+            let index = timeout(limit, round(&member, terms)).await.ok().flatten();
             for reader in waiting {
                 // An error means that the reader has stopped waiting.
-                let _ = reader.send(index.ok_or(Failure::NotLeader));
+                let _ = reader.tell.send(index.ok_or(Failure::NotLeader));
             }
         }
     })
+}
+
+/// Runs one quorum round, and waits until its index is applied. Asks for terms first. If that fails
+/// or is slow, openraft's round follows, which asks all voters.
+async fn round(member: &Member, terms: Option<&mut TermRounds>) -> Option<u64> {
+    let by_openraft = async { member.core.read_index().await.ok() };
+    let by_terms = async {
+        let term = member.leading_term().ok()?;
+        terms?.read_index(term, &member.core.other_voters(term)?).await
+    };
+    let mut by_terms = pin!(by_terms.fuse());
+    let index = match timeout(TERMS_ALONE_MAX, &mut by_terms).await {
+        Ok(Some(index)) => index,
+        Ok(None) | Err(_) => tokio::select! {
+            biased;
+            Some(index) = by_terms => index,
+            applied = by_openraft => return applied,
+        },
+    };
+    member.core.wait_applied(index, member.options.commit_timeout).await.then_some(index)
 }
 
 /// Starts the task that waits until everything applied before the last stop is applied again.
@@ -62,18 +91,34 @@ impl Member {
     /// Confirms by a quorum that this node leads, and that everything committed before is applied
     /// here. Returns the index of the last such entry.
     pub async fn confirm_by_quorum(&self) -> Result<u64, Failure> {
+        self.wait_for_round(false).await
+    }
+
+    /// Like [`Member::confirm_by_quorum`], for a read on a follower.
+    pub async fn confirm_for_follower(&self) -> Result<u64, Failure> {
+        self.wait_for_round(true).await
+    }
+
+    async fn wait_for_round(&self, is_remote: bool) -> Result<u64, Failure> {
         self.leading_term()?;
         if planted(Bug::StaleRead) {
             return Ok(self.core.applied_index().unwrap_or(0));
         }
-        let (sender, receiver) = oneshot::channel();
-        self.reads.join(sender);
+        let (tell, receiver) = oneshot::channel();
+        self.reads.join(Reader { tell, is_remote });
         self.reads.expect_the_crowd();
-        let confirmed = woken_by_pipe(receiver).await;
+        let confirmed = receiver.await;
         // Calls `expect_the_crowd` again. During the wait, the thread may have slept, or the task
         // may have moved to another thread.
         self.reads.expect_the_crowd();
         confirmed.unwrap_or(Err(Failure::NotLeader))
+    }
+
+    /// Answers [`Question::Term`].
+    pub fn answer_term(&self) -> Result<Bytes, Refusal> {
+        let term = own_term(&self.log, &self.network);
+        let term = term.ok_or_else(|| Refusal::new("this node does not know its term"))?;
+        Ok(Bytes::copy_from_slice(&term.to_le_bytes()))
     }
 
     /// On a follower: asks the leader for a new quorum round, and waits until its index is applied.
@@ -120,7 +165,7 @@ impl Member {
     /// On a follower: waits a moment until all acknowledged writes are applied here. It never
     /// fails, because an operator also needs a member that has no leader.
     pub async fn try_to_catch_up(&self) {
-        let _ = Box::pin(tokio::time::timeout(CATCH_UP_MAX, self.confirm_by_leader())).await;
+        let _ = Box::pin(timeout(CATCH_UP_MAX, self.confirm_by_leader())).await;
     }
 
     async fn confirm(&self) -> Result<(), Failure> {
@@ -137,7 +182,7 @@ impl Member {
     pub async fn confirm_local(&self, staleness_max: Option<Duration>) -> Result<(), Failure> {
         let limit = self.options.commit_timeout;
         let mut recovered = self.reads.recovered.subscribe();
-        let recovery = tokio::time::timeout(limit, recovered.wait_for(|done| *done));
+        let recovery = timeout(limit, recovered.wait_for(|done| *done));
         if !matches!(recovery.await, Ok(Ok(_))) {
             let what = "this node has just started and has not applied its log again yet: retry \
                         later";

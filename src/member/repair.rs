@@ -2,12 +2,12 @@
 //!
 //! A leader with a damaged copy first hands leadership over. A follower with a damaged copy
 //! campaigns only if there is no leader. The member fetches the pages that differ from a healthy
-//! member's copy, at one position. The member installs them, follows the log from there, and may
+//! member's copy, all of one version. The member installs them, follows the log from there, and may
 //! lead again. If every copy is damaged, each missing page comes from any member that has it
 //! intact.
 //!
 //! The member's log stays intact, so it votes, acknowledges entries and serves its other databases.
-//! The asked member keeps a *view* of the database as long as the questions continue.
+//! The asked member keeps a *view* (one fixed version of the database) while questions continue.
 //!
 //! *Invariant*: every installed page matches its hash, and every installed copy matches its digest.
 //! A member sends pages of a damaged copy only if the asking member knows their hashes.

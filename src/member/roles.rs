@@ -4,9 +4,10 @@
 //! members one votes: with two votes the cluster would stop when either member fails. The next
 //! members become stand-bys up to their target, and the rest are spares.
 //!
-//! An offline or removed member never lowers the number of voters, because a write would then be on
-//! fewer disks. Another member replaces an offline voter in one change. Voters are spread over
-//! failure domains, and lower weights are preferred within a domain.
+//! A demotion never takes the number of voters below the target, even if members are offline or
+//! removed. Otherwise a write would be on fewer disks. Another member replaces an offline voter in
+//! one change. Voters are spread over failure domains, and lower weights are preferred within a
+//! domain.
 //!
 //! [`super::keeper`] finds out which members are online, and makes the change.
 //!

@@ -17,7 +17,11 @@ const CROWD_MIN: usize = 12;
 /// Longest wait of a round for more reads.
 const GATHER_MAX: Duration = Duration::from_millis(1);
 
-type Reader = oneshot::Sender<Result<u64, Failure>>;
+pub struct Reader {
+    pub tell: oneshot::Sender<Result<u64, Failure>>,
+    /// Set when the read runs on a follower.
+    pub is_remote: bool,
+}
 
 #[derive(Default)]
 struct Waiting {
@@ -109,7 +113,8 @@ mod tests {
         for (last, readers, waits) in [(1, 1, false), (8, 1, false), (60, 1, true), (4, 40, false)]
         {
             let (rounds, began) = (Rounds::default(), tokio::time::Instant::now());
-            (0..readers).for_each(|_| rounds.join(oneshot::channel().0));
+            (0..readers)
+                .for_each(|_| rounds.join(Reader { tell: oneshot::channel().0, is_remote: false }));
             assert_eq!(rounds.gather(last).await.len(), readers);
             assert_eq!(began.elapsed(), GATHER_MAX * u32::from(waits));
         }

@@ -560,8 +560,9 @@ impl Session {
             return Ok(Answer::Done(ran?, work.sink));
         }
         work.request = work.request.filter(|_| writes && !begins);
-        // An interrupt would end the whole transaction, and this thread could not receive the
-        // client's request to stop. So only statements that were fast before run here.
+        // Only statements that were fast before run on this thread. A slow one cannot move to
+        // another thread, because interrupting it would end the whole transaction. It would also
+        // keep this thread from receiving the client's request to stop.
         let shape = work.shape();
         let is_quick = if writes { self.database.is_quick(shape) } else { !self.is_long };
         let is_quick = is_quick && work.is_small();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 
 use crate::raft::Core;
@@ -34,13 +35,15 @@ pub struct MemberParts {
     pub disturbed: Arc<Notify>,
     pub apply: Worker,
     pub lease: Arc<LeaseGuard>,
+    /// Runtime that serves the clients.
+    pub clients: Handle,
 }
 
 impl Member {
-    /// Starts a member. Its tasks run on the caller's runtime.
+    /// Starts a member. Its tasks run on the caller's runtime, except for the quorum rounds.
     pub fn start(parts: MemberParts) -> Arc<Member> {
         let MemberParts { id, env, core, log, network, catalog, space, .. } = parts;
-        let MemberParts { options, disturbed, apply, lease, memory, .. } = parts;
+        let MemberParts { options, disturbed, apply, lease, memory, clients, .. } = parts;
         let (weight, run) = (AtomicU64::new(options.weight), env.random.next_u64());
         let sql_threads = SqlThreads::new(env.executor);
         let member = Arc::new(Member {
@@ -81,7 +84,7 @@ impl Member {
         let [proposer, outcomes] = propose::spawn_proposer(&member);
         let recovery = read::spawn_recovery(&member);
         let room = room::spawn_room_keeper(&member);
-        let reads = read::spawn_rounds(&member);
+        let reads = read::spawn_rounds(&member, &clients);
         let tasks = [lead::spawn(&member), proposer, outcomes, reads, recovery, room];
         member.tasks.lock().extend(tasks);
         let others = [repair::spawn(&member), keeper::spawn(&member), diagnosis::spawn(&member)];

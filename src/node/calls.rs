@@ -358,7 +358,7 @@ impl PeerHooks for Hooks {
             match question {
                 Question::Join => join(&member, from, &body).await,
                 Question::ReadIndex => {
-                    let index = member.confirm_by_quorum().await.map_err(|failure| Refusal {
+                    let index = member.confirm_for_follower().await.map_err(|failure| Refusal {
                         reason: failure.to_string(),
                         fate: failure.fate(),
                     })?;
@@ -366,6 +366,7 @@ impl PeerHooks for Hooks {
                 }
                 Question::Describe => Ok(member.answer_describe(&body)),
                 Question::Change => member.answer_change(from, &body).await,
+                Question::Term => member.answer_term(),
                 Question::Entries => {
                     let read = move |Range { start, end }: Range<u64>| {
                         log.read(start, end, limits::LOG_READ_BYTES_MAX)
@@ -460,7 +461,8 @@ async fn join(member: &Arc<Member>, from: NodeId, body: &[u8]) -> Result<Bytes, 
         return Err(Refusal::new(format!("node {from} asked to join as node {id}")));
     }
     if past != Past::Fresh {
-        // Every node that gets this call dials the new address: all members may have moved.
+        // The caller may have a new address. Every node notes it, not only the leader. If all
+        // members have moved, they must reach each other before they can elect a leader.
         member.note_moved(id, address);
     }
     let leadership = member.leadership();

@@ -4,8 +4,8 @@
 //! The key `timeouts.busy` in the file is `QUIRE_TIMEOUTS__BUSY` in the environment and
 //! `--set timeouts.busy=2s` as a flag. `config/node.toml` shows every key with its default.
 //!
-//! *Invariant*: an unknown key is an error. Each error is one line: its place, the reason, and how
-//! to fix it. This module writes nothing, and opens only the configuration file.
+//! *Invariant*: an unknown key is an error. Each error is one line: its source, the reason, and
+//! how to fix it. This module writes nothing, and opens only the configuration file.
 
 mod check;
 mod layers;

@@ -56,7 +56,7 @@ pub struct NodeStatus {
     pub standing: FoundingState,
     /// Node's cluster, or 0.
     pub cluster: u64,
-    /// In a question the asker's id. In an answer the id listed for the asker's address, or 0.
+    /// Id that the sender's membership lists for the asker's address, or 0.
     pub id: NodeId,
     pub address: String,
     /// Value of `cluster` in the configuration.

@@ -28,7 +28,7 @@ use crate::raft::frames::Channel;
 use crate::raft::messages::Question;
 use crate::raft::network::Network;
 use crate::server::SchemaReporter;
-use quire_base::{DatabaseName, NodeId};
+use quire_base::{DatabaseName, MemberInfo, NodeId, address};
 use quire_client::wire::code;
 use quire_client::{Client, Dial, DriverError, Options, ReadLevel, Stream};
 use quire_disk::Disk;
@@ -417,8 +417,8 @@ impl NodeGate {
             *id == own || silence.is_some_and(|silence| silence <= SILENCE_MAX)
         };
         let members = self.member.leadership().members;
-        let members: BTreeMap<NodeId, String> =
-            members.into_iter().map(|member| (member.id, member.address)).collect();
+        let listed = |of: &MemberInfo| (of.id, address::for_members(&of.address).to_owned());
+        let members: BTreeMap<NodeId, String> = members.iter().map(listed).collect();
         (members.keys().copied().filter(heard).collect(), members)
     }
 }

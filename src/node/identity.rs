@@ -1,5 +1,6 @@
-//! Identity of a node: `node.toml` in its data directory. Id and cluster are written once, when the
-//! node founds or joins a cluster. The address is that of the last start.
+//! Identity of a node: `node.toml` in its data directory. The id is fixed once the node belongs to
+//! a cluster. After that, only a recovery changes the cluster's id. The address is that of the last
+//! start.
 //!
 //! The last line is a checksum, because a damaged id would let the node vote in another node's
 //! name. That line is a TOML comment, so that earlier builds can read the file. The first line says
@@ -136,7 +137,7 @@ impl StoredIdentity {
         StoredIdentity { joined: true, founding: false, ..self }
     }
 
-    /// Notes that a leader has let the node in. `entries`: length of the leader's log at that time.
+    /// Notes that a leader has let the node in. The leader had applied `entries` entries by then.
     pub fn with_admission(self, entries: u64) -> StoredIdentity {
         StoredIdentity {
             entries_needed: self.entries_needed.map(|known| known.min(entries)),

@@ -2,8 +2,9 @@
 //! [`quire_store::log::repair`] decides what may be replaced.
 //!
 //! The node waits without a limit for peers that do not answer, because they may have the entries.
-//! If no peer can help, or if the log's end is lost, the node continues without the lost entries
-//! and is silent. While the node waits, it sends its readable entries to peers that ask.
+//! If no peer can help, the node waits until a leader has removed its vote, and then starts with an
+//! empty log. While the node waits, it sends its readable entries to peers that ask. If only the
+//! log's end is lost, the node continues without that end and is silent.
 //!
 //! *Invariant*: this node gives no vote and no acknowledgement before [`open_log`] returns.
 //! Consensus does not run yet, and peers can only ask for log entries.
@@ -60,7 +61,7 @@ pub async fn open_log(
             Err(LogError::Damaged { segment, offset, first_index, last_index }) => {
                 (segment, offset, first_index, last_index)
             }
-            Err(error @ LogError::EndLost { .. }) => {
+            Err(error @ (LogError::EndLost { .. } | LogError::EndDamaged { .. })) => {
                 let silent = silence::fall_silent(&**disk, stored, config, &error.to_string());
                 match silent {
                     // No other node votes. Only then may an operator accept the loss.

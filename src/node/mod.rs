@@ -7,8 +7,8 @@
 //! cluster ([`registration`]), and passes its schema gate ([`gate`]).
 //!
 //! *Invariant*: nothing is written before the configuration is valid and the address is bound. No
-//! connection is accepted before the earlier state is applied. Dropping a node or cancelling its
-//! start releases all resources. A node never ends the process.
+//! client is accepted before the earlier state is applied. Dropping a node or cancelling its start
+//! releases all resources. A node never ends the process.
 
 mod calls;
 mod checkpoints;
@@ -244,6 +244,7 @@ impl Node {
             disturbed,
             apply: machine.worker().clone(),
             lease: lease.clone(),
+            clients: clients.clone().unwrap_or_else(Handle::current),
         });
         let running = Running { member: Some(member.clone()), threads: None };
         let parts = |program| Parts {

@@ -38,7 +38,8 @@ pub struct Offline {
 }
 
 impl Offline {
-    /// Reads the data directory at `path`. Fails if its node runs, or if the node could not start.
+    /// Reads the data directory at `path`. Fails if its node runs or never belonged to a cluster,
+    /// or if its log or checkpoint record cannot be read.
     pub fn open(path: &Path) -> Result<Offline, NodeError> {
         let disk = open_at_rest(path)?;
         Offline::look_at(disk).map_err(|error| wrong(path, &error))

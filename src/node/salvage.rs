@@ -1,6 +1,6 @@
 //! Reads the undamaged pages of the databases in a data directory, for a copy. The log is replayed
 //! as far as possible, so the pages have the newest reachable version. The node must not run.
-//! Nothing is repaired or changed, except that an interrupted checkpoint is finished.
+//! Nothing is repaired or changed, except that an interrupted checkpoint or install is finished.
 //!
 //! *Invariant*: a page is returned only if it matches its hash.
 

@@ -40,7 +40,7 @@ fn votes_alone(voters: &[BTreeSet<NodeId>], stored: &StoredIdentity) -> bool {
     !voters.is_empty() && voters.iter().flatten().all(|id| *id == stored.id)
 }
 
-/// Ends the silence if the operator accepts the loss and no other node is known to vote.
+/// Ends the silence if the operator accepts the loss and this node is known to be the only voter.
 pub fn accept_loss(
     disk: &dyn Disk,
     stored: &mut StoredIdentity,

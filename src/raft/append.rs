@@ -277,9 +277,9 @@ impl AppendLink {
         }
     }
 
-    /// Waits for the first event: an answer, a request, room to write, or the alarm. It accepts a
-    /// request only while there is room. Requests come before writes, so that several share a
-    /// system call.
+    /// Waits for the first event: an answer, a request, a finished write, or a timer. Accepts a
+    /// request only below the limits for unanswered and unsent data. Requests come before writes,
+    /// so that several share a system call.
     async fn event<S>(&mut self, input: &mut Option<S>) -> Event
     where
         S: Stream<Item = AppendRequest> + Unpin,

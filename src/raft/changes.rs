@@ -57,7 +57,7 @@ pub enum ChangeFailure {
     LeadershipLost,
     #[error("{}", quire_client::wire::code::MEMBERSHIP_BUSY)]
     InProgress,
-    /// The member already has that role.
+    /// The member already has that role, or the role is unknown.
     #[error("server role is not valid")]
     RoleNotValid,
     /// A role was assigned to an unknown member.

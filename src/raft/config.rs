@@ -18,7 +18,7 @@
 //!   leader's first entry has to be committed.
 //! - A campaign fails if the votes split or a lease refuses it. The node repeats it after another
 //!   timeout.
-//! - A node with a shorter log than the others waits `2 * max` more, so that another follower
+//! - A node that has seen a longer log in a campaign waits `2 * max` more, so that another follower
 //!   campaigns first. A restarted node waits until its guard ends ([`super::lease`]).
 //!
 //! After the leader is killed, writes resume within `2 * max` plus a few round trips. If the first
@@ -61,11 +61,11 @@ impl Default for RaftTimeouts {
 }
 
 /// Assumed largest difference in speed between the clocks of two nodes: one part in this many.
-const CLOCK_DRIFT_PARTS: u32 = 10;
+const LEASE_DRIFT_PARTS: u32 = 10;
 
 /// Time for which a leader may rely on a granted `lease`.
 pub fn without_drift(lease: Duration) -> Duration {
-    lease - lease / CLOCK_DRIFT_PARTS
+    lease - lease / LEASE_DRIFT_PARTS
 }
 
 impl RaftTimeouts {
@@ -76,7 +76,7 @@ impl RaftTimeouts {
 
     /// Time that a restarted node stays out of elections: one lease plus the clock drift.
     pub fn lease_guard(&self) -> Duration {
-        self.lease() + self.lease() / CLOCK_DRIFT_PARTS
+        self.lease() + self.lease() / LEASE_DRIFT_PARTS
     }
 
     /// Longest time from the last message of a killed leader to the second campaign.
@@ -99,9 +99,9 @@ pub fn raft_config(timeouts: &RaftTimeouts) -> Result<Config, ConfigError> {
         // Without a pre-vote, a node back from a partition raises the term of a healthy cluster.
         enable_pre_vote: Some(true),
         // A follower cannot tell a damaged last record from one that was cut off. So it may start
-        // without an entry that it acknowledged. The leader has to send that entry again in any
-        // case. A refusal would only stop replication to this follower until the next leader. With
-        // debug assertions openraft's leader would panic.
+        // without an entry that it acknowledged. This setting lets the leader send that entry
+        // again. Otherwise replication to this follower would stop until the next leader, and with
+        // debug assertions the leader would panic.
         allow_log_reversion: Some(true),
         // A snapshot covers the durable checkpoint and is built when there is one. This node purges
         // the log by bytes, but openraft's policy counts entries. With this value openraft never

@@ -1,8 +1,8 @@
 //! Connections between nodes: opens them, reads frames and writes queued frames.
 //!
 //! Reading and writing can be cancelled at any await and continued later. The partial state is in
-//! [`PeerConnection`], not in a future. So one task can wait for a frame, for room to write and for new
-//! data at the same time.
+//! [`PeerConnection`], not in a future. So one task can wait for a frame, for room to write and
+//! for new data at the same time.
 //!
 //! *Invariant*: frames leave in the order in which they were queued. Every returned body matches
 //! its checksum.
@@ -302,7 +302,7 @@ pub struct PeerConnection {
 }
 
 impl PeerConnection {
-    /// Wraps `stream` after the preamble. Accepts only short frames until [`PeerConnection::admit`].
+    /// Wraps `stream` after the preamble. Frames must be short until [`PeerConnection::admit`].
     pub fn new(stream: Box<dyn Stream>) -> PeerConnection {
         let (read, write) = tokio::io::split(stream);
         let reader = FrameReader {

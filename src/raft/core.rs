@@ -50,7 +50,7 @@ pub enum WriteFailure {
 pub struct Written(OneshotReceiverOf<TypeConfig, WriteResult>);
 
 impl Written {
-    /// Waits until the command is applied here. Returns the outcomes of its parts.
+    /// Waits until the command is applied here. Returns its outcomes.
     pub async fn applied(self) -> Result<Vec<Outcome>, WriteFailure> {
         match self.0.await {
             Ok(Ok(response)) => Ok(response.data.outcomes),
@@ -233,6 +233,18 @@ impl Core {
         leads(&server).then_some(server.vote.leader_id.term)
     }
 
+    /// Voters other than this node. `None` unless this node leads in `term`, and while the voters
+    /// are being changed.
+    pub fn other_voters(&self, term: u64) -> Option<Vec<NodeId>> {
+        let server = self.server.borrow_watched();
+        let [voters] = &server.membership_config.membership().get_joint_config()[..] else {
+            return None;
+        };
+        let is_leader = leads(&server) && server.vote.leader_id.term == term;
+        let others = || voters.iter().copied().filter(|id| *id != self.id).collect();
+        (is_leader && voters.contains(&self.id)).then(others)
+    }
+
     pub fn view(&self) -> CoreView {
         let (applied, fatal) = {
             let metrics = self.metrics.borrow_watched();
@@ -273,6 +285,9 @@ impl Core {
 
     /// Waits until `index` is applied here. `false` if that takes longer than `limit`.
     pub async fn wait_applied(&self, index: u64, limit: Duration) -> bool {
+        if self.applied_index() >= Some(index) {
+            return true;
+        }
         let wait = self.raft.wait(Some(limit));
         wait.applied_index_at_least(Some(index), "a read waits for its index").await.is_ok()
     }

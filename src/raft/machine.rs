@@ -52,7 +52,7 @@ pub struct Machine {
     holds: PurgeHolds,
     executor: Executor,
     worker: Worker,
-    /// Notified when a delta of another node has closed a write slot of this node.
+    /// Notified when applying a delta has closed a write slot, or when a repair has ended.
     disturbed: Arc<Notify>,
     views: Arc<AtomicBool>,
 }
@@ -85,8 +85,8 @@ impl Machine {
         self.views.store(true, Ordering::Release);
     }
 
-    /// Returns a pinned view of all databases. If a database is damaged here, returns only the
-    /// checkpoint record, and nothing is sent. openraft then gets a network error and asks again.
+    /// Returns a pinned view of all databases. If a database is damaged here, returns a snapshot
+    /// without data, and nothing is sent. openraft then gets a network error and asks again.
     fn current_snapshot(&self) -> io::Result<Option<Snapshot>> {
         let recorded = self.catalog.recorded();
         let record = |state: &AppliedState| {
@@ -355,7 +355,7 @@ fn catch_up_command(
     Ok(())
 }
 
-/// Applies an entry of a log that is not open. A damaged database stays behind.
+/// Applies an entry without consensus, for a salvage. A damaged database stays behind.
 pub fn replay(catalog: &Catalog, entry: &log::Entry) -> io::Result<()> {
     let (index, before) = (entry.id.index, catalog.recorded());
     if entry.kind != log::EntryKind::Command {

@@ -149,6 +149,8 @@ pub enum Question {
     Describe = 3,
     /// Asks the leader to change the sender's membership. The body: an operation and a role.
     Change = 4,
+    /// Asks a voter for its term. The answer has 8 bytes.
+    Term = 5,
     /// Asks for log entries that the sender has lost.
     Entries = 8,
     /// Reports that the schema was upgraded. The answer is empty.
@@ -171,11 +173,11 @@ pub enum Question {
 }
 
 impl Question {
-    const ALL: [Question; 13] = {
+    const ALL: [Question; 14] = {
         use Question::*;
         [
-            Join, ReadIndex, Describe, Change, Entries, Upgraded, View, Hashes, Pages, Page, Ping,
-            Found, Ended,
+            Join, ReadIndex, Describe, Change, Term, Entries, Upgraded, View, Hashes, Pages, Page,
+            Ping, Found, Ended,
         ]
     };
 

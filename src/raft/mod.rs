@@ -9,6 +9,7 @@
 //! | [`machine`] | state machine |
 //! | [`config`] | openraft's settings and its timing |
 //! | [`lease`] | guard for leases that a node granted before its restart |
+//! | [`terms`] | quorum rounds for reads, without openraft |
 //! | [`promises`] | promises of members, and silent members |
 //! | [`log_store`] | openraft's log storage over the log on disk |
 //! | [`network`] | openraft's network: requests to peers |
@@ -45,6 +46,7 @@ pub(crate) mod peers;
 pub mod promises;
 pub mod runtime;
 pub(crate) mod snapshot;
+pub(crate) mod terms;
 pub(crate) mod transfer;
 pub(crate) mod types;
 pub(crate) mod view;

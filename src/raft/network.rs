@@ -64,6 +64,8 @@ struct Shared {
     runtime: Handle,
     peers: Mutex<BTreeMap<NodeId, PeerState>>,
     right_to_pause: Arc<Semaphore>,
+    /// Highest committed index that this node has given to a connection, for a follower.
+    announced_commit: AtomicU64,
 }
 
 /// State of a peer that remains when openraft replaces its client.
@@ -87,7 +89,17 @@ impl Network {
     ) -> Network {
         let (runtime, peers) = (Handle::current(), Mutex::new(BTreeMap::new()));
         let right_to_pause = Arc::new(Semaphore::new(1));
-        let shared = Shared { dialer, identity, lease, executor, runtime, peers, right_to_pause };
+        let announced_commit = AtomicU64::new(0);
+        let shared = Shared {
+            dialer,
+            identity,
+            lease,
+            executor,
+            runtime,
+            peers,
+            right_to_pause,
+            announced_commit,
+        };
         Network { shared: Arc::new(shared) }
     }
 
@@ -131,6 +143,23 @@ impl Network {
         calls.ask_patiently(PeerRequest::of(question, body), limit).await
     }
 
+    /// Makes a separate client for requests to the member `target`, on the caller's runtime.
+    pub fn new_calls(&self, target: NodeId) -> Option<CallClient> {
+        let Shared { dialer, identity, peers, .. } = &*self.shared;
+        let address = peers.lock().get(&target)?.address.clone();
+        Some(CallClient::new(dialer.clone(), identity.clone(), target, address))
+    }
+
+    /// Highest index that a follower may know from this node as committed.
+    pub fn announced_commit(&self) -> u64 {
+        self.shared.announced_commit.load(Ordering::Acquire)
+    }
+
+    /// True while this node may have forgotten a promise.
+    pub fn is_silent(&self) -> bool {
+        self.promises().check(self.shared.identity.node()).is_err()
+    }
+
     /// Copies the addresses from the membership, and forgets removed members.
     pub fn learn(&self, members: &[MemberInfo]) {
         self.shared.identity.learn(members);
@@ -166,6 +195,11 @@ impl Network {
 }
 
 impl Shared {
+    fn note_sending(&self, request: &AppendRequest) {
+        let committed = request.leader_commit.as_ref().map_or(0, |id| id.index);
+        self.announced_commit.fetch_max(committed, Ordering::Release);
+    }
+
     fn new_calls(&self, target: NodeId, address: PeerAddress) -> CallClient {
         let _runtime = self.runtime.enter();
         CallClient::new(self.dialer.clone(), self.identity.clone(), target, address)
@@ -269,6 +303,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: AppendRequest,
         _option: RPCOption,
     ) -> Result<AppendAnswer, RpcError> {
+        self.shared.note_sending(&request);
         let input = futures::stream::iter([request]);
         let mut answers = Box::pin(self.append.session(input).await.map_err(append_error)?);
         match answers.next().await {
@@ -288,7 +323,8 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let failures = self.failures;
+            let (failures, shared) = (self.failures, self.shared.clone());
+            let input = input.inspect(move |request| shared.note_sending(request));
             match self.append.session(input).await {
                 Ok(answers) => {
                     self.failures = 0;

@@ -284,7 +284,8 @@ impl PeerHandler {
 
 async fn enter(handler: &PeerHandler, hello: &Hello) -> Result<Channel, Rejection> {
     let channel = admit(&handler.identity, hello)?;
-    // A new member stores its cluster and begins its log before it becomes a voter.
+    // A new member stores its cluster and begins its log before it becomes a voter. So a voter
+    // without them has lost its data, unless it is still founding the cluster.
     let is_empty = handler.identity.cluster() == 0 || !handler.hooks.has_history();
     if hello.standing == Standing::Votes && is_empty {
         if handler.hooks.is_founding() {

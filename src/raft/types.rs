@@ -36,24 +36,24 @@ impl fmt::Debug for Command {
     }
 }
 
-/// Result of one part of a command. It depends on replicated facts only and is equal on every node.
+/// Result of one delta of a command, or of a whole command of another kind. It depends on
+/// replicated facts only. But a copy that is damaged or already has the delta reports `Applied`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     Applied,
     /// The part is stored, and other parts of the same delta follow.
     Staged,
-    /// The delta was not applied: its base version was not the database's newest.
+    /// The delta was not applied: the fence refused it, or one of its parts came out of order.
     Refused,
     /// The database was created with this id.
     Created(u64),
     /// A database of that name exists already, with this id.
     Exists(u64),
-    Dropped,
     /// The database does not exist.
     Missing,
 }
 
-/// Result of applying one entry: one outcome for each part of its command, in order.
+/// Result of applying one entry: the outcomes of its command, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
     /// Empty for an entry without a command.
@@ -62,7 +62,7 @@ pub struct Applied {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Peer {
-    /// Address of the node's only port, as `host:port`.
+    /// One or two addresses of the node: see [`quire_base::address`].
     pub address: String,
     /// Role of a member that does not vote: stand-by or spare.
     pub role: Role,

@@ -256,6 +256,8 @@ async fn part(
     ended: io::Result<ConnectionEnd>,
     context: &ConnectionContext,
 ) {
+    // An error means that the client has gone.
+    let _ = socket.peek.take(&socket.stream);
     match ended {
         Ok(ConnectionEnd::ByClient | ConnectionEnd::Moves) => {}
         Ok(ConnectionEnd::Stopping | ConnectionEnd::ByOperator) => answer_ahead(&mut socket).await,
@@ -358,6 +360,9 @@ async fn answer_requests(
             if socket.ended {
                 return Ok(ConnectionEnd::ByClient);
             }
+            if client.holds_write_slot() {
+                socket.peek.take(&socket.stream)?;
+            }
             let stream = socket.stream.stream();
             if was_polled && client.holds_write_slot() {
                 avoid_senders_core(stream);
@@ -382,7 +387,6 @@ async fn answer_requests(
             sent = answer(socket, client, record, frame) => sent?,
             () = place.closed(), if may_close => return Ok(ConnectionEnd::ClosedForAnother),
         }
-        socket.peek.take(&socket.stream)?;
         answered += 1;
         interrupted = record.is_asked_to_end();
         socket.running_bytes = 0;

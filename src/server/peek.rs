@@ -1,13 +1,14 @@
 //! Saves one packet for each query of go-dqlite.
 //!
 //! That client sends a request as two small packets. Linux then sends an acknowledgement of its own
-//! when a read empties the socket. So the node only *peeks* at such a request, and takes its bytes
-//! from the socket after the answer. The answer carries the acknowledgement.
+//! when a read empties the socket. So the node only *peeks* at such a request, and the answer
+//! carries the acknowledgement. One later read takes the bytes of several requests from the socket.
 //!
 //! A socket that closes with bytes in it resets the connection. After a reset, go-dqlite repeats the
 //! statement. That is harmless only for a statement that reads.
 //!
-//! *Invariant*: the gateway calls [`Peek::take`] before it runs a request that may write.
+//! *Invariant*: the gateway calls [`Peek::take`] before it runs a request that may write, and
+//! before it reads the socket in another way or closes it.
 
 use std::any::Any;
 use std::io::{self, ErrorKind};
@@ -20,7 +21,7 @@ use quire_client::wire::FrameDecoder;
 
 use super::sockets::WatchedStream;
 
-/// Largest size of a peek. The rest of a longer request is read as usual.
+/// Largest size of a peek, with the earlier requests. The rest of a longer request is read as usual.
 const BYTES_MAX: usize = 512;
 
 #[derive(Default)]
@@ -40,26 +41,30 @@ impl Peek {
     ) -> io::Result<usize> {
         if let Some(socket) = tcp(stream).filter(|_| self.is_wanted || self.bytes > 0) {
             socket.readable().await?;
-            self.take(stream)?;
-            if std::mem::take(&mut self.is_wanted) && self.peek(socket, decoder)? {
-                return Ok(self.bytes);
+            if self.bytes > BYTES_MAX / 2 {
+                self.take(stream)?;
             }
+            let before = self.bytes;
+            if std::mem::take(&mut self.is_wanted) && self.peek(socket, decoder)? {
+                return Ok(self.bytes - before);
+            }
+            self.take(stream)?;
         }
         stream.read_buf(decoder.space()).await
     }
 
-    /// Returns true if the socket had bytes.
+    /// Returns true if the socket had new bytes.
     fn peek(&mut self, socket: &TcpStream, decoder: &mut FrameDecoder) -> io::Result<bool> {
-        let mut buffer = [0; BYTES_MAX];
+        let (mut buffer, before) = ([0; BYTES_MAX], self.bytes);
         let peeked = socket.try_io(Interest::READABLE, || {
             (self.bytes, _) = recv(socket, &mut buffer, RecvFlags::PEEK)?;
             // After a short peek the socket has nothing new. This error makes tokio wait for more.
             if self.bytes < BYTES_MAX { Err(ErrorKind::WouldBlock.into()) } else { Ok(()) }
         });
-        decoder.space().extend_from_slice(&buffer[..self.bytes]);
+        decoder.space().extend_from_slice(&buffer[before.min(self.bytes)..self.bytes]);
         match peeked {
             Err(error) if error.kind() != ErrorKind::WouldBlock => Err(error),
-            _ => Ok(self.bytes > 0),
+            _ => Ok(self.bytes > before),
         }
     }
 
@@ -105,7 +110,7 @@ mod tests {
             while decoder.buffered_bytes() < sent.len() {
                 assert!(peek.read(&mut stream, &mut decoder).await? > 0);
             }
-            assert!(fill > 1 || peek.bytes == bytes);
+            assert!(fill > 2 || peek.bytes == sent.len());
         }
         drop(client);
         peek.is_wanted = true;

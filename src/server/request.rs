@@ -106,7 +106,7 @@ pub struct Client {
     /// Set when a limit on clients or file descriptors was reached. The connection is then closed.
     refused: bool,
     legacy: bool,
-    /// Set when the client knows our own requests.
+    /// Set when the client has sent Hello, so it knows Quire's extensions of the protocol.
     said_hello: bool,
     follower_reads: bool,
     /// Set when the client accepts texts that contain a NUL.
@@ -724,7 +724,8 @@ impl Client {
         }))
     }
 
-    /// Makes a checkpoint of all databases. Fails if `database` does not exist or was left out.
+    /// Makes a checkpoint of all databases. Fails if `database` does not exist, or if another
+    /// program reads its file and so blocks its checkpoint.
     async fn checkpoint(&mut self, database: &Text) -> Result<Response, Refusal> {
         self.member.try_to_catch_up().await;
         let store = self.known_store(database)?;

@@ -123,7 +123,7 @@ impl RowSink for RowsSink {
         match self.encoder.row(&mut self.out, &shown) {
             Ok(Batch::More) => Ok(()),
             Ok(Batch::Full) => self.end_part(),
-            Err(_) => Err(SqlError::new(ffi::SQLITE_TOOBIG, "string or blob too big")),
+            Err(_) => Err(SqlError::new(ffi::SQLITE_TOOBIG, wire::code::TOO_BIG_TEXT)),
         }
     }
 

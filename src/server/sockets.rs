@@ -2,8 +2,8 @@
 //! open database counts for `limits.connections`. So health checks, administration and members can
 //! still connect when clients have reached that limit.
 //!
-//! *Invariant*: the number of sockets is bounded, and an idle socket never blocks a new one. If
-//! there are too many, the node closes the longest idle socket that has no open database.
+//! *Invariant*: the number of sockets is bounded. If there are too many, the node closes the
+//! longest idle one. Sockets with an open database, or for log entries or snapshots, stay open.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -125,7 +125,8 @@ impl Sockets {
         Some(SocketPlace { sockets, id, state, from, scarce, is_client: false })
     }
 
-    /// Closes the longest idle socket that has no open database. Returns false if there is none.
+    /// Closes the longest idle socket that is not [kept](SocketState::keep). Returns false if
+    /// there is none.
     pub fn close_silent(&self) -> bool {
         self.taken.lock().close_silent(u64::MAX)
     }

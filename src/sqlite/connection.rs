@@ -23,6 +23,7 @@ use quire_base::limits;
 use quire_base::memory::Account;
 use quire_base::sql::{self, Verb};
 use quire_base::threads::note_blocking;
+use quire_client::wire::code::INTERRUPTED;
 use quire_client::wire::{Value, ValueRef};
 use quire_store::pages::{PagesError, Store};
 
@@ -45,9 +46,6 @@ const OWN_STATEMENTS_MAX: usize = 16;
 
 /// Bytes of the longest statement that is accepted.
 const SQL_BYTES_MAX: i32 = 16 << 20;
-
-/// SQLite's text for a cancelled statement.
-const INTERRUPTED: &str = "interrupted";
 
 /// Makes SQLite load the schema again before the next statement. Reads nothing itself.
 const FORGET_SCHEMA: &str = "PRAGMA writable_schema = RESET";
@@ -79,7 +77,7 @@ impl SqlError {
         matches!(self.primary(), ffi::SQLITE_NOMEM | ffi::SQLITE_IOERR | ffi::SQLITE_FULL)
     }
 
-    /// True when the client cancelled the statement. False when the time limit stopped it.
+    /// True when a [`Cancel`] stopped the statement. False when the time limit stopped it.
     pub fn is_interrupted(&self) -> bool {
         self.primary() == ffi::SQLITE_INTERRUPT && self.message == INTERRUPTED
     }
@@ -151,7 +149,7 @@ pub trait RowSink {
     fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError>;
 
     /// Tells the sink that a statement starts or restarts, and how its rows will be sent. Returns
-    /// false if a restart is impossible because rows were already sent.
+    /// false to refuse [`Delivery::Quick`]. For other deliveries the result is ignored.
     fn begin(&mut self, delivery: Delivery) -> bool {
         let _ = delivery;
         true
@@ -165,7 +163,7 @@ pub trait RowSink {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
-    /// One batch. If the rows exceed it, the statement runs again as `Stream`.
+    /// One message. If the rows do not fit, the statement runs again as `Stream` or `Hold`.
     Quick,
     /// Slices. Each slice is sent before the next one is read.
     Stream,
@@ -270,7 +268,7 @@ pub struct Connection {
     ran: Cell<Option<Ran>>,
     /// Set while a failed statement is reset, so that the reset does not commit.
     refuses_commit: Arc<AtomicBool>,
-    /// Schema version that the cached statements were prepared on.
+    /// SQLite's `PRAGMA schema_version` that the cached statements were prepared on.
     schema_version: AtomicI64,
 }
 
@@ -471,8 +469,8 @@ impl Connection {
         }
     }
 
-    /// Prepares `sql`, uses the statement and puts it into the cache. Most PRAGMAs act while they
-    /// are prepared, so they are not cached.
+    /// Prepares `sql`, uses the statement and puts it into the cache. A statement that changes the
+    /// connection's state is not cached, because most PRAGMAs act while they are prepared.
     fn with_prepared<T>(
         &self,
         sql: &str,
@@ -610,7 +608,7 @@ impl Connection {
     }
 
     /// Runs a short statement. Must not be called in a transaction that has written. Returns `None`
-    /// when the statement takes too many steps or its rows exceed one batch. Then nothing has
+    /// when the statement takes too many steps or its rows exceed one message. Then nothing has
     /// changed.
     pub fn try_short(
         &self,

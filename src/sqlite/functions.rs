@@ -1,6 +1,6 @@
 //! SQL functions that SQLite has only with build flags: mathematics, percentiles, `regexp` and
 //! `generate_series`. A program that embeds a node cannot set these flags. The answers equal
-//! SQLite's.
+//! SQLite's, except that `regexp` has the syntax of the crate `regex`.
 //!
 //! All are deterministic and harmless, so indexes, generated columns and views may use them.
 

@@ -143,7 +143,7 @@ impl Link {
         self.holds.load(Ordering::Relaxed)
     }
 
-    /// Returns the schema version that a new transaction would see.
+    /// Returns the schema cookie that a new transaction would see.
     pub fn newest_schema(&self) -> Result<i64, PagesError> {
         let snapshot = match self.view {
             View::Head => self.store.snapshot_head()?,

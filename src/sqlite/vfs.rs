@@ -2,9 +2,9 @@
 //! [`Store`](quire_store::pages::Store) plus the pages that the open transaction has written. Every
 //! other file is temporary.
 //!
-//! SQLite commits with these calls, in this order: `xWrite`..., `FCNTL_SYNC`, `xSync`, `xTruncate`
-//! (VACUUM), `FCNTL_COMMIT_PHASETWO`, `xUnlock`. `FCNTL_SYNC` *freezes* the transaction: it builds
-//! and checks the delta and takes the publish permit (the right to add the next version).
+//! SQLite commits with these calls, in this order: `xWrite`..., `FCNTL_SYNC`, `xTruncate` (VACUUM),
+//! `FCNTL_COMMIT_PHASETWO`, `xUnlock`. `FCNTL_SYNC` *freezes* the transaction: it builds and
+//! checks the delta and takes the publish permit (the right to add the next version).
 //! `FCNTL_COMMIT_PHASETWO` publishes the delta, which cannot fail. An unlock before that call is a
 //! rollback and drops the frozen delta.
 //!

@@ -16,7 +16,7 @@ use rustix::time::{ClockId, clock_gettime};
 use crate::check::{Event, Outcome};
 
 /// SQLITE_FULL: the code with which a node refuses writes for lack of room.
-const FULL: u64 = 13;
+pub(crate) const FULL: u64 = 13;
 
 /// Limit of stored surprises. One is enough to fail a run.
 const SURPRISES_MAX: usize = 20;

@@ -8,7 +8,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use tempfile::TempDir;
 
+use quire_client::DriverError;
+
 use super::drill::Drill;
+use crate::chaos::ledger::FULL;
 use crate::raw::{Raw, open};
 use crate::{Options, wait_for};
 
@@ -81,21 +84,23 @@ pub async fn all_disks_full() -> Result<()> {
     let mut drill = Drill::start_with(short_log().set("limits.disk_budget", SMALL_DISK)).await?;
     let shop = drill.cluster.client()?.database("shop");
     // A checkpoint frees some space, so the first refusals are temporary.
-    let mut refusals = 0;
+    let (mut refusals, mut said) = (0, String::new());
     wait_for("the disks to stay full", async || {
         let error = shop.execute(MEGABYTE, ()).await.err();
-        let is_full = error.is_some_and(|error| error.to_string().contains("space on the nodes"));
+        let is_full = matches!(error, Some(DriverError::Sqlite { code: FULL, .. }));
         refusals = if is_full { refusals + 1 } else { 0 };
+        said = error.map(|error| error.to_string()).unwrap_or_default();
         Ok((refusals == 100).then_some(()))
     })
     .await?;
     let leader = drill.cluster.wait_for_leader().await?;
-    drill.logs(leader, "writes are refused until there is free space").await?;
-    for size in [SMALL_DISK, SMALL_DISK, SMALL_DISK, "4 GiB"] {
+    for size in [SMALL_DISK; 7].into_iter().chain(["4 GiB"]) {
         (1..=3).try_for_each(|id| resize_disk(&mut drill, id, size))?;
         drill.cluster.wait_for_leader().await?;
         shop.query("SELECT count(*) FROM b", ()).await?;
     }
+    ensure!(said.contains("space on the nodes"), "{said}");
+    drill.logs(leader, "writes are refused until there is free space").await?;
     drill.finish().await
 }
 

@@ -69,6 +69,7 @@ pub async fn restarts(size: Size) -> Result<()> {
         drill.cluster.kill(3)?;
         drill.cluster.restart(3)?;
         drill.prints(3, "health", 0, "ok").await?;
+        drill.wait_for_writes().await?;
     }
     drill.finish().await?;
     drill.never_logged("disks are full")?;

@@ -86,15 +86,18 @@ pub async fn far_behind(size: Size) -> Result<()> {
 /// Past bug: a reader was ended after 64 MiB of its pages had been overwritten.
 pub async fn long_reader(size: Size) -> Result<()> {
     const SEEN: &str = "SELECT sum(unicode(hex(substr(x, 1, 1))) * id) FROM b";
-    let mut drill = Drill::start().await?;
+    // A small overlay makes the checkpoints overwrite the reader's pages early.
+    let overlay = format!("{} MiB", size.pick(8, 64));
+    let mut drill =
+        Drill::start_with(Options::new(3).set("limits.overlay_bytes", &overlay)).await?;
     let (mut writer, mut reader) = (fill(&drill, 100).await?, drill.cluster.raw("big").await?);
     reader.run("BEGIN").await?;
     let seen = reader.integer(SEEN).await?;
     for part in 0..size.pick(100, 10_000) / 2 {
         write_part(&mut writer, part % 50).await?;
     }
-    drill.prints(drill.cluster.wait_for_leader().await?, "sessions", 0, "SELECT sum(").await?;
     ensure!(reader.integer(SEEN).await? == seen, "the reader's version has changed");
+    drill.prints(drill.cluster.wait_for_leader().await?, "sessions", 0, "SELECT sum(").await?;
     ensure!(writer.integer(SEEN).await? != seen, "nothing was overwritten");
     drill.finish().await
 }

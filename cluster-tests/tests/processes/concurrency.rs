@@ -771,13 +771,13 @@ async fn a_program_that_reads_a_file_holds_up_that_database_alone() -> Result<()
         cluster.raw(name).await?.run("INSERT INTO t VALUES(1)").await?;
     }
     let refused = cluster.checkpoint("read").await.map_err(|error| format!("{error:#}"));
+    let rows =
+        |name| open(name)?.query_row("SELECT count(*) FROM t", [], |row| row.get::<_, i64>(0));
+    ensure!((rows("read")?, rows("free")?) == (0, 1));
     ensure!(
         refused.as_ref().is_err_and(|why| why.contains("another program reads")),
         "{refused:?}"
     );
-    let rows =
-        |name| open(name)?.query_row("SELECT count(*) FROM t", [], |row| row.get::<_, i64>(0));
-    ensure!((rows("read")?, rows("free")?) == (0, 1));
     let said = format!("process {} holds SQLite's lock", std::process::id());
     wait_for("the node to name the program", async || {
         let log = cluster.log(1);

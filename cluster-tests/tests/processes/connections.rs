@@ -10,7 +10,7 @@ use cluster_tests::raw::{Raw, Said, exec_sql, open, query_sql};
 use cluster_tests::{Cluster, Options, wait_for};
 use quire::raft::connection::PeerConnection;
 use quire::raft::frames::{Channel, Hello, PREAMBLE, Standing, VERSION};
-use quire::raft::messages::{PeerRequest, Question, decode_answer, encode_request};
+use quire::raft::messages::{PeerRequest, Question, decode_answer, decode_request, encode_request};
 use quire::raft::promises::Promise;
 use quire_client::DriverError;
 use quire_client::wire::{Handshake, Params, Request, Response};
@@ -253,6 +253,25 @@ async fn a_stranger_is_not_believed_and_learns_no_cluster_id() -> Result<()> {
     cluster.raw("shop").await?.run("CREATE TABLE t(n)").await?;
     ensure!(!cluster.log(1).contains("silent"), "{}", cluster.log(1));
     answers_an_operator(&cluster, 1)
+}
+
+/// Past bug: any computer could ask for a vote in the highest term. The node stored that term, and
+/// then ended at each start.
+#[tokio::test]
+async fn a_stranger_gets_no_vote() -> Result<()> {
+    let mut cluster = Cluster::start(1).await?;
+    // Id, type, term, candidate, not committed; the last entry's term and index; a transfer.
+    let (most, id) = (u64::MAX.to_le_bytes(), 99u64.to_le_bytes());
+    let body = [&id[..], &[1], &most, &id, &[0], &[1], &id, &id, &[1]].concat();
+    let (_, vote) = decode_request(body.into())?;
+    let mut connection = stranger(cluster.address(1), Promise::default()).await?;
+    connection.send(encode_request(0, &vote)).await?;
+    let answer = connection.expect().await;
+    cluster.kill(1)?;
+    cluster.restart(1)?;
+    cluster.wait_for_leader().await?;
+    ensure!(answer.is_err(), "the stranger got an answer");
+    Ok(())
 }
 
 /// Past bug: a socket could not be closed while the node answered it. So dumps that were never read

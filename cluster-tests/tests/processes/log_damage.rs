@@ -13,7 +13,7 @@ use quire_client::params;
 const MARK: &str = "a row that will be lost";
 
 /// Starts nodes with five rows. The middle one contains [`MARK`]. It is not in the last group of any
-/// log, where damage would look like a torn write.
+/// log, where damage cannot be repaired.
 async fn start(options: Options) -> Result<Cluster> {
     let cluster = Cluster::start_with(options).await?;
     let database = cluster.client()?.database("shop");
@@ -263,6 +263,16 @@ async fn files_that_were_hurt_cost_no_acknowledged_row() -> Result<()> {
 /// did not have the row.
 #[tokio::test]
 async fn a_flipped_bit_in_the_last_entry_loses_no_row() -> Result<()> {
+    change_the_last_entry(&[MARK.as_bytes()[0] ^ 1]).await
+}
+
+/// Past bug: as above, but several bytes changed, so the entry could not be restored.
+#[tokio::test]
+async fn an_overwritten_last_entry_loses_no_row() -> Result<()> {
+    change_the_last_entry(b"other bytes").await
+}
+
+async fn change_the_last_entry(bytes: &[u8]) -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let leader = cluster.wait_for_leader().await?;
     let (holder, away) = (leader % 3 + 1, (leader + 1) % 3 + 1);
@@ -272,17 +282,14 @@ async fn a_flipped_bit_in_the_last_entry_loses_no_row() -> Result<()> {
     cluster.kill(away)?;
     raw.run(&format!("INSERT INTO t VALUES('{MARK}')")).await?;
     cluster.kill_all()?;
-    let found = files(cluster.dir(holder))?.into_iter().find_map(|(name, bytes)| {
-        Some((name, bytes.windows(MARK.len()).position(|window| window == MARK.as_bytes())?))
-    });
-    let (name, at) = found.context("the row is not in the log")?;
+    let (name, at) = find(cluster.dir(holder), MARK)?.context("the row is not in the log")?;
     let path = cluster.dir(holder).join("log").join(name);
     let file = std::fs::File::options().write(true).open(path)?;
-    file.write_all_at(&[MARK.as_bytes()[0] ^ 1], at as u64)?;
+    file.write_all_at(bytes, at as u64)?;
     cluster.restart(holder)?;
     cluster.restart(away)?;
-    // If the holder wrote more after the row, it needs the old leader for its repair.
-    let is_damaged = || cluster.log(holder).contains("log is damaged");
+    // A holder that cannot restore the row needs the old leader.
+    let is_damaged = || cluster.log(holder).contains("is damaged at byte");
     let decided = async || Ok((is_damaged() || cluster.leader().await.is_some()).then_some(()));
     wait_for("a leader, or a repair", decided).await?;
     cluster.restart(leader)?;

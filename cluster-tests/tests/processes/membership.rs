@@ -416,6 +416,28 @@ async fn a_dead_member_is_replaced_by_one_change() -> Result<()> {
     Ok(())
 }
 
+/// The first step of the old manual, with automatic roles.
+#[tokio::test]
+async fn after_a_dead_member_is_removed_a_write_still_needs_two_disks() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    create(&cluster.client()?).await?;
+    let leader = cluster.wait_for_leader().await?;
+    let (dead, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    cluster.kill(dead)?;
+    cluster.client()?.remove(id(dead)).await?;
+    // The leader adjusts the roles some seconds after a change. It must demote no voter.
+    for _ in 0..20 {
+        let roles = cluster.roles().await;
+        ensure!(roles.matches('V').count() == 2, "roles {roles:?}");
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+    cluster.kill(other)?;
+    let alone = cluster.client()?.at(cluster.address(leader))?.database("shop");
+    let written = alone.timeout(Duration::from_secs(1)).execute("CREATE TABLE u(x)", ()).await;
+    ensure!(written.is_err(), "one disk acknowledged a write");
+    Ok(())
+}
+
 /// One member was added but never started, another was killed while it joined. The cluster works
 /// without them, and they continue when they start.
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! A killed node starts from its last checkpoint and the log after it. The start time does not
 //! depend on the size or number of databases.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::process::Command;
 
@@ -219,5 +220,18 @@ async fn two_leaders_are_not_healthy() -> Result<()> {
     let output = cluster_tests::quire_on(&both, &["health"])?;
     let said = String::from_utf8(output.stderr)?;
     assert!(output.status.code() == Some(1) && said.contains("different leaders"), "{said}");
+    Ok(())
+}
+
+/// Past bug: every user of the machine could read the databases.
+#[tokio::test]
+async fn the_files_of_a_node_are_private() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    cluster.raw("shop").await?.run("CREATE TABLE t(x)").await?;
+    cluster.checkpoint("shop").await?;
+    for path in ["", "node.toml", "log", "databases", "databases/shop.db"] {
+        let mode = std::fs::metadata(cluster.dir(1).join(path))?.mode();
+        ensure!(mode & 0o077 == 0, "`{path}` has the mode {mode:o}");
+    }
     Ok(())
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use cluster_tests::raw::{self, Raw};
 use cluster_tests::{Cluster, Options, free_address, program, wait_for};
-use quire_client::Value;
+use quire_client::{NodeInfo, Value};
 
 use fleet::{BEHIND, Builds, DATABASE, Fleet, OPEN, WORDS, Writer, seen, waits_for};
 
@@ -535,4 +535,29 @@ async fn the_last_node_is_killed_in_the_middle_of_its_migration() -> Result<()> 
         fleet.database()?.query_as("SELECT count(*) FROM large", vec![]).await?;
     assert_eq!(count, [STEPS]);
     fleet.check_migrated(&[2, 3]).await
+}
+
+/// Past bug: with `--advertise`, the leader wrote both addresses of a member into `quire_nodes`. A
+/// node looks for its row by its own address, so it could miss the row.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_row_keeps_its_address_when_clients_get_another_one() -> Result<()> {
+    let mut fleet = Fleet::old().await?;
+    fleet.cluster.kill(2)?;
+    fleet.cluster.flag(2, &["--advertise", &free_address()?]);
+    fleet.cluster.restart(2)?;
+    let is_listed = async || {
+        let members = fleet.cluster.members().await;
+        let has_other =
+            |of: &NodeInfo| of.id == 2 && of.address.as_str() != Some(fleet.cluster.address(2));
+        Ok(members.iter().any(has_other).then_some(()))
+    };
+    wait_for("the address for clients", is_listed).await?;
+    let database = fleet.database()?;
+    database.execute("UPDATE quire_nodes SET address = 'wrong' WHERE id = 2", ()).await?;
+    let corrected = async || {
+        let sql = "SELECT address FROM quire_nodes WHERE id = 2 AND address != 'wrong'";
+        Ok(database.query_as::<String>(sql, ()).await?.pop())
+    };
+    assert_eq!(wait_for("the row's address", corrected).await?, fleet.cluster.address(2));
+    Ok(())
 }

@@ -29,7 +29,8 @@ impl Executor {
     /// Starts a lane, which calls `handler` after each poke, one call at a time. The handler must
     /// empty the queue that it shares with its callers. `name` shows in thread listings.
     ///
-    /// A handler that panics is never called again. [`Lane::poke`] then returns `false`.
+    /// A handler that panics is never called again. With [`Executor::Threads`], [`Lane::poke`] then
+    /// returns `false`. In a simulation the panic reaches the caller of `poke`.
     ///
     /// # Errors
     ///

@@ -74,8 +74,8 @@ pub const CLOSING_REASONS_MAX: usize = 32;
 /// A connection is closed when the other machine acknowledges nothing for this long.
 pub const TCP_SILENCE_MAX: Duration = Duration::from_secs(60);
 
-/// Idle time before the first probe of a connection. The interval of further probes is a third of
-/// this time.
+/// Idle time before the first TCP keepalive probe of a connection. The interval of further probes
+/// is a third of this time.
 pub const TCP_PROBE_AFTER: Duration = Duration::from_secs(30);
 
 /// Time within which a new connection must name its protocol.
@@ -116,7 +116,7 @@ pub const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Greatest value of `PRAGMA busy_timeout`.
 pub const BUSY_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
-/// Threads for long statements.
+/// Threads for SQL. They run all statements except the short ones.
 pub const SQL_THREADS_MAX: usize = 32;
 
 /// Threads for SQL that large queries may occupy. The rest stays free for writers.
@@ -198,7 +198,8 @@ pub const REQUESTS_KEPT_FOR: Duration = Duration::from_secs(60 * 60);
 /// The newest requests, up to this size, are remembered at any age. Enough for a thousand requests.
 pub const REQUESTS_BYTES_MIN: u64 = 1000 * REQUEST_OVERHEAD_BYTES;
 
-/// Greatest difference between the speeds of two clocks: one part in this many.
+/// Greatest difference between the speeds of two clocks: one part in this many. Applies to the age
+/// of request ids; leases have their own margin.
 pub const CLOCK_DRIFT_PARTS: u32 = 100;
 
 const _: () = assert!(REQUEST_RESULT_BYTES_MAX as u64 * 16 < REQUESTS_BYTES_MAX);
@@ -227,8 +228,8 @@ pub const MEMORY_FIXED_BYTES_MAX: u64 = 192 << 20;
 /// Limit of a node's anonymous memory, without the clients' memory. `pages` is the number of pages
 /// that the largest running transactions change together.
 ///
-/// The size of the transactions and the number of databases do not matter. Most pages and deltas
-/// are in files, and only [`PARTS_IN_FLIGHT_MAX`] parts are in memory.
+/// The bytes in these pages and the number of databases do not matter. Most pages and deltas are in
+/// files, and only [`PARTS_IN_FLIGHT_MAX`] parts are in memory.
 pub const fn memory_bytes_max(pages: u64) -> u64 {
     let deltas = (RUN_AHEAD_BYTES_MAX * RUN_AHEAD_SHARES) as u64;
     let images = PAGES_HEAP_BYTES_MAX as u64;
@@ -298,7 +299,7 @@ pub const HANDOVER_AT_STOP_MAX: Duration = Duration::from_secs(4);
 
 /// Quiet time after which a stopping node closes a client's connection. Until then the node answers
 /// that another node leads. An immediate close could lose a request that has just arrived, and its
-/// client would not know.
+/// client would not know if the request was executed.
 pub const SHUTDOWN_QUIET: Duration = Duration::from_millis(50);
 
 /// Time within which a stopping node closes all connections.

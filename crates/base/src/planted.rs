@@ -32,7 +32,8 @@ bugs! {
     VoteBeforeEntries = "vote-before-entries",
     /// After a failed sync nothing is reported durable.
     SyncErrorIgnored = "sync-error-ignored",
-    /// At start, the copy of the last group is durable before the header that makes it valid.
+    /// At start, the log copies its last group into a new segment. The copy is synced before the
+    /// segment's header is written.
     LastGroupUnsynced = "last-group-unsynced",
     /// A bad record that is followed by a valid one is damage, not the torn end of the log.
     DamageAsTornTail = "damage-as-torn-tail",

@@ -1,6 +1,5 @@
 //! Splits SQL text into statements and finds their kind. Knows strings, quoted names, comments, and
-//! CREATE TRIGGER, in which a semicolon does not end the statement. No other module analyses SQL
-//! text, except for PRAGMAs.
+//! CREATE TRIGGER, in which a semicolon does not end the statement.
 //!
 //! The rules are those of SQLite's `sqlite3_complete`. SQLite itself reports syntax errors.
 //!

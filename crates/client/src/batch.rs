@@ -26,8 +26,8 @@ impl<S: AsRef<str>, P: IntoParams> From<(S, P)> for BatchStatement {
 }
 
 impl BatchStatement {
-    /// Sets the number of rows that the statement must change. Else the whole batch fails with code
-    /// 1102 and is rolled back. Old servers do not support this check.
+    /// Sets the number of rows that the statement must change. With any other number, the whole
+    /// batch fails with code 1102 and is rolled back. Old servers do not support this check.
     pub fn must_change(mut self, rows: u64) -> BatchStatement {
         if let Ok(statement) = &mut self.0 {
             statement.changes = Some(rows);

@@ -97,7 +97,8 @@ impl Database {
     ///
     /// # Errors
     ///
-    /// The closure's error. [`DriverError::OutcomeUnknown`]: it may be committed or not.
+    /// The closure's error. [`DriverError::OutcomeUnknown`]: the transaction may be committed or
+    /// not.
     pub fn transaction<T, E: From<DriverError>>(
         &self,
         work: impl FnOnce(&mut Transaction) -> Result<T, E>,

@@ -1,7 +1,7 @@
 //! Runs one call with all its attempts.
 //!
 //! A call that was certainly not executed is retried on the next leader until its deadline. A read
-//! is retried after any failure. A write without an answer fails with
+//! is also retried when its answer is lost. A write without an answer fails with
 //! [`DriverError::OutcomeUnknown`]. It is retried only if it has a [`RequestId`].
 //!
 //! *Invariant*: a write without an id is sent again only if it was certainly not executed.

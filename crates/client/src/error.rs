@@ -3,7 +3,8 @@
 //! *Invariant*: every error except [`DriverError::OutcomeUnknown`] means that nothing of the
 //! statement was kept. [`DriverError::Row`], [`DriverError::NotOneRow`] and
 //! [`DriverError::ResultTooLarge`] are exceptions: they concern the rows of a statement that ran.
-//! In a text of several statements, the statements before the failed one may be kept.
+//! In a text of several statements, the statements before the failed one may be kept. A statement
+//! with `OR FAIL` keeps the rows that it changed before its error.
 
 use std::fmt;
 use std::time::Duration;

@@ -10,7 +10,7 @@
 //! client finds the cluster even when all members are replaced, one by one.
 //!
 //! *Invariant*: at most one search and one refresh run per client. A search asks at most
-//! [`PROBES_MAX`] addresses at a time, each at most once a round.
+//! [`PROBES_MAX`] addresses at a time.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -52,8 +52,6 @@ struct State {
     members: Members,
     /// The leader, until it refuses a call or fails.
     current: Option<Arc<str>>,
-    /// Result of the last search, unless that leader has failed since.
-    last: Option<Arc<str>>,
     search: Option<Search>,
     /// Time of the last request for the members.
     refreshed: Option<Instant>,
@@ -71,7 +69,8 @@ impl Backoff {
     const LONGEST: Duration = Duration::from_secs(1);
 
     /// Maximum pause between two rounds of a search. An election takes about a second, and a longer
-    /// pause would delay the first writes after it. All callers of a client share one search.
+    /// pause would delay the first writes after it. Short pauses cost little, because all callers
+    /// of a client share one search.
     const LONGEST_IN_SEARCH: Duration = Duration::from_millis(150);
 
     pub(super) fn new(options: &Options) -> Backoff {
@@ -158,8 +157,8 @@ impl Leaders {
         }
     }
 
-    /// Clears this search, so that the next caller starts a new one. Also needed when the search's
-    /// runtime has ended.
+    /// Clears this search, so that the next caller starts a new one. A search clears itself, but
+    /// it cannot if its runtime ended first.
     fn forget(&self, search: &Search) {
         let mut state = self.state.lock();
         if state.search.as_ref().is_some_and(|current| current.ptr_eq(search)) {
@@ -175,9 +174,7 @@ impl Leaders {
     pub(super) fn demote(&self, address: &Arc<str>, outcome: Outcome) {
         let mut state = self.state.lock();
         if state.current.as_ref() == Some(address) {
-            // The next search then asks all members at once, not this address first.
             state.current = None;
-            state.last = None;
         }
         state.members.note(address, outcome);
     }
@@ -229,7 +226,6 @@ impl Leaders {
             {
                 let mut state = self.state.lock();
                 state.current.clone_from(&address);
-                state.last.clone_from(&address);
                 state.search = None;
                 state.refreshed = address.is_some().then(Instant::now);
                 if let Some(leader) = &address {
@@ -253,14 +249,6 @@ impl Leaders {
         let mut backoff = Backoff::in_search(&self.options);
         while !self.closed.load(Ordering::Acquire) {
             let mut bystanders = Vec::new();
-            let last = self.state.lock().last.take();
-            if let Some(last) = last {
-                let last = vec![(last.to_string(), true)];
-                let found = self.ask(last, deadline, &mut bystanders).await;
-                if found.is_some() {
-                    return found;
-                }
-            }
             self.load(deadline).await;
             let phases = self.state.lock().members.candidates();
             for addresses in phases {
@@ -314,7 +302,7 @@ impl Leaders {
                     if follow && asked.insert(named.clone()) {
                         queue.push_front((named.clone(), false));
                     }
-                    // This round follows only one redirect. The next round asks this address, too.
+                    // A second redirect is not followed. The next round asks `named` directly.
                     self.state.lock().members.hint(&named);
                     (Outcome::NamedLeader(named), Some(connection))
                 }

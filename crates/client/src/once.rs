@@ -2,7 +2,8 @@
 //! [`RequestId`], and the server stores the result under this id.
 //!
 //! *Invariant*: a call with an id fails with [`DriverError::OutcomeUnknown`] only at its deadline,
-//! or when the server has forgotten the id. It is never sent to a server that does not know ids.
+//! when the server has forgotten the id, or when a retry cannot be sent. The call is never sent to
+//! a server that does not know ids.
 
 use std::time::Duration;
 

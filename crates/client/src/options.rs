@@ -29,9 +29,9 @@ pub struct Options {
     pub result_bytes_max: usize,
     /// The connector to servers: plain sockets, or for example TLS.
     pub dial: Arc<dyn Dial>,
-    /// Gives each single-statement write of a `Database` a `RequestId`. Then the write is
-    /// retried after any failure. Off by default: an id costs a row in a table, and old servers do
-    /// not support ids.
+    /// Gives a `RequestId` to each batch of a `Database`, and to each single statement that changes
+    /// rows or the schema, except in `query_stream`. Such a write is retried when its answer is
+    /// lost. Off by default: an id costs a row in a table, and old servers do not support ids.
     pub request_ids: bool,
     /// Source of jitter and ids.
     pub random: Arc<dyn Randomness>,

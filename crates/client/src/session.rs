@@ -4,7 +4,8 @@
 //! While a transaction is open, the session keeps its connection. Otherwise it borrows one from the
 //! pool for each statement. Nothing is retried within a transaction. If its connection is lost
 //! before COMMIT was sent, the transaction was rolled back ([`DriverError::TransactionLost`]). A
-//! COMMIT without an answer is [`DriverError::OutcomeUnknown`].
+//! COMMIT without an answer is [`DriverError::OutcomeUnknown`]. So is a connection that is lost
+//! after a statement of the transaction has failed.
 //!
 //! *Invariant*: a connection with an open transaction never returns to the pool. Dropping the
 //! connection closes it, and the server rolls back. After a transaction is lost, the session
@@ -274,7 +275,7 @@ impl Session {
     ) -> Result<Response, DriverError> {
         let after = self.begun.after(sql);
         let ends = after == OpenTransaction::No;
-        // If the text ends the transaction, it counts as ended even when the request fails.
+        // A transaction that the text ends counts as ended, even when the request fails.
         let before = if ends { std::mem::take(&mut self.begun) } else { self.begun.clone() };
         "a statement in it was given up".clone_into(&mut self.cause);
         let commits = |piece: sql::Piece<'_>| match sql::control(piece.text) {

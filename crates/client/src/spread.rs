@@ -25,15 +25,9 @@ const TRIES: usize = 2;
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns true when another member may succeed.
-fn elsewhere(failure: &AttemptError) -> bool {
-    match failure {
-        AttemptError::Again(_) => true,
-        AttemptError::Fail(DriverError::Sqlite { code, .. }) => {
-            // CORRUPT: a damaged copy. CANTOPEN: too many clients, or no such database yet.
-            matches!(*code, code::CORRUPT | code::CANTOPEN)
-        }
-        AttemptError::Fail(_) => false,
-    }
+fn is_local(error: &DriverError) -> bool {
+    // CORRUPT: a damaged copy. CANTOPEN: too many clients, or no such database yet.
+    matches!(error, DriverError::Sqlite { code: code::CORRUPT | code::CANTOPEN, .. })
 }
 
 impl Inner {
@@ -61,9 +55,8 @@ impl Inner {
             let call = Call { deadline, ..call };
             let failure = match self.attempt(&member, true, call, op, collect).await {
                 Ok(answer) => return Ok(Some(answer)),
-                Err(failure) if elsewhere(&failure) => failure,
-                Err(AttemptError::Fail(error)) => return Err(error),
-                Err(AttemptError::Again(_)) => return Ok(None),
+                Err(AttemptError::Fail(error)) if !is_local(&error) => return Err(error),
+                Err(failure) => failure,
             };
             self.counters.spread_fallbacks.add();
             self.leave_out(leaders, &member, &failure);

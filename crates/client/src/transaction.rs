@@ -4,7 +4,7 @@
 //! Dropping a transaction closes its connection, and then the server rolls back. A dropped
 //! savepoint is rolled back before the next statement of its transaction.
 //!
-//! *Invariant*: changes of an uncommitted savepoint are undone before the next statement or commit.
+//! *Invariant*: changes of a dropped savepoint are undone before the next statement or commit.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -59,7 +59,8 @@ pub(super) enum ClosureTransaction {
     Ended,
 }
 
-/// A transaction. Dropping it rolls it back.
+/// A transaction. Dropping it rolls it back, except in the closure of [`Database::transaction`] and
+/// its variants. There the closure's result decides.
 pub struct Transaction {
     session: Session,
     /// Number of open savepoints.
@@ -170,7 +171,7 @@ impl Transaction {
     }
 
     /// Runs several statements in one round trip. All of them take effect in the transaction, or
-    /// none. Returns the result of the last one. Old servers refuse it.
+    /// none. Returns the result of the last one. Fails if the server does not know batches.
     pub async fn batch(
         &mut self,
         statements: impl IntoIterator<Item = impl Into<BatchStatement>>,

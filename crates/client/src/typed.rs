@@ -11,7 +11,8 @@
 //! | BOOLEAN column | `bool`, integers |
 //! | date column | as dqlite sends it: text, or seconds since 1970 |
 //!
-//! *Invariant*: only a conversion to a float can lose precision. No error text contains a value.
+//! *Invariant*: only a conversion to a float can lose precision. No error text contains a value,
+//! unless the `Deserialize` code of the target type puts it there.
 
 use std::fmt;
 use std::ops::Deref;

@@ -1,10 +1,11 @@
 //! Access to a node's files. A [`Disk`] is rooted at the node's data directory. Tests can replace
 //! the disk, and so cause power cuts, damage and full disks at each call.
 //!
-//! Paths are relative to the data directory and never come from a client's text. A power cut keeps
-//! the bytes that [`DiskFile::sync`] covered, and the names that [`Disk::sync_dir`] covered.
+//! Paths are relative to the data directory. A client's text enters a path only as a checked
+//! database name. A power cut keeps the bytes that [`DiskFile::sync`] covered, and the names that
+//! [`Disk::sync_dir`] covered.
 //!
-//! *Invariant*: no other module opens, renames or removes a file of the data directory.
+//! *Invariant*: the store opens, renames and removes its files only through a [`Disk`].
 
 #![warn(unreachable_pub)]
 

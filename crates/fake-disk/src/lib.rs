@@ -28,7 +28,8 @@ use parking_lot::{Condvar, Mutex};
 use self::state::{InodeId, Op, State};
 use quire_disk::{Disk, DiskFile, SqliteLock};
 
-/// Number of recorded calls between two saved states. A cut replays at most this many.
+/// Number of recorded calls between two saved states. A cut replays at most this many, unless
+/// a test has damaged a file: that drops the saved states.
 const CALLS_BETWEEN_MARKS: usize = 64;
 
 /// Effect of a power cut on unsynced changes.

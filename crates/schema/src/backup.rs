@@ -1,4 +1,4 @@
-//! Copy of the whole database before a migration: `global.bak` in the database's directory.
+//! Copy of the whole database before a migration: the file `global.bak`.
 //!
 //! The copy is made while the migration holds the write lock and has committed nothing. So the copy
 //! has the state before the migration.
@@ -11,7 +11,7 @@ use super::database::Database;
 use super::error::Error;
 use quire_disk::{Disk, DiskFile};
 
-/// Name of the copy, in the database's directory.
+/// Name of the copy, in the directory given to [`ensure_schema`](super::Cluster::ensure_schema).
 pub const FILE: &str = "global.bak";
 
 const TEMPORARY: &str = "global.bak.new";

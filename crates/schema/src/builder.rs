@@ -21,7 +21,8 @@ use quire_disk::{Disk, RealDisk};
 
 const DATABASE: &str = "db.bin";
 
-/// Access to the directory with the patch file and the copy of the database.
+/// Access to the directory with an operator's one-time SQL (`patch.global.sql`) and the backup
+/// before a migration (`global.bak`).
 pub trait FileSystem: Send + Sync + 'static {
     /// Opens a directory, and creates it if necessary.
     ///

@@ -1,6 +1,6 @@
 //! Traits for the database behind the schema gate ([`Database`]) and for its transactions ([`Tx`]).
-//! [`Replicated`] uses the driver. `Local` uses an SQLite file of this machine. Tests use a
-//! scripted database.
+//! [`Replicated`] uses the driver (`quire_client`). `Local` uses an SQLite file of this machine.
+//! Tests use a scripted database.
 //!
 //! *Invariant*: a transaction holds the write lock from its beginning, so that its reads stay true
 //! until it commits. A dropped transaction is rolled back.

@@ -53,7 +53,7 @@ impl From<DriverError> for DatabaseError {
         const ABORT: u64 = 4;
         let kind = match (&error, error.fate()) {
             (DriverError::NoLeader { .. }, _) => DatabaseErrorKind::NoLeader,
-            // Transient: a full disk, a damaged copy, an idle transaction that was rolled back.
+            // Transient: a lock, a full disk, an I/O error, a damaged copy, an aborted statement.
             (DriverError::Sqlite { code, .. }, _) => match code & 0xFF {
                 LOCKED | code::BUSY | FULL => DatabaseErrorKind::Busy,
                 IOERR | CORRUPT | ABORT => DatabaseErrorKind::Lost,
@@ -239,7 +239,7 @@ pub enum Error {
         /// Error of the rollback.
         rollback: DatabaseError,
     },
-    /// Last error after all retries.
+    /// Last error, when no retry or no time was left.
     #[error("{0}")]
     Retries(Box<Error>),
     /// Error of the database.
@@ -292,7 +292,7 @@ impl Error {
         self.database().is_some_and(|error| error.kind == DatabaseErrorKind::OutcomeUnknown)
     }
 
-    /// True when all retries were used up.
+    /// True when retrying was given up, because no retry or no time for one was left.
     pub fn is_retries(&self) -> bool {
         match self {
             Error::Retries(_) => true,

@@ -2,8 +2,9 @@
 //!
 //! The gate first reads the levels of all nodes from `quire_nodes`. It ignores rows that have the
 //! column `pending` set. An incomparable level is an error. A higher level on another node is an
-//! error too, unless this node only restarts with its published level. If there is no error, this
-//! node waits for the nodes with a lower level.
+//! error too, unless this node's row and the database's schema already have this node's level. That
+//! is a restart without an upgrade. If there is no error, this node waits for the nodes with a
+//! lower level.
 //!
 //! *Invariant*: the level of this node and its decision to wait are committed together. A level is
 //! written only if it differs, so that repeated checks write nothing.
@@ -28,10 +29,11 @@ use quire_client::Value;
 use quire_client::params;
 use quire_disk::Disk;
 
-/// Address of an unclustered node; at most one row has it.
+/// Address of an unclustered node: a node that uses its database alone. At most one row has it.
 pub const UNCLUSTERED: &str = "0.0.0.0";
 
-/// Name of the patch file, in the database's directory.
+/// Name of the patch file: an operator's SQL that runs once, before the updates. The file is in the
+/// directory given to [`ensure_schema`](super::Cluster::ensure_schema).
 pub const PATCH_FILE: &str = "patch.global.sql";
 
 pub(super) struct Own {
@@ -50,8 +52,8 @@ pub(super) struct Tried {
     pub(super) no_nodes: bool,
 }
 
-/// Makes one attempt. No state of an earlier attempt is used. Calls `on_change` before the first
-/// change of the schema.
+/// Makes one attempt to pass the gate. No state of an earlier attempt is used. Calls `on_change`
+/// before the first change of the schema.
 pub(super) async fn attempt(
     mut schema: Schema,
     own: &Arc<Own>,
@@ -117,7 +119,8 @@ async fn rename_old_tables(tx: &mut dyn Tx, schema: &Schema, own: &Own) -> Resul
     old_names::rename(tx, is_named).await.within("failed to rename the gate's tables")
 }
 
-/// Publishes the level and compares it with all others. Returns true when there are no nodes.
+/// Publishes the level and compares it with all others. Does nothing in a new database. Returns
+/// true when `quire_nodes` is empty and this node has no [`Registration`].
 async fn check(own: &Own, current: u64, tx: &mut dyn Tx) -> Result<bool, Error> {
     if current == 0 {
         return Ok(false);
@@ -269,7 +272,7 @@ pub(super) async fn write_detail(tx: &mut dyn Tx, id: i64, level: &Level) -> Res
     Ok(())
 }
 
-/// Copies the database before the first change, unless other nodes have a copy.
+/// Copies the database before the first change, unless it is new or other nodes have a copy.
 async fn back_up(
     change: Change,
     tx: &mut dyn Tx,

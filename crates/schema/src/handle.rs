@@ -67,7 +67,8 @@ struct Inner {
     /// Id of this node, once it is known.
     node: RwLock<Option<u64>>,
     gate: watch::Sender<Gate>,
-    /// Each transaction holds this lock for reading; [`Exclusive`] holds it for writing.
+    /// [`Cluster::transaction`] holds this lock for reading; [`Exclusive`] holds it for writing.
+    /// [`Cluster::ensure_schema`] does not take the lock.
     exclusive: Arc<tokio::sync::RwLock<()>>,
 }
 
@@ -128,7 +129,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// An error of the provider, or two modules with the same name.
+    /// An error of the provider, or of [`Schema::add_module`].
     pub fn schema(&self) -> Result<Schema, Error> {
         let mut schema = self.inner.parts.provider.schema()?;
         for module in &self.inner.parts.modules {
@@ -167,12 +168,13 @@ impl Cluster {
 
     /// Publishes this node's level and updates the schema, unless other nodes must be upgraded
     /// first. `address` is where this node listens; an unclustered node does not use it. `dir` is
-    /// for the patch file and the copy of the database.
+    /// for an operator's one-time SQL, and for the backup before a migration.
     ///
     /// # Errors
     ///
-    /// [`Error::NodeBehind`], [`Error::Inconsistent`], and errors of the join gate and the schema
-    /// engine. The database is unchanged then.
+    /// [`Error::NodeBehind`], [`Error::Inconsistent`], a refusal to add this node's row, and errors
+    /// of the updates. The database is unchanged then, unless the outcome of a commit is unknown,
+    /// or only the first row of an unclustered node could not be written.
     pub async fn ensure_schema(&self, address: &str, dir: &Path) -> Result<Status, Error> {
         self.pass_gate(address, dir, &mut self.deadline()).await
     }

@@ -65,7 +65,7 @@ pub(super) async fn register(
     published.within("failed to update node version info")
 }
 
-/// Adds a new node, which is pending until it passes its schema gate.
+/// Adds a row for a new node. The row's column `pending` is set until the node passes its gate.
 ///
 /// # Errors
 ///
@@ -134,8 +134,8 @@ async fn insert(
     write_detail(tx, own.id(), level).await
 }
 
-/// Completes this node's row at the end of a migration, in the same transaction. The node is then
-/// no longer pending. Other nodes ignore a node that failed before this point.
+/// Completes this node's row after the check and any updates, in the same transaction. Clears the
+/// column `pending`. Other nodes ignore a new node that failed before this point.
 pub(super) async fn complete_own_row(
     tx: &mut dyn Tx,
     own: &Registration,

@@ -149,7 +149,7 @@ impl Level {
         self.detail = detail.filter(|detail| {
             let names = detail.extensions.as_ref();
             let mut versions = detail.modules.values();
-            // Other programs can write this column, so the sum may overflow.
+            // Other programs can write the modules' versions, so the sum may overflow.
             let sum = versions.try_fold(0_u64, |sum, version| sum.checked_add(*version));
             sum == Some(self.schema)
                 && names.is_none_or(|names| names.len() as u64 == self.api_extensions)

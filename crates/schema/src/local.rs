@@ -4,7 +4,8 @@
 //! A transaction begins as IMMEDIATE, not EXCLUSIVE. Both keep other writers out, but IMMEDIATE
 //! lets another connection read the database for the backup.
 //!
-//! *Invariant*: there is one transaction at a time. SQLite runs only on threads that may block.
+//! *Invariant*: there is one transaction at a time. SQLite runs on threads that may block, except
+//! to open the database and to roll back a dropped transaction.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -162,7 +162,7 @@ pub async fn pending_by_address(tx: &mut dyn Tx, address: &str) -> Result<NodeRo
 ///
 /// # Errors
 ///
-/// [`Error::AlreadyDefined`]: another node has the new name.
+/// [`Error::AlreadyDefined`]: a node already has the new name.
 pub async fn rename(tx: &mut dyn Tx, old: &str, new: &str) -> Result<(), Error> {
     let sql = "SELECT count(*) FROM quire_nodes WHERE name = ?";
     if count(tx, sql, params![new]).await? > 0 {

@@ -1,7 +1,7 @@
 //! Store of one node: the Raft log on disk ([`log`]), and the versioned pages that its entries
 //! change ([`pages`]).
 //!
-//! The two only share a disk. Neither knows SQLite or Raft.
+//! The two share only a disk and the type [`log::LogId`]. Neither calls SQLite or Raft.
 
 #![warn(unreachable_pub)]
 

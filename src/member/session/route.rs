@@ -10,7 +10,7 @@ use quire_base::sql::{self, Verb};
 pub enum Kind {
     /// Needs a connection of the session's own.
     Own,
-    /// ROLLBACK: allowed after a transaction was lost.
+    /// ROLLBACK. Runs like `Own`, but is not refused if it has a request id.
     Rollback,
     /// Writes, or fails.
     Write,
@@ -33,8 +33,8 @@ pub fn kind_of(sql: &str) -> Kind {
     }
 }
 
-/// Returns true if the statement needs the write slot from its start. SQLite cannot tell us this:
-/// it reports BEGIN IMMEDIATE as read-only.
+/// Returns true for BEGIN IMMEDIATE, BEGIN EXCLUSIVE, VACUUM and a PRAGMA that writes. They need the
+/// write slot from their start, but SQLite may report them as read-only.
 pub fn begins_writing(sql: &str) -> bool {
     match Verb::of(sql) {
         Verb::Begin => {
@@ -59,7 +59,7 @@ mod tests {
         assert_eq!(kind_of("rollback;"), Kind::Rollback);
         assert!(begins_writing("BEGIN /* x */ IMMEDIATE") && !begins_writing("BEGIN"));
         assert!(begins_writing("begin exclusive") && !begins_writing("BEGIN DEFERRED"));
-        // SQLite calls this read-only if it analyzes one table.
+        // `PRAGMA optimize` may run ANALYZE, which writes. SQLite may still report it as read-only.
         assert!(kind_of("PRAGMA optimize") == Kind::Write && begins_writing("PRAGMA optimize"));
     }
 }

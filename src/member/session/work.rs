@@ -13,8 +13,8 @@ use quire_base::sql::{self, Verb};
 use super::debts::Debts;
 use super::route::{Kind, kind_of};
 
-/// A statement may run on a thread that serves sockets only if its text and parameters together
-/// have at most this many bytes.
+/// A write may run on a thread that serves sockets only if its text and parameters together have at
+/// most this many bytes.
 const SMALL_BYTES_MAX: usize = 64 << 10;
 
 /// Statement or batch that is ready to run.

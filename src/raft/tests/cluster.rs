@@ -27,12 +27,13 @@ use super::super::messages::{Question, Refusal};
 use super::super::network::Network;
 use super::super::peers::{PeerHandler, PeerHooks, serve};
 use super::super::snapshot::SnapshotSink;
+use super::super::terms::{TermRounds, own_term};
 use super::super::types::*;
 use super::toy::{Toy, ToySink};
 use quire_base::{Env, Executor};
 use quire_client::{Dial, Stream};
 use quire_fake_disk::FakeDisk;
-use quire_store::log::{Log, LogOptions};
+use quire_store::log::{Log, LogId, LogOptions, Vote};
 
 const CLUSTER: u64 = 0xC0FFEE;
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -47,10 +48,12 @@ impl Dial for CountingDialer {
     }
 }
 
-struct Hooks;
+struct Hooks(Log, Network);
 
 impl PeerHooks for Hooks {
-    fn call(&self, _: u64, _: u8, body: Bytes) -> BoxFuture<'static, Result<Bytes, Refusal>> {
+    fn call(&self, _: u64, kind: u8, body: Bytes) -> BoxFuture<'static, Result<Bytes, Refusal>> {
+        let term = own_term(&self.0, &self.1).filter(|_| kind == Question::Term as u8);
+        let body = term.map_or(body, |term| Bytes::copy_from_slice(&term.to_le_bytes()));
         Box::pin(async { Ok(body) })
     }
 
@@ -109,7 +112,7 @@ impl Node {
             raft: Arc::new(raft.clone()),
             identity,
             lease,
-            hooks: Arc::new(Hooks),
+            hooks: Arc::new(Hooks(log.clone(), network.clone())),
             executor: Executor::Threads,
             refused: Mutex::default(),
         });
@@ -269,6 +272,39 @@ async fn writes_come_back_after_the_leader_is_killed() {
     cluster.write(next, 1000..1100).await;
     cluster.settle(next).await;
     assert_eq!(cluster.nodes[leader].content(), numbers(1100));
+    cluster.stop().await;
+}
+
+/// Followers vote in a later term, and the leader has not heard of it yet.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_round_of_terms_needs_a_quorum_in_the_leaders_term() {
+    let cluster = Cluster::start().await;
+    let leader = cluster.leader().await;
+    cluster.write(leader, 0..10).await;
+    cluster.settle(leader).await;
+    let running = |index: usize| cluster.nodes[index % 3].running.as_ref().unwrap();
+    let Running { log, network, .. } = running(leader);
+    let LogId { term, index } = log.state().last.unwrap();
+    let others: Vec<u64> = (1..=3).filter(|id| *id != cluster.nodes[leader].id).collect();
+    let mut rounds = TermRounds::new(log.clone(), network.clone());
+    let vote_later = |index| {
+        let vote = Vote { term: term + 1, node: 9, committed: false };
+        running(index).log.save_vote(vote, Box::new(|_| ()));
+    };
+    assert_eq!(rounds.read_index(term, &others).await, Some(index));
+    assert_eq!(rounds.read_index(term - 1, &others).await, None);
+    vote_later(leader + 1);
+    // The first round may ask the wrong follower. The next one asks the other.
+    rounds.read_index(term, &others).await;
+    assert_eq!(rounds.read_index(term, &others).await, Some(index));
+    // A silent follower may have forgotten a later vote.
+    running(leader + 2).network.promises().fall_silent();
+    for _ in 0..3 {
+        assert_eq!(rounds.read_index(term, &others).await, None);
+    }
+    assert_eq!(rounds.read_index(term, &[]).await, Some(index), "a lone voter");
+    vote_later(leader);
+    assert_eq!(rounds.read_index(term, &[]).await, None);
     cluster.stop().await;
 }
 

@@ -405,7 +405,7 @@ async fn who_is_not_admitted_hears_why() {
                 assert_eq!(why, "");
                 assert_eq!(handler.identity.cluster(), CLUSTER, "it has joined");
             }
-            Err(error) => assert!(error.to_string().contains(why), "{error}"),
+            Err(error) => assert!(!why.is_empty() && error.to_string().contains(why), "{error}"),
         }
     }
     let (outsider, ..) = handler(2, 0, true);

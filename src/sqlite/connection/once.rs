@@ -84,10 +84,10 @@ pub struct Request {
     pub retention: Retention,
 }
 
-/// Clock for the stored requests of each database. It runs while a leader measures it, and pauses
-/// between two leaders. So it never runs ahead of a client's clock. A request that may have been
-/// deleted is therefore always recognized by its age. The time of day on the machines does not
-/// matter.
+/// Clock for the stored requests of each database. It advances only while a node leads, so it never
+/// counts more time than a client does. Its time minus a request's age is therefore never later than
+/// the request's first attempt. If that is after the oldest kept row, the request's row cannot have
+/// been deleted. The time of day on the machines does not matter.
 ///
 /// All connections of a node share the clock.
 #[derive(Debug, Default)]
@@ -177,7 +177,7 @@ impl Connection {
     }
 
     /// Runs a short request as [`Connection::run_once`] does. Returns `None`, and has changed
-    /// nothing, when the request takes too many steps or its rows exceed one batch.
+    /// nothing, when the request takes too many steps or its rows exceed one message.
     pub fn try_short_once(
         &self,
         request: &Request,

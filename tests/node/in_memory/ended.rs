@@ -248,7 +248,10 @@ async fn a_script_that_has_committed_is_never_called_not_executed() {
     let mut session = session(&member);
     let mut script = Box::pin(exec(&mut session, "INSERT INTO t VALUES(1); SELECT 1 WHERE 0"));
     assert!(futures::poll!(&mut script).is_pending());
-    while integers(&client, "SELECT count(*) FROM t").await != [1] {}
+    while integers(&client, "SELECT count(*) FROM t").await != [1] {
+        // The paused clock advances only while all tasks wait.
+        sleep(Duration::from_millis(1)).await;
+    }
     trio.without_a_lease(member.id()).await;
     let told = script.await;
     assert!(matches!(told, Err(Failure::LeadershipLost)), "{told:?}");

@@ -26,7 +26,7 @@ pub const INTERRUPT: u64 = 9;
 pub const IOERR: u64 = 10;
 /// SQLITE_CORRUPT: the member's copy of the database is damaged.
 pub const CORRUPT: u64 = 11;
-/// SQLITE_NOTFOUND: the connection has no open database, or no statement with this id.
+/// SQLITE_NOTFOUND: the connection has no open database, or a statement or session id is unknown.
 pub const NOTFOUND: u64 = 12;
 /// SQLITE_CANTOPEN: the node has no place for another client, or a follower lacks the database.
 /// dqlite's clients do not repeat the request.

@@ -14,7 +14,7 @@ use super::frame::Header;
 use super::response::kind;
 use crate::value::Text;
 
-/// Longest file name in a message, in bytes.
+/// Most bytes that the decoder buffers while it waits for the end of a file's name and size.
 const NAME_BYTES_MAX: usize = 4 << 10;
 
 /// Longest possible message with its header: the length field counts words in 32 bits.

@@ -3,7 +3,7 @@
 //!
 //! The decoder allocates for bytes that have arrived, not for the announced length. The announced
 //! length is checked as soon as the header is there. The limit can change within a connection: it
-//! is small before authentication.
+//! is small until the client sends Open.
 //!
 //! *Invariant*: the buffer's capacity is at most twice the arrived bytes plus
 //! [`FrameDecoder::READ_BYTES`]. The decoder does not keep the memory of a large frame after

@@ -12,7 +12,7 @@
 //! | `error` | errors in received bytes, and the server's answer to each |
 //! | `field` | integers, texts and blobs in a body |
 //! | `frame` | headers, and whole frames out of a stream of bytes |
-//! | `value` | values and parameters; parameters are decoded when they are bound |
+//! | `value` | values and parameters; parameters are decoded later than their request |
 //! | `request`, `response` | the messages |
 //! | `files` | a dumped database, the one message that may exceed the memory |
 //! | `rows` | result rows, encoded without an allocation per value |

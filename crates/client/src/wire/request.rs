@@ -2,11 +2,11 @@
 //! Quire answer an unknown type with Failure 1005, `unrecognized request type`. Quire does not know
 //! type 2 (Heartbeat), which dqlite removed.
 //!
-//! Decoding checks type, schema and body in this order, as clients expect. Words after the last
-//! field are ignored.
+//! Decoding checks type, schema (the version of the layout) and body in this order, as clients
+//! expect. Words after the last field are ignored.
 //!
 //! *Invariant*: [`Request::decode`] returns the value that [`Request::encode`] wrote, if its texts
-//! hold no NUL.
+//! hold no NUL. The parameters of a Batch always come back in schema 1.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -91,8 +91,8 @@ pub mod kind {
 /// Flag of Hello: the connection may use Open and Query on a node that does not lead.
 pub const HELLO_FOLLOWER_READS: u64 = 1;
 
-/// Flag of Hello: the connection's open transaction is exempt from the time limits. Migrations and
-/// copies of the database need it.
+/// Flag of Hello: the connection's open transaction is exempt from the time limits. Migrations need
+/// this flag.
 pub const HELLO_NO_TIME_LIMIT: u64 = 2;
 
 /// Flag of Digest: read and check the pages themselves, not only their stored hashes.
@@ -263,9 +263,9 @@ pub enum Request {
     },
     /// Lists the databases. Answered by DatabasesOk.
     Databases,
-    /// Copies a database's applied pages into its base file now. Answered by Empty.
+    /// Makes a checkpoint of all databases on this node now. Answered by Empty.
     Checkpoint {
-        /// Name of the database.
+        /// Name of a database. The request fails if the checkpoint does not include it.
         database: Text,
     },
     /// Asks for this node's view of leader and members. Answered by StatusOk.

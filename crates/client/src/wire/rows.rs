@@ -12,8 +12,7 @@
 
 use bytes::{BufMut, BytesMut};
 
-use super::code;
-use super::error::{Answer, WireError};
+use super::error::WireError;
 use super::field::{Fields, WORD, len_u64, padding, put_text};
 use super::frame;
 use super::response::kind;
@@ -165,11 +164,6 @@ impl RowsEncoder {
     pub fn abandon(&mut self, out: &mut BytesMut) {
         out.truncate(self.start);
         self.rows = 0;
-    }
-
-    /// Returns the server's answer to a row that is too long.
-    pub fn too_long_answer() -> Answer {
-        Answer::Failure { code: code::TOOBIG, text: code::TOO_BIG_TEXT }
     }
 }
 

@@ -207,11 +207,10 @@ fn a_claimed_count_costs_nothing() {
 }
 
 #[test]
-fn statements_of_a_script_share_the_parameters() {
+fn parameters_are_decoded_one_by_one() {
     let params = Params::new([ValueRef::Integer(1), ValueRef::Text(b"two"), ValueRef::Null]);
     let mut iter = params.iter();
     assert_eq!(iter.next(), Some(Ok(ValueRef::Integer(1))));
-    assert_eq!(iter.remaining(), 2);
     assert_eq!(iter.next(), Some(Ok(ValueRef::Text(b"two"))));
     assert_eq!(iter.next(), Some(Ok(ValueRef::Null)));
     assert_eq!(iter.next(), None);
@@ -279,10 +278,6 @@ fn a_row_that_no_message_carries_leaves_no_trace() {
     assert_eq!(out, before);
     encoder.abandon(&mut out);
     assert!(out.is_empty());
-    assert_eq!(
-        RowsEncoder::too_long_answer(),
-        Answer::Failure { code: 18, text: "string or blob too big" }
-    );
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Encoding of values: their type codes, and the parameters of a request ([`Params`]).
 //!
-//! A parameter is decoded when a statement asks for it. So a bad value is an error of that
-//! statement ([`BadParameter`]), not of the frame. But a frame that ends within the type codes is
-//! malformed.
+//! Decoding a request leaves its parameters encoded, until the server runs the statement. So a bad
+//! value is an error of that statement ([`BadParameter`]), not of the frame. But a frame that ends
+//! within the type codes is malformed.
 //!
 //! *Invariant*: a text may be any bytes and need not be UTF-8, as in SQLite.
 
@@ -218,8 +218,7 @@ impl Params {
         self.iter().map(|param| param.map(value)).collect()
     }
 
-    /// Decodes the values one by one and stops after a bad one. The statements of one ExecSQL share
-    /// one such iterator, and each takes its own parameters.
+    /// Decodes the values one by one and stops after a bad one.
     pub fn iter(&self) -> ParamsIter<'_> {
         ParamsIter { codes: self.codes.iter(), reader: Fields::new(&self.values), failed: false }
     }
@@ -298,13 +297,6 @@ pub struct ParamsIter<'a> {
     codes: std::slice::Iter<'a, u8>,
     reader: Fields<'a>,
     failed: bool,
-}
-
-impl ParamsIter<'_> {
-    /// Returns the number of unread parameters. The last statement should leave none.
-    pub fn remaining(&self) -> usize {
-        self.codes.len()
-    }
 }
 
 impl<'a> Iterator for ParamsIter<'a> {

@@ -45,8 +45,8 @@ const STATEMENT_MAX: Duration = Duration::from_secs(3600);
 /// Timeout of a statement before any update. Such a statement is fast unless its answer is lost.
 const BOOKKEEPING_MAX: Duration = Duration::from_secs(10);
 
-/// Check before the first change, called with the database's version. [`Error::GracefulAbort`] ends
-/// the work and commits what was done so far. Another error rolls it back.
+/// Check after the patch file and before the updates, called with the database's version.
+/// [`Error::GracefulAbort`] ends the work and commits what was done. Another error rolls it back.
 pub type Check =
     Arc<dyn for<'t> Fn(u64, &'t mut dyn Tx) -> BoxFuture<'t, Result<(), Error>> + Send + Sync>;
 
@@ -99,7 +99,7 @@ impl Schema {
     ///
     /// # Errors
     ///
-    /// Two modules have the same name.
+    /// See [`Schema::add_module`].
     pub fn of(modules: impl IntoIterator<Item = Module>) -> Result<Schema, Error> {
         let mut schema = Schema::new();
         modules.into_iter().try_for_each(|module| schema.add_module(module))?;

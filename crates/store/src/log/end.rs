@@ -9,6 +9,7 @@
 use std::io;
 
 use super::entry::LogError;
+use super::recover::Recovered;
 use quire_disk::{self, Disk};
 
 pub(super) const PATH: &str = "log.end";
@@ -23,15 +24,20 @@ pub(super) fn note(disk: &dyn Disk, segment: u64, bytes: u64) {
     }
 }
 
-/// Fails when the newest segment `(number, bytes)` is older or shorter than the file says.
-pub(super) fn check(disk: &dyn Disk, newest: Option<(u64, u64)>) -> Result<(), LogError> {
+/// Fails when the newest segment is older or shorter than the file says, or has a damaged tail.
+/// Without the file, any end is accepted.
+pub(super) fn check(disk: &dyn Disk, recovered: &Recovered) -> Result<(), LogError> {
     let Some((segment, bytes)) = read(disk)? else { return Ok(()) };
-    let found = match newest {
+    let found = match recovered.newest {
+        // Nothing in a newer segment was acknowledged, unless writing this file failed.
         Some((number, _)) if number > segment => return Ok(()),
         Some((number, found)) if number == segment => found,
         _ => 0,
     };
-    if found >= bytes { Ok(()) } else { Err(LogError::EndLost { segment, found, bytes }) }
+    if found < bytes {
+        return Err(LogError::EndLost { segment, found, bytes });
+    }
+    recovered.damaged_tail.map_or(Ok(()), |offset| Err(LogError::EndDamaged { segment, offset }))
 }
 
 /// Removes the file, so that the log may end earlier. Called when an operator accepts the loss.

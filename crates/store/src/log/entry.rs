@@ -100,6 +100,11 @@ pub enum LogError {
         bytes: u64,
     },
     #[error(
+        "the end of the Raft log is lost: segment {segment:016x} is damaged at byte {offset}, so \
+         this node no longer knows its last votes and entries"
+    )]
+    EndDamaged { segment: u64, offset: u64 },
+    #[error(
         "segment {segment:016x} of the Raft log has format {found}, but this version reads only \
          format 1: start the newer version"
     )]

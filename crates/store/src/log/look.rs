@@ -24,7 +24,8 @@ pub struct ReadOnlyLog {
 }
 
 impl ReadOnlyLog {
-    /// Reads a log. Entries up to `covered` are not needed. Fails when opening the log would fail.
+    /// Reads a log. Entries up to `covered` are not needed. Fails on damage as `Log::open` does,
+    /// but does not check the file `log.end`.
     pub fn at(disk: &dyn Disk, covered: Option<LogId>) -> Result<ReadOnlyLog, LogError> {
         let mut recovered = recover(disk, covered)?;
         let (fresh, start) = (recovered.next_segment, SEGMENT_HEADER_BYTES as u64);

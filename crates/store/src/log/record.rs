@@ -17,8 +17,11 @@ use super::entry::{EntryKind, LogId, LogState, Vote, index_of};
 /// Bytes of a record before its payload.
 pub(super) const RECORD_HEADER_BYTES: usize = 48;
 
+/// Smallest unit that a disk writes completely or not at all.
+const SECTOR_BYTES: usize = 512;
+
 /// Bytes of a segment before its first record. One sector, so that the header is never torn.
-pub(super) const SEGMENT_HEADER_BYTES: usize = 512;
+pub(super) const SEGMENT_HEADER_BYTES: usize = SECTOR_BYTES;
 
 /// Alignment of records.
 pub(super) const ALIGN_BYTES: usize = 8;
@@ -217,6 +220,27 @@ pub(super) fn decode(bytes: &[u8], segment: u64, offset: u64) -> Option<Decoded<
         last_of_group: header[26] & LAST_OF_GROUP != 0,
         bytes: record.len(),
     })
+}
+
+/// True if an interrupted write explains why `segment` has no valid record at byte `at`. Records
+/// replace zeros. So a failed write leaves zeros after some byte, and a power cut leaves a sector
+/// of zeros.
+pub(super) fn may_be_torn(segment: &[u8], at: usize) -> bool {
+    let rest = segment.get(at..).unwrap_or_default();
+    let Some(header) = rest.get(..RECORD_HEADER_BYTES) else { return true };
+    // One changed byte in the zeros after the last record is not a record.
+    if header.iter().filter(|byte| **byte != 0).count() <= 1 {
+        return true;
+    }
+    // If magic or length is wrong, the gap must begin before the end of the magic.
+    let claimed = RECORD_HEADER_BYTES + get_u32(header, 4) as usize;
+    let bytes = if header[24..26] == RECORD_MAGIC && claimed <= rest.len() { claimed } else { 26 };
+    let is_zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
+    let (first, others) = rest.split_at(rest.len().min(SECTOR_BYTES - at % SECTOR_BYTES));
+    let count = bytes.saturating_sub(first.len()).div_ceil(SECTOR_BYTES);
+    is_zero(&rest[bytes - 1..])
+        || is_zero(first)
+        || others.chunks(SECTOR_BYTES).take(count).any(is_zero)
 }
 
 /// Lists changes (position, XOR mask) that may restore the bad record at the start of `bytes`, if

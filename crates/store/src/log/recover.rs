@@ -8,7 +8,8 @@
 //! In the head, the first bad record begins a torn tail, unless a later group was written. Then the
 //! bad record is damage. A later group has three signs: its record further on in the head, its
 //! record in a later segment with a bad header, or its number in the head's header. A record of the
-//! last group with one changed byte is restored.
+//! last group with one changed byte is restored. A bad record of the last group that no
+//! interrupted write explains is a *damaged tail*: the node may have acknowledged it.
 //!
 //! The last group may exist only in the page cache, because the earlier process may have died
 //! before its sync. Earlier groups are durable: each was synced before the next was written. So the
@@ -24,7 +25,7 @@ use super::entry::{LogError, LogId, LogState, index_of};
 use super::index::{Change, Index, Place};
 use super::record::{
     BadHeader, Decoded, Record, SEGMENT_HEADER_BYTES, SegmentHeader, chain_after, decode,
-    find_later, single_changes,
+    find_later, may_be_torn, single_changes,
 };
 use quire_base::planted::{Bug, planted};
 use quire_disk::{Disk, DiskFile};
@@ -72,6 +73,8 @@ pub(super) struct Recovered {
     pub needed: Vec<(Arc<dyn DiskFile>, u64)>,
     /// Number and length of the newest segment.
     pub newest: Option<(u64, u64)>,
+    /// Offset of the damaged tail in the newest segment, if there is one.
+    pub damaged_tail: Option<u64>,
     /// File of the head, and the offset at which its valid records end.
     pub filled: Option<(Arc<dyn DiskFile>, u64)>,
 }
@@ -246,6 +249,7 @@ fn read_head(
     }
     let at = Some((header.segment, tail.end as u64));
     no_later_group(disk, &recovered.unused, tail.group, next_index(tail.state), at)?;
+    recovered.damaged_tail = (!may_be_torn(&bytes, tail.end)).then_some(tail.end as u64);
     recovered.last_group = bytes[kept_end..tail.end].to_vec();
     recovered.group = tail.group;
     recovered.filled = Some((file.clone(), tail.end as u64));
@@ -307,7 +311,7 @@ pub fn newer_format(disk: &dyn Disk) -> std::io::Result<Option<String>> {
                 return Ok(Some(format!("{} has format {found}", segment_path(segment))));
             }
             Err(LogError::Io(error)) => return Err(error),
-            Ok(_) | Err(LogError::Damaged { .. } | LogError::EndLost { .. }) => {}
+            Ok(_) | Err(_) => {}
         }
     }
     Ok(None)

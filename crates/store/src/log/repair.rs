@@ -35,7 +35,7 @@ use quire_disk::{self, Disk};
 /// Directory for copies of damaged segments.
 pub(crate) const KEPT_DIR: &str = "log/damaged";
 
-/// Number of kept copies. Beyond it the oldest is removed.
+/// Number of kept copies. Beyond it, the copies with the lowest segment numbers are removed.
 const KEPT_MAX: usize = 8;
 
 /// Longest gap that is searched for a single changed byte.
@@ -539,7 +539,7 @@ fn keep_aside(disk: &dyn Disk, segment: u64, bytes: &[u8]) -> io::Result<String>
     let gone = (names.len() + 1).saturating_sub(KEPT_MAX);
     for name in &names[..gone] {
         tracing::warn!(file = %format!("{KEPT_DIR}/{name}"),
-            "removed the oldest copy of a damaged segment");
+            "removed an earlier copy of a damaged segment");
         disk.remove(&format!("{KEPT_DIR}/{name}"))?;
     }
     let name = (0..).map(|n: u32| format!("{segment:016x}-{n:08}"));

@@ -22,9 +22,10 @@ const READ_GAP_BYTES_MAX: u64 = 16 << 10;
 pub struct LogOptions {
     /// Preallocated size of a segment. A larger record gets a larger segment.
     pub segment_bytes: u64,
-    /// Limit in bytes for the cache of the newest entries. Unwritten entries do not count.
+    /// Limit in bytes for the cache of the newest entries. Unwritten entries may exceed it.
     pub cache_bytes_max: usize,
-    /// Last entry in the databases' files. Damage is ignored in old segments without a later entry.
+    /// Last entry that the checkpoint covers. Damage in an old segment is ignored if the checkpoint
+    /// covers all entries of that segment.
     pub covered: Option<LogId>,
 }
 
@@ -173,7 +174,7 @@ impl Log {
         self.inner.front.lock().purge_limit = index_max;
     }
 
-    /// Bytes on disk of the entries from `index` to the end.
+    /// Bytes of the records from entry `index` to the end, including unwritten entries.
     pub fn bytes_since(&self, index: u64) -> u64 {
         self.inner.front.lock().bytes_since(index)
     }

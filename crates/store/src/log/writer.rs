@@ -105,7 +105,7 @@ pub(super) fn start(
     }
     disk.sync_dir("")?;
     let mut recovered = recover(&*disk, options.covered)?;
-    end::check(&*disk, recovered.newest)?;
+    end::check(&*disk, &recovered)?;
     for number in &recovered.unused {
         disk.remove(&segment_path(*number))?;
     }
@@ -260,7 +260,7 @@ impl Group {
 }
 
 impl Writer {
-    /// Runs as [`Writer::run`] does. After a panic, every call gets an error.
+    /// Runs as [`Writer::run`] does. After a panic, queued and later calls get an error.
     pub(super) fn run_or_fail(&mut self) {
         if catch_unwind(AssertUnwindSafe(|| self.run())).is_ok() {
             return;

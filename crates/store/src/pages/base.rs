@@ -132,7 +132,7 @@ impl NodeWide {
     /// Closes bases that no caller uses, least recently used first, until at most `max` are open.
     pub(super) fn close_bases(&self, max: usize) {
         let mut open = self.open_bases.lock();
-        // Two rounds, because the first one only clears the `used` flags.
+        // Two rounds, because in the first round a recently used base only loses its `used` flag.
         for _ in 0..2 * open.len() {
             if open.len() <= max {
                 return;

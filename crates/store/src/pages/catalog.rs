@@ -209,7 +209,7 @@ impl Catalog {
     pub fn measure_free_space(&self) -> io::Result<()> {
         let available = self.disk().available_bytes()?;
         let reserve = 2 * limits::LOG_SEGMENT_BYTES + self.checkpoint_bytes();
-        // The log creates its next segment before it needs the segment.
+        // A segment and a quarter must stay free, because the log creates its next segment early.
         self.room().set(
             available,
             reserve,

@@ -135,8 +135,8 @@ pub fn encode_whole(number: PageNo, content: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(content);
 }
 
-/// Appends the runs of bytes in which `new` differs from `old`, or the whole page if that is not
-/// larger. Both are one page long. Returns false if nothing differs.
+/// Appends the runs of bytes in which `new` differs from `old`, or the whole page if the runs
+/// would fill a page. Both are one page long. Returns false if nothing differs.
 pub fn encode_changed(number: PageNo, old: &[u8], new: &[u8], out: &mut Vec<u8>) -> bool {
     debug_assert_eq!(old.len(), new.len());
     let start = out.len();
@@ -176,7 +176,7 @@ pub fn encode_changed(number: PageNo, old: &[u8], new: &[u8], out: &mut Vec<u8>)
 /// run ends where at least [`GAP_BYTES_MIN`] equal bytes follow.
 fn next_run(old: &[u8], new: &[u8], from: usize) -> Option<(usize, usize)> {
     let start = first_difference(old, new, from)?;
-    // No gap fits between two words that both differ, so such words are skipped quickly.
+    // No gap fits between two adjacent words that both differ, so such words are skipped quickly.
     const WORD: usize = GAP_BYTES_MIN / 2;
     let words = old[start..].as_chunks::<WORD>().0.iter().zip(new[start..].as_chunks::<WORD>().0);
     let differing = words.take_while(|(old, new)| old != new).count();

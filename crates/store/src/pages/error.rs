@@ -21,7 +21,7 @@ pub enum PagesError {
     /// A snapshot was open for too long, and its pages were dropped.
     #[error("this snapshot is too old; begin a new transaction")]
     SnapshotTooOld,
-    /// A rewind dropped the snapshot's version when this node lost leadership.
+    /// A rewind dropped the snapshot's version, or this copy of the database was replaced.
     #[error("leadership lost")]
     Rewound,
     /// This node does not lead, so it must not publish.

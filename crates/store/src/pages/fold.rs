@@ -274,10 +274,10 @@ fn encode_header(id: DatabaseId, folded: &Folded, page_size: usize, count: usize
 }
 
 /// Repeats a fold that a crash interrupted after its commit point. Returns `None` if this database
-/// has no `NAME.ckpt`, or if its base is already newer.
+/// has no usable `NAME.ckpt`, or if its base is already newer.
 ///
-/// If the checkpoint file is damaged, only its damaged pages are lost. `PagesError::Damaged` means
-/// that the version of the base is unknown.
+/// If only pages in the checkpoint file are damaged, only those pages can be lost. If the file is
+/// unusable and the base no longer matches its digest, fails with `PagesError::Damaged`.
 pub(super) fn redo(
     disk: &dyn Disk,
     recorded: &DatabaseDescription,

@@ -1,7 +1,10 @@
 //! Freezing: turns the pages that a transaction wrote into a delta that is ready to be published.
 //!
+//! The *publish permit* is a lock that keeps rewinds out between freezing and publishing.
+//!
 //! *Invariant*: the holder of the publish permit never waits and uses no file. Memory holds at most
-//! [`limits::TRANSACTION_HEAP_BYTES_MAX`] of a transaction's pages, and one part of its delta.
+//! [`limits::TRANSACTION_HEAP_BYTES_MAX`] of a transaction's pages. Of its delta, memory holds at
+//! most [`limits::ENTRY_BYTES_MAX`] and one part.
 
 use std::io;
 use std::sync::Arc;

@@ -63,7 +63,7 @@ impl Folded {
     }
 }
 
-/// Description of a database that one member copies from another.
+/// Description of a database, in the checkpoint record or in a transfer to another member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DatabaseDescription {
     pub id: DatabaseId,

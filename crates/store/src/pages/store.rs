@@ -5,9 +5,10 @@
 //! - *rewind*: everything above applied is dropped.
 //! - *fold* (`fold.rs`): the base moves up.
 //!
-//! Locks are always taken in this order: stage, publish permit, overlay, state. No lock is held
-//! during a write to the disk. A reader holds none while it reads the base file. Raft also needs
-//! the state's lock, so no thread holds that lock while processing the pages of a transaction.
+//! Locks are always taken in this order: stage, publish permit, overlay, state. The *publish
+//! permit* keeps rewinds out between the freeze and the publish of a delta. None of these locks is
+//! held during a write to the disk or a read of the base file. Raft also needs the state's lock, so
+//! no thread holds that lock while processing the pages of a transaction.
 //!
 //! *Invariant*: base <= applied <= head. `pending` contains exactly the versions above applied, in
 //! order. A snapshot is registered and its version read under one lock.
@@ -520,7 +521,7 @@ impl Store {
         }
         let epoch = state.epoch;
         drop(state);
-        // No reader needs these images any more: current reads are at or below `floor`.
+        // No reader needs these images any more: snapshots above `floor` are invalid now.
         let pages = dropped.iter().flat_map(|pending| &pending.pages);
         for page in pages.filter(|_| !planted(Bug::SpeculationKept)) {
             overlay.rewind(*page, floor);
@@ -646,7 +647,7 @@ impl Store {
         self.node.changed.lock().insert(self.id());
     }
 
-    /// Removes this database from the list of changed ones if its base is up to date.
+    /// Takes this database off the changed list if it has no images and needs no check or repair.
     pub(super) fn rest(&self) {
         if self.is_at_rest() {
             self.node.changed.lock().remove(&self.id());
@@ -760,7 +761,7 @@ impl Waiting {
     pub async fn resolved(self) -> Resolution {
         match self {
             Waiting::Now(resolution) => resolution,
-            // The store notifies every waiter before it is dropped.
+            // An error means that the store was dropped. Raft may still commit the delta.
             Waiting::Later(receiver) => {
                 receiver.await.unwrap_or(Resolution::Dropped { proposed: true })
             }

@@ -1,6 +1,6 @@
 //! Golden bytes of every message in every layout, in `testdata/messages.txt`. Each value must
-//! encode to its bytes, and the bytes must decode to the value. `testdata/frames.txt` has frames
-//! captured from a real dqlite server, without names of fields.
+//! encode to its bytes, and the bytes must decode to the value. `testdata/frames.txt` has more
+//! frames, some of them captured from a real dqlite server.
 //!
 //! [`no_message_is_missing`] fails for a message that is not in `requests()` or `responses()`.
 

@@ -95,17 +95,49 @@ fn a_flipped_bit_in_the_very_last_group_is_restored() {
     }
 }
 
+/// Past bug: several changed bytes in the last group counted as a torn write. The node cut off an
+/// acknowledged entry without a message, and kept its vote.
 #[test]
-fn other_damage_in_the_very_last_group_is_a_torn_tail() {
-    let (disk, model) = ten_groups();
-    let (path, at) = find(&disk, 47);
-    disk.flip(&path, at + 50, &[4, 4]).unwrap();
-    let log = open(&disk);
-    assert_eq!(all(&log), entries(1, 0..47), "valid records of the same group behind it are cut");
-    wait(|done| log.append(entries(1, 47..48), done)).unwrap();
-    drop(log);
-    assert_eq!(all(&open(&disk)), entries(1, 0..48));
-    assert_eq!(model.entries.len(), 50);
+fn more_damage_in_the_very_last_group_is_a_lost_end() {
+    let (whole, _) = ten_groups();
+    let (path, at) = find(&whole, 47);
+    // The payload, the magic, and the length.
+    for at in [at + 50, at - 24, at - 42] {
+        let disk = whole.cut(quire_fake_disk::Cut::Keep);
+        disk.flip(&path, at, &[4, 4]).unwrap();
+        assert!(matches!(try_open(&disk), Err(LogError::EndDamaged { .. })), "{at}");
+        // The node has fallen silent, or an operator accepts the loss.
+        crate::log::forget_end(&disk).unwrap();
+        let log = open(&disk);
+        assert_eq!(all(&log), entries(1, 0..47), "later records of the same group are cut too");
+        wait(|done| log.append(entries(1, 47..48), done)).unwrap();
+        drop(log);
+        assert_eq!(all(&open(&disk)), entries(1, 0..48));
+    }
+}
+
+/// Each sector of the last write is either written or still zero.
+#[test]
+fn no_torn_write_counts_as_damage() {
+    for shift in (0..512).step_by(8) {
+        let disk = FakeDisk::new();
+        let log = open(&disk);
+        let mut first = entries(1, 0..1);
+        first[0].payload = vec![7; shift].into();
+        wait(|done| log.append(first, done)).unwrap();
+        wait(|done| log.append(entries(1, 1..7), done)).unwrap();
+        let (path, payload) = find(&disk, 1);
+        let start = payload - 48;
+        for lost in 1..8 {
+            let disk = disk.cut(quire_fake_disk::Cut::Keep);
+            for sector in (0..3).filter(|sector| lost & (1 << sector) != 0) {
+                let end = (start / 512 + sector + 1) * 512;
+                let from = start.max(end - 512);
+                disk.overwrite(&path, from, &vec![0; (end - from) as usize]).unwrap();
+            }
+            assert!(try_open(&disk).is_ok(), "shift {shift}, sectors {lost:b}");
+        }
+    }
 }
 
 #[test]
@@ -161,7 +193,7 @@ fn random_damage_is_detected_or_harmless() {
             }
         }
         match try_open(&disk) {
-            Err(LogError::Damaged { .. }) => detected += 1,
+            Err(LogError::Damaged { .. } | LogError::EndDamaged { .. }) => detected += 1,
             Err(error) => panic!("damage {seed} in {path}: {error}"),
             Ok(log) => {
                 let got = Model::of(&log);

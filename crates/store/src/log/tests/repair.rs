@@ -69,6 +69,7 @@ fn open_repaired(disk: &FakeDisk, model: &Model) -> Option<Log> {
                     Examined::Unprovable => return None,
                 }
             }
+            Err(LogError::EndDamaged { .. }) => return None,
             Err(error) => panic!("{error}"),
         }
     }

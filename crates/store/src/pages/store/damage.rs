@@ -65,7 +65,8 @@ impl Store {
         self.partial.load(Ordering::Acquire)
     }
 
-    /// Stops serving and applying until [`Store::finish_catching_up`]. The copy is not damaged.
+    /// Stops serving and applying, except by [`Store::catch_up`], until
+    /// [`Store::finish_catching_up`]. [`Store::damage`] returns `why`, though the copy is intact.
     pub(in crate::pages) fn begin_catching_up(&self, why: &str) {
         self.catching_up.store(true, Ordering::Release);
         *self.damage.lock() = Some(why.to_owned());

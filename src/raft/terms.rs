@@ -1,0 +1,88 @@
+//! The cheap form of a quorum round: the leader asks the fastest voters for their term.
+//!
+//! A new leader needs the votes of a quorum, and each voter stores the new term before it votes. So
+//! if a quorum is still in this leader's term, no later leader existed when the round began.
+//!
+//! openraft is not involved. This round renews no lease, and its failure proves nothing.
+//!
+//! *Invariant*: an answer counts only in the round that asked for it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use tokio::time::Instant;
+
+use super::calls::CallClient;
+use super::messages::{PeerRequest, Question};
+use super::network::Network;
+use quire_base::NodeId;
+use quire_store::log::Log;
+
+/// Longest wait for the answer of one voter.
+const ANSWER_MAX: Duration = Duration::from_secs(1);
+
+/// Each round forgets this part (1/1024) of a voter's time. So a slow voter is tried again later.
+const FORGOTTEN_PART: u32 = 1024;
+
+pub struct TermRounds {
+    log: Log,
+    network: Network,
+    /// Voters other than this node. Their connections run on the runtime of the rounds.
+    voters: BTreeMap<NodeId, Voter>,
+}
+
+struct Voter {
+    calls: CallClient,
+    /// Time of its last answer, or [`ANSWER_MAX`] if it did not confirm the term.
+    took: Duration,
+}
+
+impl Voter {
+    async fn is_in(&mut self, term: u64) -> bool {
+        // Set first, because the round may be cancelled.
+        self.took = ANSWER_MAX;
+        let began = Instant::now();
+        let asked = self.calls.ask(PeerRequest::of(Question::Term, Bytes::new()), ANSWER_MAX).await;
+        let is_in = asked.is_ok_and(|answer| answer[..] == term.to_le_bytes());
+        if is_in {
+            self.took = began.elapsed();
+        }
+        is_in
+    }
+}
+
+/// Term of this node. `None` if it has none, or if it may have forgotten a vote.
+pub fn own_term(log: &Log, network: &Network) -> Option<u64> {
+    log.state().vote.map(|vote| vote.term).filter(|_| !network.is_silent())
+}
+
+impl TermRounds {
+    pub fn new(log: Log, network: Network) -> TermRounds {
+        TermRounds { log, network, voters: BTreeMap::new() }
+    }
+
+    /// Confirms that this node, the leader of `term`, has no successor. `others` are the other
+    /// voters. Returns the index of the last entry that any member may have applied.
+    pub async fn read_index(&mut self, term: u64, others: &[NodeId]) -> Option<u64> {
+        self.voters.retain(|id, _| others.contains(id));
+        for id in others {
+            if !self.voters.contains_key(id) {
+                let calls = self.network.new_calls(*id)?;
+                self.voters.insert(*id, Voter { calls, took: Duration::ZERO });
+            }
+        }
+        // openraft may announce a commit to the followers before it tells this node's log.
+        let index = self.log.state().committed?.index.max(self.network.announced_commit());
+        let mut voters: Vec<&mut Voter> = self.voters.values_mut().collect();
+        voters.iter_mut().for_each(|voter| voter.took -= voter.took / FORGOTTEN_PART);
+        voters.sort_by_key(|voter| voter.took);
+        // With this node, half of the others are a quorum.
+        voters.truncate(others.len().div_ceil(2));
+        let answers = join_all(voters.into_iter().map(|voter| voter.is_in(term))).await;
+        let is_confirmed =
+            !answers.contains(&false) && own_term(&self.log, &self.network) == Some(term);
+        is_confirmed.then_some(index)
+    }
+}
