@@ -31,7 +31,8 @@ pub struct MemberParts {
     pub space: Arc<TempSpace>,
     pub memory: Arc<Memory>,
     pub options: MemberOptions,
-    /// Notified by the state machine when apply has closed a write slot.
+    /// Wakes the task that checks the leadership and allows writes again. The state machine
+    /// notifies it when an entry has stopped a database's writes, or when a repair has ended.
     pub disturbed: Arc<Notify>,
     pub apply: Worker,
     pub lease: Arc<LeaseGuard>,

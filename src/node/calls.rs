@@ -226,8 +226,8 @@ impl Hooks {
         self.stored.lock().joined
     }
 
-    /// Notes durably that a leader calls this node a member, so that it never counts as new after a
-    /// removal. The leader's log had this many `entries`.
+    /// Notes durably that a leader has confirmed this node's membership. So the node never counts
+    /// as new after a removal. The leader had applied `entries` entries by then.
     pub async fn remember_joined(self: &Arc<Hooks>, entries: u64) -> io::Result<()> {
         self.note(move |stored| stored.with_admission(entries)).await
     }
@@ -418,7 +418,8 @@ impl PeerHooks for Hooks {
     }
 
     fn is_founding(&self) -> bool {
-        // Another founder may begin its log, and call this node, before this node has been told.
+        // A recent question of another founder counts too. That founder may connect before this
+        // node knows that the founding began. The empty log here must not look like lost data.
         let was_asked = self.asked_at.lock().is_some_and(|at| at.elapsed() < ANSWER_MAX);
         was_asked || self.stored.lock().founding
     }

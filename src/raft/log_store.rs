@@ -4,8 +4,8 @@
 //!
 //! An append returns at once, and its entries are readable. openraft is notified when they are
 //! durable. A vote and a truncation return when they are durable, because openraft relies on that.
-//! A purge and the committed index are noted without waiting. While openraft waits, it hears no
-//! heartbeat, and a slow disk would cost the cluster its leader.
+//! A purge and saving the committed index do not wait for the disk. If they did, openraft would
+//! handle no heartbeats meanwhile, and a slow disk could cause an election.
 //!
 //! Reads are bounded by bytes. Entries that are not in memory are read on another thread.
 //!

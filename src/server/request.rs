@@ -122,8 +122,8 @@ pub struct Client {
     more: Option<More>,
     /// Request id for the next statement, so that it runs at most once.
     request: Option<Once>,
-    /// Time of the last answer, or of the accept, on the monotonic clock. A client that waits for
-    /// its answers sends its next request later than this.
+    /// Time of the last answer, or of the connection's start, on the monotonic clock. The next
+    /// request counts as sent after this time, which bounds that request's age.
     answered: Duration,
 }
 
@@ -553,9 +553,10 @@ impl Client {
         })
     }
 
-    /// Answers Open on a node that does not lead. go-dqlite finds the leader and opens the database
-    /// in one step. An error of Open would reach the application. So a client that saw this node as
-    /// the leader gets a normal answer. Its next request gets "not leader", and it searches again.
+    /// Answers Open on a node that does not lead. go-dqlite passes an error of Open to the
+    /// application, and does not retry. So if this node has just named itself as the leader, it
+    /// reports success and opens nothing. The next request gets "not leader", and the client
+    /// searches again.
     fn open_elsewhere(&mut self) -> Result<Response, Refusal> {
         self.open = None;
         match self.named_itself {

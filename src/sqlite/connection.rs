@@ -845,7 +845,8 @@ impl Connection {
             return done;
         }
         if undo && alone {
-            // A release would publish a version without any change.
+            // The savepoint is the whole transaction. ROLLBACK TO and RELEASE would commit it, and
+            // create an empty version.
             self.roll_back();
             return done;
         }

@@ -100,8 +100,8 @@ impl<'a> Sending<'a> {
         if number == code::REQUEST_FORGOTTEN {
             return AttemptError::Fail(DriverError::OutcomeUnknown { cause: message.to_string() });
         }
-        // The server can return these errors before it looks up the id. So an earlier attempt may
-        // have run.
+        // The server can return the errors in `early` before it looks up the id. So they say
+        // nothing about earlier attempts.
         const FULL: u64 = 13;
         let early = [code::BUSY, code::NOMEM, FULL, code::INTERRUPT, code::CORRUPT, code::IOERR];
         if !code::is_outcome_unknown(number) {

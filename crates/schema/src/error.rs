@@ -95,7 +95,8 @@ pub enum Error {
     /// The levels of two nodes are incomparable: neither lower nor higher nor equal.
     #[error("nodes have inconsistent versions")]
     Inconsistent,
-    /// The check stopped the migration: this node must wait. Work before the check is committed.
+    /// The check before the updates says that this node must wait, so no update ran. The
+    /// transaction still commits its earlier changes.
     #[error("schema check gracefully aborted")]
     GracefulAbort {
         /// Number of nodes with a lower level.

@@ -173,8 +173,9 @@ impl Cluster {
     /// # Errors
     ///
     /// [`Error::NodeBehind`], [`Error::Inconsistent`], a refusal to add this node's row, and errors
-    /// of the updates. The database is unchanged then, unless the outcome of a commit is unknown,
-    /// or only the first row of an unclustered node could not be written.
+    /// of the updates. The database is unchanged then, with two exceptions. A commit with an
+    /// unknown outcome may have taken effect. And an unclustered node inserts its row into
+    /// `quire_nodes` after the updates are committed, so they stay if that insert fails.
     pub async fn ensure_schema(&self, address: &str, dir: &Path) -> Result<Status, Error> {
         self.pass_gate(address, dir, &mut self.deadline()).await
     }

@@ -84,10 +84,10 @@ pub struct Request {
     pub retention: Retention,
 }
 
-/// Clock for the stored requests of each database. It advances only while a node leads, so it never
-/// counts more time than a client does. Its time minus a request's age is therefore never later than
-/// the request's first attempt. If that is after the oldest kept row, the request's row cannot have
-/// been deleted. The time of day on the machines does not matter.
+/// Clock that tells whether a request's row may have been deleted. It runs only while a node leads,
+/// so it can be slow but never fast. So `now - age` is at or before the request's first attempt. If
+/// `now - age` is later than the time of the oldest kept row, a row of this request would still
+/// exist. The time of day on the machines does not matter.
 ///
 /// All connections of a node share the clock.
 #[derive(Debug, Default)]

@@ -352,8 +352,9 @@ impl<'a> CheckpointFile<'a> {
         Ok((reader.u32().unwrap_or(0), reader.u128().unwrap_or(0)))
     }
 
-    /// True when the page hashes of the file and of the base match the digest in the file's header.
-    /// Then only the content of pages can be damaged.
+    /// True when the hashes in this file, with the base's hashes of all other pages, give the
+    /// digest in the header. Then page numbers and hashes are intact, and any damage is in page
+    /// contents.
     fn adds_up(&self, base: &BaseFile) -> io::Result<bool> {
         let Point { page_count, digest, .. } = self.folded.point;
         let (mut next, mut sum) = (1, 0);
