@@ -74,6 +74,7 @@ drills! { size:
     "clock-wrong" => machines::clock_wrong(),
     "connections-leaked" => machines::connections_leaked(),
     "far-behind" => sizes::far_behind(size),
+    "late-join" => sizes::late_join(size),
     "bulk-load" => sizes::bulk_load(size),
     "long-reader" => sizes::long_reader(size),
     "long-statements" => sizes::long_statements(size),

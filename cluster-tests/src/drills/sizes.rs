@@ -51,35 +51,49 @@ async fn wait_level(cluster: &Client, member: &str) -> Result<Duration> {
     }
 }
 
-/// A member that was away for too long catches up. Then a new member catches up. Meanwhile a client
-/// writes 2 MB transactions without pause. Past bug: each checkpoint of the leader ended the
-/// transfer of the snapshot.
+/// A member that was away for too long catches up.
 pub async fn far_behind(size: Size) -> Result<()> {
-    let log = format!("{} MiB", size.pick(32, 128));
-    let mut drill = Drill::start_with(Options::new(3).set("limits.log_keep_bytes", &log)).await?;
+    let mut drill = start_with_short_log(size).await?;
     let (leader, away) = drill.leader_and_follower().await?;
     drill.cluster.kill(away)?;
     let megabytes = size.pick(200, 3000);
-    let (mut raw, mut part) = (fill(&drill, megabytes).await?, megabytes / 2);
+    let raw = fill(&drill, megabytes).await?;
     drill.prints(leader, "cluster list", 0, "does not answer").await?;
-    let client = drill.cluster.client()?;
-    for id in [away, drill.cluster.prepare()?] {
-        drill.cluster.restart(id)?;
-        let (client, address) = (client.clone(), drill.cluster.address(id).to_owned());
-        let level = tokio::spawn(async move { wait_level(&client, &address).await });
-        let (first, mut said) = (part, String::new());
-        while !level.is_finished() {
-            write_part(&mut raw, part).await?;
-            part += 1;
-            if !said.contains("it receives a snapshot") {
-                said = String::from_utf8(drill.cluster.quire_at(id, &["health"])?.stderr)?;
-            }
+    catch_up(drill, away, raw, megabytes).await
+}
+
+/// A new member of a large database catches up.
+pub async fn late_join(size: Size) -> Result<()> {
+    let mut drill = start_with_short_log(size).await?;
+    let megabytes = size.pick(200, 3000);
+    let raw = fill(&drill, megabytes).await?;
+    let new = drill.cluster.prepare()?;
+    catch_up(drill, new, raw, megabytes).await
+}
+
+async fn start_with_short_log(size: Size) -> Result<Drill> {
+    let log = format!("{} MiB", size.pick(32, 128));
+    Drill::start_with(Options::new(3).set("limits.log_keep_bytes", &log)).await
+}
+
+/// Starts node `id`, and writes 2 MB transactions without pause until that node is level. Past bug:
+/// each checkpoint of the leader ended the transfer of the snapshot.
+async fn catch_up(mut drill: Drill, id: usize, mut raw: Raw, megabytes: u64) -> Result<()> {
+    drill.cluster.restart(id)?;
+    let (client, address) = (drill.cluster.client()?, drill.cluster.address(id).to_owned());
+    let level = tokio::spawn(async move { wait_level(&client, &address).await });
+    let (mut part, mut said) = (megabytes / 2, String::new());
+    while !level.is_finished() {
+        write_part(&mut raw, part).await?;
+        part += 1;
+        if !said.contains("it receives a snapshot") {
+            said = String::from_utf8(drill.cluster.quire_at(id, &["health"])?.stderr)?;
         }
-        let (before, meanwhile) = (first * 2, (part - first) * 2);
-        println!("{before} MB, {meanwhile} MB more meanwhile: level after {:.0?}", level.await??);
-        ensure!(said.contains("its copy is behind: it receives a snapshot"), "health: {said}");
-        drill.logs(id, "the snapshot is installed").await?;
     }
+    let meanwhile = part * 2 - megabytes;
+    println!("{megabytes} MB, {meanwhile} MB more meanwhile: level after {:.0?}", level.await??);
+    ensure!(said.contains("its copy is behind: it receives a snapshot"), "health: {said}");
+    drill.logs(id, "the snapshot is installed").await?;
     drill.finish().await
 }
 
