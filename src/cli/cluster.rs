@@ -24,7 +24,7 @@ use super::{logging, recover, schema};
 /// Time that `list` waits for a member to describe itself.
 const DESCRIBE_MAX: Duration = Duration::from_secs(2);
 
-/// Pause before the next attempt while another change is in progress.
+/// Pause before a change is asked for again.
 const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug, Subcommand)]
@@ -193,7 +193,7 @@ impl Asked {
         Ok(self.server.client(options)?)
     }
 
-    /// Asks for a change, and repeats that while another change is in progress.
+    /// Asks for a change, and repeats that while the leader answers "busy".
     async fn change(&self, ask: impl AsyncFn(&Client) -> Result<(), DriverError>) -> Result<()> {
         let (client, deadline) = (self.client()?, Instant::now() + self.timeout);
         loop {

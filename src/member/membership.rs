@@ -238,12 +238,10 @@ impl Member {
         }
         if known.votes() {
             let successor = if new == 0 { self.find_successor_of(old).await } else { Some(new) };
-            let Some(successor) = successor else {
-                return refuse(
-                    "is a voter, and no other member can replace it: start a new member, and wait \
-                     until it has caught up",
-                );
-            };
+            if successor.is_none() && members.iter().all(MemberInfo::votes) {
+                return refuse("is a voter, and no other member can replace it: start a new one");
+            }
+            let successor = successor.ok_or(ChangeFailure::SuccessorNotReady(old))?;
             self.core.swap(old, successor, ChangeTurn::Wait).await?;
         }
         self.core.remove(old, ChangeTurn::Wait).await

@@ -77,6 +77,11 @@ pub enum ChangeFailure {
     TransferFailed,
     #[error("node {0} has not caught up and keeps its role: {1}")]
     NotCaughtUp(NodeId, &'static str),
+    #[error(
+        "node {0} keeps its vote: no member that could replace it answers and has caught up yet \
+         (quire cluster list)"
+    )]
+    SuccessorNotReady(NodeId),
     /// Any other reason. Nothing was changed.
     #[error("{0}")]
     Refused(String),
@@ -101,7 +106,7 @@ impl ChangeFailure {
         match self {
             ChangeFailure::NotLeader => Fate::RetryElsewhere,
             ChangeFailure::LeadershipLost => Fate::OutcomeUnknown,
-            ChangeFailure::InProgress => Fate::RetryHere,
+            ChangeFailure::InProgress | ChangeFailure::SuccessorNotReady(_) => Fate::RetryHere,
             _ => Fate::Reject,
         }
     }

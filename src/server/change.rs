@@ -20,7 +20,7 @@ impl From<ChangeFailure> for Refusal {
         let code = match &failure {
             ChangeFailure::NotLeader => code::NOT_LEADER,
             ChangeFailure::LeadershipLost => code::OUTCOME_UNKNOWN,
-            ChangeFailure::InProgress => code::BUSY,
+            ChangeFailure::InProgress | ChangeFailure::SuccessorNotReady(_) => code::BUSY,
             _ => code::ERROR,
         };
         Refusal { code, text: failure.to_string() }

@@ -119,8 +119,8 @@ pub(super) fn judge(name: &str, value: Option<&str>, shared: bool) -> Verdict {
         return if known { Verdict::Allow } else { deny() };
     };
     match (fixed, session) {
-        (Some(position), _) if is_on(value) == position => Verdict::Ignore,
-        (_, Some(position)) if shared && is_on(value) == position => Verdict::Ignore,
+        (Some(position), _) if switch(value) == Some(position) => Verdict::Ignore,
+        (_, Some(position)) if shared && switch(value) == Some(position) => Verdict::Ignore,
         (_, Some(_)) => Verdict::Own { keeps: true },
         _ if !shared && name.eq_ignore_ascii_case("cache_size") && is_small_cache(value) => {
             Verdict::Own { keeps: true }
@@ -130,12 +130,11 @@ pub(super) fn judge(name: &str, value: Option<&str>, shared: bool) -> Verdict {
     }
 }
 
-/// Reads the argument of a switch as SQLite does.
-fn is_on(value: &str) -> bool {
-    match number(value) {
-        Some(number) => number != 0,
-        None => ["on", "yes", "true"].iter().any(|on| on.eq_ignore_ascii_case(value)),
-    }
+/// Reads the argument of a switch. Returns `None` for rare spellings, such as `0x1`.
+fn switch(value: &str) -> Option<bool> {
+    let on = [("1", true), ("on", true), ("yes", true), ("true", true)];
+    let off = [("0", false), ("off", false), ("no", false), ("false", false)];
+    find(&on, value).or(find(&off, value))
 }
 
 /// Reads the number at the start of `value`.

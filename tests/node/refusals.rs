@@ -230,6 +230,7 @@ fn one_session_does_not_see_the_others_pragmas() {
     assert_eq!(one(&other, "PRAGMA foreign_keys"), "1");
     assert_eq!(one(&other, "PRAGMA query_only"), "0");
     assert_eq!(fails(&shared, "PRAGMA foreign_keys=OFF").code, ffi::SQLITE_AUTH);
+    assert_eq!(fails(&shared, "PRAGMA query_only=0x1").code, ffi::SQLITE_AUTH);
 }
 
 #[test]

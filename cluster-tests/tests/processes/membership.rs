@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use cluster_tests::raw::{Raw, Said};
 use cluster_tests::{Cluster, Options, free_address, leader_known_to, quire_on, wait_for};
-use quire_client::wire::{Request, Response};
+use quire_client::wire::{Request, Response, code};
 use quire_client::{
     self, Client, DriverError, MemoryStore, ReadLevel, Role, Rows, Server, ServerStore,
     Transaction, Value, YamlStore,
@@ -413,6 +413,20 @@ async fn a_dead_member_is_replaced_by_one_change() -> Result<()> {
     })
     .await?;
     assert_eq!(count(&cluster.client()?).await?, 2);
+    Ok(())
+}
+
+/// Past bug: `replace` failed at once if the new member was listed, but had not answered yet.
+#[tokio::test]
+async fn a_replacement_that_is_not_ready_is_waited_for() -> Result<()> {
+    let mut cluster = Cluster::start_by_hand(3).await?;
+    let (old, new) = (cluster.wait_for_leader().await? % 3 + 1, cluster.prepare()?);
+    cluster.client()?.add(id(new), cluster.address(new)).await?;
+    let early = cluster.client()?.replace(id(old), None).await;
+    ensure!(matches!(early, Err(DriverError::Sqlite { code: code::BUSY, .. })), "{early:?}");
+    cluster.restart(new)?;
+    let replaced = cluster.quire(&["cluster", "replace", &old.to_string()])?;
+    ensure!(replaced.status.success(), "{replaced:?}");
     Ok(())
 }
 

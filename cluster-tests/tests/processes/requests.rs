@@ -551,3 +551,19 @@ async fn a_view_that_takes_long_to_compile_stops_no_other_client() -> Result<()>
     ensure!(slow.try_join_next().is_none(), "the other client waited for a compilation");
     Ok(())
 }
+
+/// Past bug: the node recognised one of its own errors by the text. A trigger with the same text
+/// lost its error code.
+#[tokio::test]
+async fn an_error_keeps_its_code_whatever_its_text() -> Result<()> {
+    let mut raw = CLUSTER.get().await?.raw("worded").await?;
+    let text = quire_client::wire::code::ROWS_YIELDED;
+    raw.run("CREATE TABLE t(x)").await?;
+    raw.run(&format!(
+        "CREATE TRIGGER r BEFORE INSERT ON t BEGIN SELECT RAISE(ABORT, '{text}'); END"
+    ))
+    .await?;
+    let code = rusqlite::ffi::SQLITE_CONSTRAINT_TRIGGER.try_into()?;
+    assert_eq!(raw.exec("INSERT INTO t VALUES(1)").await?.failure(), Some((code, text.to_owned())));
+    Ok(())
+}

@@ -279,7 +279,7 @@ impl Client {
 
     /// Removes the member `old` and makes `new` a voter in its place. `None` takes the best member
     /// that does not vote yet. The new voter catches up first, so the number of copies of a write
-    /// never drops.
+    /// never drops. With `None`, the error is `SQLITE_BUSY` until such a member is ready.
     pub async fn replace(&self, old: u64, new: Option<u64>) -> Result<(), DriverError> {
         self.request(Request::Replace { old, new: new.unwrap_or(0) }).await.map(drop)
     }

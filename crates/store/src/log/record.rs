@@ -10,6 +10,8 @@
 //!
 //! *Invariant*: no I/O. Any bytes give a record or `None`, never a panic.
 
+use std::ops::Range;
+
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::entry::{EntryKind, LogId, LogState, Vote, index_of};
@@ -35,6 +37,8 @@ pub(super) const COUNT_END: u64 = 1 << 63;
 const FORMAT: u32 = 1;
 const SEGMENT_MAGIC: [u8; 8] = *b"QUIRELOG";
 const RECORD_MAGIC: [u8; 2] = *b"QR";
+/// Place of the magic in a record's header.
+const MAGIC_AT: Range<usize> = 24..26;
 const LAST_OF_GROUP: u8 = 1;
 
 const KIND_ENTRY: u8 = 1;
@@ -149,7 +153,7 @@ pub(super) fn push(buf: &mut Vec<u8>, record: &Record<'_>, chain: u64) -> u64 {
     let mut header = [0; RECORD_HEADER_BYTES];
     // The log refuses payloads above PAYLOAD_BYTES_MAX, so this never saturates.
     put_u32(&mut header, 4, u32::try_from(payload.len()).unwrap_or(u32::MAX));
-    header[24..26].copy_from_slice(&RECORD_MAGIC);
+    header[MAGIC_AT].copy_from_slice(&RECORD_MAGIC);
     header[28] = kind;
     header[29] = detail;
     put_u64(&mut header, 32, term);
@@ -201,7 +205,7 @@ fn record_crc(record: &[u8], segment: u64, offset: u64) -> u32 {
 /// Decodes the record at the start of `bytes`, which were read from `offset` of `segment`.
 pub(super) fn decode(bytes: &[u8], segment: u64, offset: u64) -> Option<Decoded<'_>> {
     let header = bytes.get(..RECORD_HEADER_BYTES)?;
-    if header[24..26] != RECORD_MAGIC {
+    if header[MAGIC_AT] != RECORD_MAGIC {
         return None;
     }
     let payload_bytes = get_u32(header, 4) as usize;
@@ -234,7 +238,8 @@ pub(super) fn may_be_torn(segment: &[u8], at: usize) -> bool {
     }
     // If magic or length is wrong, the gap must begin before the end of the magic.
     let claimed = RECORD_HEADER_BYTES + get_u32(header, 4) as usize;
-    let bytes = if header[24..26] == RECORD_MAGIC && claimed <= rest.len() { claimed } else { 26 };
+    let is_plausible = header[MAGIC_AT] == RECORD_MAGIC && claimed <= rest.len();
+    let bytes = if is_plausible { claimed } else { MAGIC_AT.end };
     let is_zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
     let (first, others) = rest.split_at(rest.len().min(SECTOR_BYTES - at % SECTOR_BYTES));
     let count = bytes.saturating_sub(first.len()).div_ceil(SECTOR_BYTES);
