@@ -71,6 +71,10 @@ impl Drill {
         }
     }
 
+    pub async fn stop_writers(&mut self) {
+        self.writers.shutdown().await;
+    }
+
     /// Starts a new node with a writer.
     pub fn grow(&mut self) -> Result<usize> {
         let id = self.cluster.grow()?;
@@ -145,7 +149,7 @@ impl Drill {
     /// equal, and that each running node is healthy.
     pub async fn finish(&mut self) -> Result<()> {
         self.wait_for_writes().await?;
-        self.writers.shutdown().await;
+        self.stop_writers().await;
         for id in self.cluster.running() {
             self.prints(id, "health", 0, "ok, the leader is").await?;
         }

@@ -6,9 +6,10 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use rusqlite::OpenFlags;
 use tempfile::TempDir;
 
-use quire_client::DriverError;
+use quire_client::{DriverError, ReadLevel};
 
 use super::drill::Drill;
 use crate::chaos::ledger::FULL;
@@ -20,6 +21,10 @@ struct Faults(TempDir);
 
 impl Faults {
     async fn start() -> Result<(Drill, Faults)> {
+        Faults::start_with(Options::new(3)).await
+    }
+
+    async fn start_with(mut options: Options) -> Result<(Drill, Faults)> {
         let dir = tempfile::tempdir()?;
         let (source, library) = (dir.path().join("machine.c"), dir.path().join("machine.so"));
         fs::write(&source, include_str!("machine.c"))?;
@@ -29,9 +34,10 @@ impl Faults {
             .output()?;
         ensure!(built.status.success(), "{built:?}");
         let variables = [("LD_PRELOAD", library.as_path()), ("QUIRE_TEST_FAULTS", dir.path())];
-        let environment =
-            variables.map(|(name, path)| (name.to_owned(), path.display().to_string())).into();
-        Ok((Drill::start_with(Options { environment, ..Options::new(3) }).await?, Faults(dir)))
+        options
+            .environment
+            .extend(variables.map(|(name, path)| (name.to_owned(), path.display().to_string())));
+        Ok((Drill::start_with(options).await?, Faults(dir)))
     }
 
     /// Begins a fault of node `id`. It ends with the process, or when the returned file is removed.
@@ -173,6 +179,78 @@ pub async fn clock_wrong() -> Result<()> {
     let log = drill.cluster.log(leader);
     let date = |line: Option<&str>| line.and_then(|line| line.get(..10)).map(str::to_owned);
     ensure!(date(log.lines().next()) < date(log.lines().last()), "the clock did not jump: {log}");
+    drill.finish().await
+}
+
+/// Past bug: after its machine had slept, a leader still trusted its lease, and served stale reads.
+pub async fn machine_slept() -> Result<()> {
+    if !cfg!(target_arch = "x86_64") {
+        println!("skipped: this drill can change the clock only on x86-64");
+        return Ok(());
+    }
+    let environment = [("QUIRE_TEST_VDSO".to_owned(), "1".to_owned())].into();
+    let (mut drill, faults) =
+        Faults::start_with(Options { environment, ..Options::new(3) }).await?;
+    let leader = drill.cluster.wait_for_leader().await?;
+    let shop = drill.cluster.client()?.at(drill.cluster.address(leader))?.database("shop");
+    let shop = shop.read_level(ReadLevel::Lease).timeout(Duration::from_secs(3));
+    // The other writers stop, because the read would wait for their pending commits.
+    drill.stop_writers().await;
+    shop.execute("CREATE TABLE u(x)", ()).await?;
+    shop.query("SELECT * FROM u", ()).await?;
+    let followers = (1..=3).filter(|id| *id != leader);
+    followers.clone().try_for_each(|id| drill.cluster.pause(id))?;
+    faults.begin(&drill, leader, "slept")?;
+    let read = shop.query("SELECT * FROM u", ()).await;
+    ensure!(read.is_err(), "a read was answered under a lease from before the sleep");
+    followers.clone().try_for_each(|id| drill.cluster.resume(id))?;
+    drill.start_writers();
+    drill.finish().await
+}
+
+/// Kills a follower while a checkpoint copies an UPDATE of all rows into `big.db`.
+async fn die_in_checkpoint() -> Result<(Drill, usize)> {
+    let (mut drill, faults) = Faults::start().await?;
+    let (_, follower) = drill.leader_and_follower().await?;
+    let client = drill.cluster.client()?;
+    let (big, member) = (client.database("big"), client.at(drill.cluster.address(follower))?);
+    let copy = member.database("big").read_level(ReadLevel::Linearizable);
+    big.execute_batch(
+        "CREATE TABLE b AS WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n LIMIT 5000)
+         SELECT 10 AS version, randomblob(2000) AS x FROM n",
+    )
+    .await?;
+    copy.query("SELECT 1 FROM b LIMIT 1", ()).await?;
+    member.checkpoint("big").await?;
+    faults.begin(&drill, follower, "dying")?;
+    big.execute("UPDATE b SET version = 20", ()).await?;
+    // Both calls fail if the follower has begun the checkpoint by itself.
+    if copy.query("SELECT 1 FROM b LIMIT 1", ()).await.is_ok() {
+        ensure!(member.checkpoint("big").await.is_err(), "the follower has survived");
+    }
+    drill.cluster.wait_for_end(follower).await?;
+    Ok((drill, follower))
+}
+
+/// Past bug: the file was half old and half new, and stock SQLite read it without an error.
+pub async fn checkpoint_torn() -> Result<()> {
+    let (mut drill, killed) = die_in_checkpoint().await?;
+    let file = drill.cluster.dir(killed).join("databases/big.db");
+    let stock = rusqlite::Connection::open_with_flags(file, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+    let versions = stock.query_row("SELECT count(DISTINCT version) FROM b", (), |row| row.get(0));
+    ensure!(versions != Ok(2), "stock SQLite has read half of an UPDATE");
+    drop(stock);
+    drill.cluster.restart(killed)?;
+    drill.finish().await
+}
+
+/// Past bug: a node finished the checkpoint at its next start, for 20 s and without a line.
+pub async fn checkpoint_resumed() -> Result<()> {
+    let (mut drill, killed) = die_in_checkpoint().await?;
+    drill.cluster.restart(killed)?;
+    drill.prints(killed, "health", 0, "ok").await?;
+    let log = drill.cluster.log(killed);
+    ensure!(log.contains("finishing an interrupted checkpoint"), "{log}");
     drill.finish().await
 }
 

@@ -1,5 +1,6 @@
 //! Drills with gigabytes. Each prints its figures.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::time::{Duration, Instant};
@@ -11,28 +12,29 @@ use quire_client::{Client, ReadLevel, Value};
 use super::Size;
 use super::drill::Drill;
 use crate::raw::Raw;
-use crate::{Options, wait_for};
+use crate::{Options, PATIENCE, wait_for};
 
 const CATCH_UP_MAX: Duration = Duration::from_secs(120);
 
-/// Creates the database `big`, with 1,000 rows for each 2 MB.
-async fn fill(drill: &Drill, megabytes: u64) -> Result<Raw> {
-    let mut raw = drill.cluster.raw("big").await?;
-    raw.run("CREATE TABLE b(id INTEGER PRIMARY KEY, x)").await?;
-    for part in 0..megabytes / 2 {
-        write_part(&mut raw, part).await?;
+/// Creates the database `name`, with 1,000 rows for each 2 MB.
+async fn fill(drill: &Drill, name: &str, megabytes: u64) -> Result<Raw> {
+    // The driver survives an election, so that a slow build also reaches the subject of a drill.
+    let client = drill.cluster.client()?;
+    let database = client.database(name).timeout(PATIENCE);
+    let create = "CREATE TABLE b(id INTEGER PRIMARY KEY, x)".to_owned();
+    for sql in [create].into_iter().chain((0..megabytes / 2).map(write_part)) {
+        database.execute_once(&client.request_id(), &sql, ()).await?;
     }
-    Ok(raw)
+    drill.cluster.raw(name).await
 }
 
-/// Writes or overwrites the `part`-th 2 MB, in one transaction.
-async fn write_part(raw: &mut Raw, part: u64) -> Result<()> {
+/// Returns the statement that writes or overwrites the `part`-th 2 MB.
+fn write_part(part: u64) -> String {
     // Without `generate_series`, so that the drills also run on Quire 0.1.
-    let rows = format!(
-        "WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n LIMIT 1000) \
+    format!(
+        "REPLACE INTO b WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n LIMIT 1000) \
          SELECT {part} * 1000 + i, randomblob(2000) FROM n"
-    );
-    raw.run(&format!("REPLACE INTO b {rows}")).await.map(drop)
+    )
 }
 
 /// Waits until `member` has all that the leader had a second before.
@@ -57,7 +59,7 @@ pub async fn far_behind(size: Size) -> Result<()> {
     let (leader, away) = drill.leader_and_follower().await?;
     drill.cluster.kill(away)?;
     let megabytes = size.pick(200, 3000);
-    let raw = fill(&drill, megabytes).await?;
+    let raw = fill(&drill, "big", megabytes).await?;
     drill.prints(leader, "cluster list", 0, "does not answer").await?;
     catch_up(drill, away, raw, megabytes).await
 }
@@ -66,7 +68,7 @@ pub async fn far_behind(size: Size) -> Result<()> {
 pub async fn late_join(size: Size) -> Result<()> {
     let mut drill = start_with_short_log(size).await?;
     let megabytes = size.pick(200, 3000);
-    let raw = fill(&drill, megabytes).await?;
+    let raw = fill(&drill, "big", megabytes).await?;
     let new = drill.cluster.prepare()?;
     catch_up(drill, new, raw, megabytes).await
 }
@@ -82,16 +84,18 @@ async fn catch_up(mut drill: Drill, id: usize, mut raw: Raw, megabytes: u64) -> 
     drill.cluster.restart(id)?;
     let (client, address) = (drill.cluster.client()?, drill.cluster.address(id).to_owned());
     let level = tokio::spawn(async move { wait_level(&client, &address).await });
-    let (mut part, mut said) = (megabytes / 2, String::new());
+    let (parts, mut turns, mut said) = (megabytes / 2, 0, String::new());
     while !level.is_finished() {
-        write_part(&mut raw, part).await?;
-        part += 1;
+        // The second statement overwrites pages that the snapshot still needs.
+        raw.run(&write_part(parts + turns)).await?;
+        raw.run(&write_part(parts - 1 - turns % parts)).await?;
+        turns += 1;
         if !said.contains("it receives a snapshot") {
             said = String::from_utf8(drill.cluster.quire_at(id, &["health"])?.stderr)?;
         }
     }
-    let meanwhile = part * 2 - megabytes;
-    println!("{megabytes} MB, {meanwhile} MB more meanwhile: level after {:.0?}", level.await??);
+    let (written, took) = (turns * 4, level.await??);
+    println!("{megabytes} MB, {written} MB written meanwhile: level after {took:.0?}");
     ensure!(said.contains("its copy is behind: it receives a snapshot"), "health: {said}");
     drill.logs(id, "the snapshot is installed").await?;
     drill.finish().await
@@ -104,11 +108,12 @@ pub async fn long_reader(size: Size) -> Result<()> {
     let overlay = format!("{} MiB", size.pick(8, 64));
     let mut drill =
         Drill::start_with(Options::new(3).set("limits.overlay_bytes", &overlay)).await?;
-    let (mut writer, mut reader) = (fill(&drill, 100).await?, drill.cluster.raw("big").await?);
+    let (mut writer, mut reader) =
+        (fill(&drill, "big", 100).await?, drill.cluster.raw("big").await?);
     reader.run("BEGIN").await?;
     let seen = reader.integer(SEEN).await?;
     for part in 0..size.pick(100, 10_000) / 2 {
-        write_part(&mut writer, part % 50).await?;
+        writer.run(&write_part(part % 50)).await?;
     }
     ensure!(reader.integer(SEEN).await? == seen, "the reader's version has changed");
     drill.prints(drill.cluster.wait_for_leader().await?, "sessions", 0, "SELECT sum(").await?;
@@ -145,7 +150,7 @@ async fn run_long(drill: &Drill, size: Size, sql: &str) -> Result<()> {
 /// Past bug: these statements ran on the thread of consensus, so the leader lost its leadership.
 pub async fn long_statements(size: Size) -> Result<()> {
     let mut drill = Drill::start().await?;
-    let mut raw = fill(&drill, size.pick(100, 1000)).await?;
+    let mut raw = fill(&drill, "big", size.pick(100, 1000)).await?;
     let leader = drill.cluster.wait_for_leader().await?;
     let term = drill.term(leader).await?;
     raw.run("CREATE TABLE n(i)").await?;
@@ -169,27 +174,48 @@ pub async fn long_statements(size: Size) -> Result<()> {
 /// Past bug: the end of a VACUUM of gigabytes stopped all databases, and the leader was replaced.
 pub async fn vacuum(size: Size) -> Result<()> {
     let mut drill = Drill::start().await?;
-    let megabytes = size.pick(100, 3000);
-    let mut raw = fill(&drill, megabytes).await?;
+    let (megabytes, first_term) = (size.pick(100, 3000), drill.term(1).await?);
+    let mut raw = fill(&drill, "big", megabytes).await?;
     let leader = drill.cluster.wait_for_leader().await?;
     let term = drill.term(leader).await?;
     raw.run(&format!("DELETE FROM b WHERE id < {}", megabytes * 250)).await?;
     run_long(&drill, size, "VACUUM").await?;
     drill.finish().await?;
     ensure!(drill.term(leader).await? == term, "there was an election");
+    ensure!(term == first_term, "there was an election while the database was filled");
     Ok(())
 }
 
-/// Past bugs: in a large load the leader wrote far more than its followers. Afterwards it kept
-/// memory and unnamed files for as long as any client wrote.
+/// Past bug: in a load with large deltas, the leader made four times as many checkpoints as a
+/// follower.
+pub async fn bulk_writes(size: Size) -> Result<()> {
+    let mut drill = Drill::start().await?;
+    let (leader, follower) = drill.leader_and_follower().await?;
+    let mut raw = fill(&drill, "big", 0).await?;
+    // With this index, the delta of 2 MB of rows is too large for one log entry.
+    raw.run("CREATE INDEX scattered ON b(substr(x, 1, 700))").await?;
+    let mut records = [leader, follower].map(|id| (id, BTreeSet::new()));
+    for part in 0..size.pick(200, 500) / 2 {
+        raw.run(&write_part(part)).await?;
+        for (id, seen) in &mut records {
+            seen.extend(fs::read(drill.cluster.dir(*id).join("checkpoint")).ok());
+        }
+    }
+    let [by_leader, by_follower] = records.map(|(_, seen)| seen.len());
+    println!("the leader made {by_leader} checkpoints, a follower {by_follower}");
+    ensure!(by_leader <= by_follower * 3 / 2, "the leader made more checkpoints than a follower");
+    drill.finish().await
+}
+
+/// Past bug: after a large load, the leader kept memory and unnamed files while any client wrote.
 pub async fn bulk_load(size: Size) -> Result<()> {
     let mut drill = Drill::start().await?;
     let (leader, follower) = drill.leader_and_follower().await?;
-    let mut raw = fill(&drill, 0).await?;
+    let mut raw = fill(&drill, "big", 0).await?;
     raw.run("CREATE INDEX scattered ON b(substr(x, 1, 100))").await?;
     let megabytes = size.pick(200, 1000);
     for part in 0..megabytes / 2 {
-        write_part(&mut raw, part).await?;
+        raw.run(&write_part(part)).await?;
     }
     let process = |id| format!("/proc/{}", drill.cluster.pid(id).unwrap_or_default());
     let written = |id| -> Result<u64> {
@@ -218,5 +244,20 @@ pub async fn bulk_load(size: Size) -> Result<()> {
     let (by_leader, by_follower) = (written(leader)?, written(follower)?);
     println!("{megabytes} MB loaded: the leader wrote {by_leader} MB, a follower {by_follower} MB");
     ensure!(by_leader <= by_follower * 5 / 4, "the leader wrote more than a follower");
+    drill.finish().await
+}
+
+/// Past bug: memory grew with the number of databases that were written, until the kernel ended
+/// the leader.
+pub async fn many_loaded() -> Result<()> {
+    // This is the default on a machine with 512 MiB.
+    let mut drill = Drill::start_with(Options::new(3).set("limits.memory", "128 MiB")).await?;
+    let names: Vec<String> = (0..10).map(|number| format!("big{number}")).collect();
+    futures::future::try_join_all(names.iter().map(|name| fill(&drill, name, 100))).await?;
+    for id in drill.cluster.running() {
+        let peak = drill.cluster.memory_bytes(id, "VmHWM")? >> 20;
+        println!("node {id} used {peak} MiB at most");
+        ensure!(peak < 512, "node {id} used {peak} MiB");
+    }
     drill.finish().await
 }
