@@ -75,8 +75,13 @@ async fn dump(args: &DumpArgs) -> Result<u64, CommandError> {
 
 async fn write(dump: &mut Dump, path: &Path) -> Result<()> {
     let name = || path.display().to_string();
-    let mut file =
-        OpenOptions::new().write(true).create_new(true).open(path).await.with_context(name)?;
+    let mut file = OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)
+        .await
+        .with_context(name)?;
     while let Some(piece) = dump.piece().await? {
         file.write_all(&piece).await.with_context(name)?;
     }

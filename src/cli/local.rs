@@ -149,13 +149,13 @@ impl LocalCluster {
 
 /// Waits until every node is a member and all nodes name the same leader.
 pub async fn leader(addresses: &[String]) -> ListedMember {
-    let mut told = Instant::now();
+    let mut logged_at = Instant::now();
     loop {
         if let Some(leader) = leader_now(addresses).await {
             return leader;
         }
-        if told.elapsed() > Duration::from_secs(10) {
-            told = Instant::now();
+        if logged_at.elapsed() > Duration::from_secs(10) {
+            logged_at = Instant::now();
             tracing::warn!("still no leader; the nodes' logs (node.log) may say why");
         }
         tokio::time::sleep(Duration::from_millis(50)).await;

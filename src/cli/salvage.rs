@@ -6,8 +6,9 @@
 //!
 //! *Invariant*: no existing file is changed, except to finish an interrupted checkpoint or install.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, BufWriter, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
@@ -36,7 +37,7 @@ pub fn run(args: &SalvageArgs, log: &LogArgs) -> Result<(), CommandError> {
         to.into()
     });
     let databases = salvage::open(&args.dir).map_err(refused)?;
-    fs::create_dir(&to).map_err(|error| match error.kind() {
+    DirBuilder::new().mode(0o700).create(&to).map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => {
             CommandError::Usage(format!("{} exists: name another directory", to.display()))
         }
@@ -56,7 +57,8 @@ pub fn run(args: &SalvageArgs, log: &LogArgs) -> Result<(), CommandError> {
 
 /// Writes a database to `file`. Returns the number of damaged pages.
 fn write(database: &Salvaged, file: &Path) -> Result<u32> {
-    let mut out = BufWriter::new(OpenOptions::new().write(true).create_new(true).open(file)?);
+    let mut out =
+        BufWriter::new(OpenOptions::new().write(true).create_new(true).mode(0o600).open(file)?);
     let mut content = vec![0; database.page_size];
     let mut damaged = 0;
     for page in 1..=database.pages {

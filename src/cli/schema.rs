@@ -151,14 +151,14 @@ struct LevelLine {
 }
 
 async fn status(client: &Client, json: bool) -> Result<()> {
-    let told = ask(client)
+    let reply = ask(client)
         .await?
         .ok_or_else(|| anyhow!("no node has a schema gate: start the nodes with --schema DIR"))?;
     let mut lines = Vec::new();
-    for node in &told.nodes {
+    for node in &reply.nodes {
         let address = node.address.to_string();
-        let told = async { client.at(&address)?.schema().await };
-        let own = tokio::time::timeout(ASK_MAX, told).await;
+        let reply = async { client.at(&address)?.schema().await };
+        let own = tokio::time::timeout(ASK_MAX, reply).await;
         lines.push(LevelLine {
             id: node.id,
             name: node.name.to_string(),
@@ -177,9 +177,9 @@ async fn status(client: &Client, json: bool) -> Result<()> {
     } else {
         say(table(&lines));
     }
-    match told.trouble.to_string() {
+    match reply.trouble.to_string() {
         trouble if trouble.is_empty() => Ok(()),
-        trouble => bail!("the nodes of database {} cannot be read: {trouble}", told.database),
+        trouble => bail!("the nodes of database {} cannot be read: {trouble}", reply.database),
     }
 }
 
@@ -190,8 +190,8 @@ pub(super) async fn ask(client: &Client) -> Result<Option<SchemaStatus>> {
     }
     let members = client.cluster().await?;
     let asked = members.iter().map(async |member| {
-        let told = async { client.at(&member.address.to_string())?.schema().await };
-        tokio::time::timeout(ASK_MAX, told).await.ok()?.ok()
+        let reply = async { client.at(&member.address.to_string())?.schema().await };
+        tokio::time::timeout(ASK_MAX, reply).await.ok()?.ok()
     });
     Ok(futures::future::join_all(asked).await.into_iter().flatten().next())
 }
@@ -202,8 +202,8 @@ async fn ask_migrating(client: &Client, known: &SchemaStatus) -> Option<SchemaSt
     let has = |node: &SchemaNode, status: NodeStatus| node.status.to_string() == status.to_string();
     let asked =
         known.nodes.iter().filter(|node| !has(node, NodeStatus::Online)).map(async |node| {
-            let told = async { client.at(&node.address.to_string())?.schema().await };
-            tokio::time::timeout(ASK_MIGRATING_MAX, told).await.ok()?.ok()
+            let reply = async { client.at(&node.address.to_string())?.schema().await };
+            tokio::time::timeout(ASK_MIGRATING_MAX, reply).await.ok()?.ok()
         });
     let migrates = |node: &SchemaNode| has(node, NodeStatus::Migrating(Duration::ZERO));
     let reports = futures::future::join_all(asked).await;

@@ -219,9 +219,9 @@ fn notify(state: &str) {
         Some(name) => SocketAddr::from_abstract_name(name),
         None => SocketAddr::from_pathname(&path),
     };
-    let told =
+    let reply =
         UnixDatagram::unbound().and_then(|socket| socket.send_to_addr(state.as_bytes(), &address?));
-    if let Err(error) = told {
+    if let Err(error) = reply {
         tracing::warn!(%error, "cannot tell the service manager about {state}");
     }
 }

@@ -129,16 +129,16 @@ async fn list(args: &SessionsArgs) -> Result<()> {
         }
     }
     let asked = members.iter().map(async |member| {
-        let told = async { client(&member.address, ANSWER_MAX)?.sessions().await };
-        (member, told.await)
+        let reply = async { client(&member.address, ANSWER_MAX)?.sessions().await };
+        (member, reply.await)
     });
     let (mut found, mut hidden, mut answers) = (Vec::new(), 0, 0);
-    for (member, told) in futures::future::join_all(asked).await {
-        match told {
-            Ok(told) => {
+    for (member, reply) in futures::future::join_all(asked).await {
+        match reply {
+            Ok(reply) => {
                 answers += 1;
-                hidden += told.total.saturating_sub(told.sessions.len() as u64);
-                found.extend(told.sessions.into_iter().map(|session| (member.id, session)));
+                hidden += reply.total.saturating_sub(reply.sessions.len() as u64);
+                found.extend(reply.sessions.into_iter().map(|session| (member.id, session)));
             }
             Err(error) => {
                 let (id, address) = (member.id, &member.address);
@@ -151,7 +151,7 @@ async fn list(args: &SessionsArgs) -> Result<()> {
     }
     found.sort_by_key(|(_, session)| session.order());
     let lines: Vec<SessionLine> =
-        found.iter().map(|(member, told)| SessionLine::new(*member, told)).collect();
+        found.iter().map(|(member, reply)| SessionLine::new(*member, reply)).collect();
     if args.json {
         for line in &lines {
             say(serde_json::to_string(line)?);
@@ -207,22 +207,22 @@ struct SessionLine {
 }
 
 impl SessionLine {
-    fn new(member: u64, told: &SessionInfo) -> SessionLine {
+    fn new(member: u64, reply: &SessionInfo) -> SessionLine {
         let time = |time: u64| Some(time).filter(|time| *time != NEVER_MS);
         SessionLine {
-            session: Name { member, number: told.id }.to_string(),
-            from: told.from.to_string(),
-            is_member: told.flags & SESSION_MEMBER != 0,
-            database: told.database.to_string(),
-            running: told.flags & SESSION_RUNNING != 0,
-            since_ms: told.since_ms,
-            transaction_ms: time(told.transaction_ms),
-            holds_write_slot_ms: time(told.holds_slot_ms),
-            others_waited_ms: told.others_waited_ms,
-            waits_for_write_slot_ms: time(told.waits_for_slot_ms),
-            is_exempt: told.flags & SESSION_NO_TIME_LIMIT != 0,
-            memory_bytes: told.memory_bytes,
-            statement: told.statement.to_string(),
+            session: Name { member, number: reply.id }.to_string(),
+            from: reply.from.to_string(),
+            is_member: reply.flags & SESSION_MEMBER != 0,
+            database: reply.database.to_string(),
+            running: reply.flags & SESSION_RUNNING != 0,
+            since_ms: reply.since_ms,
+            transaction_ms: time(reply.transaction_ms),
+            holds_write_slot_ms: time(reply.holds_slot_ms),
+            others_waited_ms: reply.others_waited_ms,
+            waits_for_write_slot_ms: time(reply.waits_for_slot_ms),
+            is_exempt: reply.flags & SESSION_NO_TIME_LIMIT != 0,
+            memory_bytes: reply.memory_bytes,
+            statement: reply.statement.to_string(),
         }
     }
 

@@ -325,9 +325,9 @@ mod tests {
     #[test]
     fn the_operator_is_told_when_writes_have_stopped() {
         let cases = [(3, 3, "1 more"), (3, 2, "another"), (3, 1, "only 1 of 3"), (5, 3, "another")];
-        for (voters, answering, told) in cases {
+        for (voters, answering, expected) in cases {
             let said = describe_write_safety(voters, answering);
-            assert!(said.contains(told), "{voters} {answering}: {said}");
+            assert!(said.contains(expected), "{voters} {answering}: {said}");
         }
     }
 

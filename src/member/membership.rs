@@ -257,14 +257,17 @@ impl Member {
             to if candidates.contains(&to) => candidates = vec![to],
             _ => return Err(ChangeFailure::IdNotValid),
         }
-        let to =
+        let chosen =
             self.find_successor(&candidates, TRANSFER_MAX).await.map_err(ChangeFailure::Refused)?;
-        let handed = self.hand_over(to, TRANSFER_MAX).await;
+        let handed = self.hand_over(chosen, TRANSFER_MAX).await;
         self.resume_writes();
         if !handed {
             return Err(ChangeFailure::TransferFailed);
         }
-        self.successor_ready().await.map(drop).ok_or(ChangeFailure::TransferFailed)
+        match self.successor_ready().await {
+            Some((leader, _)) if to == 0 || to == leader => Ok(()),
+            _ => Err(ChangeFailure::TransferFailed),
+        }
     }
 
     /// Returns the first of `candidates` that may lead, and prefers those that admit clients. The
@@ -372,7 +375,7 @@ impl Member {
         match self.network.call(id, &address, Question::Change, body, limit).await {
             Ok(_) => Ok(()),
             Err(CallError::Unreachable(_)) => Err(ChangeFailure::NotLeader),
-            Err(CallError::Refused(refusal)) => Err(ChangeFailure::told(refusal)),
+            Err(CallError::Refused(refusal)) => Err(ChangeFailure::from_refusal(refusal)),
             Err(CallError::Lost | CallError::Late) => Err(ChangeFailure::LeadershipLost),
         }
     }
@@ -514,6 +517,7 @@ impl Member {
             Some(known)
                 if known.address != address && self.runs_elsewhere(known, address).await =>
             {
+                self.note_moved(id, &known.address);
                 return Some(JoinAnswer::Runs(known.address.clone()));
             }
             Some(known) if past == Past::Forgot || is_empty && known.votes() => {
@@ -558,6 +562,7 @@ impl Member {
     /// Removes the vote of a member that may have forgotten its promises. A majority without that
     /// member confirms the removal. Then the member takes part again and receives missing entries.
     async fn remove_vote(&self, known: &MemberInfo, address: &str) -> Result<(), ChangeFailure> {
+        let voters = self.core.view().members.iter().filter(|member| member.votes()).count();
         self.core.take_vote(known.id, address).await?;
         tracing::warn!(
             node = known.id,
@@ -568,8 +573,8 @@ impl Member {
         self.network.promises().release(known.id);
         self.network.learn(&self.core.view().members);
         self.note_joined(known.id);
-        if known.votes() && !self.options.roles.automatic {
-            // Without automatic roles, only this task restores the vote.
+        // The keeper restores a vote only with automatic roles, and only to reach an odd number.
+        if known.votes() && (!self.options.roles.automatic || voters.is_multiple_of(2)) {
             let (core, id) = (self.core.clone(), known.id);
             tokio::spawn(async move {
                 if let Err(failure) = core.assign(id, Role::Voter, ChangeTurn::Wait).await {
@@ -631,13 +636,11 @@ impl Member {
         self.core.set_address(self.id, address).await
     }
 
-    /// Makes this node dial a member at its new address before the membership lists it.
+    /// Makes this node dial a member at `address`, even if the membership does not list that yet.
     pub fn note_moved(&self, id: NodeId, address: &str) {
         let members = self.core.view().members;
         let Some(listed) = members.iter().find(|member| member.id == id) else { return };
-        if listed.address != address {
-            self.network.moved(id, &listed.address, address);
-        }
+        self.network.moved(id, &listed.address, address);
     }
 }
 

@@ -73,11 +73,11 @@ pub use state::Leadership;
 /// wait for an empty one.
 fn wait_durable(log: &Log) -> std::io::Result<()> {
     let (sender, receiver) = std::sync::mpsc::sync_channel(1);
-    let told = move |result| {
+    let on_durable = move |result| {
         // The receiver below waits for this message.
         let _ = sender.send(result);
     };
-    log.append(Vec::new(), Box::new(told));
+    log.append(Vec::new(), Box::new(on_durable));
     receiver.recv().unwrap_or_else(|_| Err(std::io::ErrorKind::BrokenPipe.into()))
 }
 

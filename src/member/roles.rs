@@ -141,12 +141,12 @@ fn best_candidate(members: &[Known], from: &[Role], there: &InRole) -> Option<Kn
 /// Returns `None` while an online voter's domain is unknown: it may be the candidate's domain.
 fn of_another_domain(members: &[Known], voters: &InRole) -> Option<Known> {
     let crowded = voters.domains.values().any(|count| *count > 1);
-    let told = voters.online.iter().all(|known| known.failure_domain.is_some());
+    let domains_known = voters.online.iter().all(|known| known.failure_domain.is_some());
     let elsewhere =
         |known: &&Known| known.failure_domain.is_some_and(|of| !voters.domains.contains_key(&of));
     let candidates: Vec<Known> = members.iter().filter(elsewhere).copied().collect();
     let best = best_candidate(&candidates, &[Role::Standby, Role::Spare], voters);
-    best.filter(|_| crowded && told)
+    best.filter(|_| crowded && domains_known)
 }
 
 #[cfg(test)]

@@ -464,7 +464,7 @@ impl Session {
         let quick = match self.place_for(&work) {
             Some(_place) => {
                 let began = self.member.env().clock.monotonic();
-                let ran = work.read_quickly(&reader.connection);
+                let ran = work.try_short_read(&reader.connection);
                 self.note_held_up(&work, began);
                 ran
             }
@@ -498,7 +498,7 @@ impl Session {
         let quick = match self.place_for(&work) {
             Some(_place) if work.is_small() => {
                 let began = self.member.env().clock.monotonic();
-                let done = work.write_quickly(&connection);
+                let done = work.try_short_write(&connection);
                 self.note_held_up(&work, began);
                 done
             }
@@ -548,7 +548,7 @@ impl Session {
         let Some(own) = self.own.take() else { return Err(Failure::NotLeader) };
         if !writes && work.kind == Kind::ProbablyRead {
             let quick = match self.member.places.take() {
-                Some(_place) => work.read_quickly(&own.borrowed.connection),
+                Some(_place) => work.try_short_read(&own.borrowed.connection),
                 None => None,
             };
             let Some(ran) = quick else {

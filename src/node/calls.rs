@@ -266,8 +266,8 @@ impl Hooks {
     /// Notes durably that a recovered cluster replaces this node's cluster, and stops the node.
     async fn end(self: &Arc<Hooks>, member: &Member, body: &[u8]) -> Result<Bytes, Refusal> {
         let End { old, new, address } = End::decode(body).map_err(Refusal::new)?;
-        let ours = self.cluster_and_address().0;
-        if ours == 0 || old != ours || new == ours {
+        let own_cluster = self.cluster_and_address().0;
+        if own_cluster == 0 || old != own_cluster || new == own_cluster {
             return Err(Refusal::new("this node belongs to another cluster"));
         }
         let why = ended::why(&address);

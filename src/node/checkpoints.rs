@@ -11,7 +11,7 @@ use crate::member::Member;
 use crate::raft::holds::PurgeHolds;
 use crate::sqlite::give_back_memory;
 use quire_base::limits;
-use quire_store::log::Log;
+use quire_store::log::{Log, LogId};
 
 use super::config::Limits;
 
@@ -33,6 +33,8 @@ pub async fn keep(
 ) {
     let mut seen = (None, Duration::ZERO);
     let (mut failed, mut rested) = (false, true);
+    // The last applied entry when the last checkpoint began.
+    let mut tried = None;
     let mut clients_peak_bytes = 0;
     let mut checkpointed = member.env().clock.monotonic();
     loop {
@@ -52,7 +54,7 @@ pub async fn keep(
         // Runs on a blocking thread, because the check takes the catalog's locks. The apply thread
         // may hold these locks while it reads pages.
         let (of, bytes, max) = (member.clone(), log.clone(), limits.clone());
-        let look = move || (of.catalog().applied().last, is_due(&of, &bytes, &max));
+        let look = move || (of.catalog().applied().last, is_due(&of, &bytes, &max, tried));
         let Some((applied, due)) = member.env().executor.blocking(look).await else { return };
         let now = member.env().clock.monotonic();
         if seen.0 != applied {
@@ -79,7 +81,11 @@ pub async fn keep(
         if !idle && !short && !due && !old {
             continue;
         }
-        match member.checkpoint().await {
+        let done = member.checkpoint().await;
+        if done.is_ok() {
+            tried = applied;
+        }
+        match done {
             Ok(Some(index)) => {
                 failed = false;
                 let keep_bytes = if short { limits::LOG_SEGMENT_BYTES } else { u64::MAX };
@@ -99,9 +105,12 @@ pub async fn keep(
     }
 }
 
-fn is_due(member: &Member, log: &Log, limits: &Limits) -> bool {
-    let (heap, spilled) = member.catalog().overlay_held();
-    let from = member.catalog().recorded().last.map_or(0, |last| last.index + 1);
+/// Counts only what a checkpoint can free, and only the log after `tried`. Otherwise a long reader
+/// or a blocked database would cause checkpoints without pause.
+fn is_due(member: &Member, log: &Log, limits: &Limits, tried: Option<LogId>) -> bool {
+    let foldable = member.catalog().changed().into_iter().map(|store| store.overlay_foldable());
+    let (heap, spilled) = foldable.fold((0, 0), |sum, of| (sum.0 + of.0, sum.1 + of.1));
+    let from = member.catalog().recorded().last.max(tried).map_or(0, |last| last.index + 1);
     heap > limits.overlay_bytes
         || spilled > limits::SPILLED_BEFORE_CHECKPOINT_BYTES_MAX
         || log.bytes_since(from) > limits.log_keep_bytes

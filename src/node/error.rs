@@ -25,9 +25,10 @@ pub(super) const REJOIN_ADVICE: &str = "remove this member from the cluster, emp
 /// Explains why the databases of a data directory cannot be opened, and what to do.
 pub(super) fn cannot_open(error: PagesError) -> NodeError {
     match error {
-        PagesError::Damaged { .. } | PagesError::Directory(_) => {
-            NodeError::Configuration(format!("{error}: {REJOIN_ADVICE}"))
-        }
+        PagesError::Damaged { .. } | PagesError::Directory(_) => NodeError::Configuration(format!(
+            "{error}: in a cluster of one, keep the directory, because its databases/*.db are \
+                 SQLite files of the last checkpoint; otherwise {REJOIN_ADVICE}"
+        )),
         error => NodeError::Failed(error.to_string()),
     }
 }

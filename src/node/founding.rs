@@ -129,16 +129,16 @@ impl Founding {
             async move {
                 let call =
                     self.network.call_address(0, &address, Question::Found, body, ANSWER_MAX);
-                let told = call.await.ok().and_then(|answer| NodeStatus::decode(&answer).ok());
-                (address, told)
+                let reply = call.await.ok().and_then(|answer| NodeStatus::decode(&answer).ok());
+                (address, reply)
             }
         };
         let answers = join_all(others.map(ask)).await;
-        let told = || answers.iter().filter_map(|(_, told)| told.as_ref());
-        if told().any(|told| told.standing == FoundingState::Belongs) {
+        let reply = || answers.iter().filter_map(|(_, reply)| reply.as_ref());
+        if reply().any(|reply| reply.standing == FoundingState::Belongs) {
             return Ok(());
         }
-        if let Some(other) = told().find(|told| told.list != self.list) {
+        if let Some(other) = reply().find(|reply| reply.list != self.list) {
             return Err(format!(
                 "{} has the cluster list {}, but this node has {}: start all nodes with the same \
                  list",
@@ -147,7 +147,7 @@ impl Founding {
                 self.list.join(", ")
             ));
         }
-        let silent = answers.iter().filter(|(_, told)| told.is_none());
+        let silent = answers.iter().filter(|(_, reply)| reply.is_none());
         let silent: Vec<&str> = silent.map(|(address, _)| address.as_str()).collect();
         if !silent.is_empty() {
             return Err(format!(
@@ -162,7 +162,7 @@ impl Founding {
                 self.address, self.id
             ));
         }
-        let founded = told().map(|told| told.cluster).chain([own.cluster]).max().unwrap_or(0);
+        let founded = reply().map(|reply| reply.cluster).chain([own.cluster]).max().unwrap_or(0);
         if founded == 0 && self.list.first() != Some(&self.address) {
             return Err(format!("{} founds the cluster", self.list[0]));
         }
@@ -219,8 +219,8 @@ pub async fn known_as(
         let request = PeerRequest::of(Question::Found, own.encode());
         async move {
             let answer = client.ask(request, limits::JOIN_CHECK_MAX).await.ok()?;
-            let told = NodeStatus::decode(&answer).ok()?;
-            (told.standing == FoundingState::Belongs).then_some(told.id)
+            let reply = NodeStatus::decode(&answer).ok()?;
+            (reply.standing == FoundingState::Belongs).then_some(reply.id)
         }
     };
     let others = config.cluster.iter().filter(|address| **address != config.address);
@@ -274,10 +274,11 @@ mod tests {
     fn the_bytes_are_the_drawn_ones() {
         let list = vec!["a:1".to_owned(), "b:2".to_owned()];
         let address = "a:1".to_owned();
-        let told = NodeStatus { standing: FoundingState::Founds, cluster: 7, id: 1, address, list };
-        let bytes = told.encode();
+        let reply =
+            NodeStatus { standing: FoundingState::Founds, cluster: 7, id: 1, address, list };
+        let bytes = reply.encode();
         assert_eq!(bytes, &b"\x01\x07\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0a:1\na:1\nb:2"[..]);
-        assert_eq!(NodeStatus::decode(&bytes), Ok(told));
+        assert_eq!(NodeStatus::decode(&bytes), Ok(reply));
         assert!(NodeStatus::decode(&[3; 20]).is_err() && NodeStatus::decode(&[]).is_err());
     }
 

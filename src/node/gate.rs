@@ -494,11 +494,11 @@ struct Tell(Network);
 impl Notify for Tell {
     fn upgraded<'a>(&'a self, peer: &'a NodeRow) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async move {
-            let told = self
+            let reply = self
                 .0
                 .call_address(peer.id, &peer.address, Question::Upgraded, Bytes::new(), TELL_MAX)
                 .await;
-            told.map(drop).map_err(|error| error.to_string())
+            reply.map(drop).map_err(|error| error.to_string())
         })
     }
 }

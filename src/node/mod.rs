@@ -223,8 +223,8 @@ impl Node {
         let network = Network::new(dialer.clone(), identity.clone(), lease.clone(), env.executor);
         let disturbed = Arc::new(Notify::new());
         let holds = PurgeHolds::new(env.clock.clone());
-        let (of, told) = (catalog.clone(), disturbed.clone());
-        let machine = Machine::new(of, log.clone(), holds.clone(), env.executor, told);
+        let (of, notify) = (catalog.clone(), disturbed.clone());
+        let machine = Machine::new(of, log.clone(), holds.clone(), env.executor, notify);
         let machine = machine.map_err(failed("the apply thread"))?;
         let core = build(&stored, &timeouts, &network, &log, &machine, &env).await?;
         machine.open_views();

@@ -227,9 +227,9 @@ impl Versions {
 }
 
 fn durable(call: impl FnOnce(Done)) -> Result<(), NodeError> {
-    let (tell, told) = mpsc::sync_channel(1);
+    let (tell, receiver) = mpsc::sync_channel(1);
     call(Box::new(move |result| drop(tell.send(result))));
-    told.recv().map_err(failed)?.map_err(failed)
+    receiver.recv().map_err(failed)?.map_err(failed)
 }
 
 fn failed(error: impl ToString) -> NodeError {

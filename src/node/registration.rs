@@ -169,7 +169,7 @@ impl Belonging {
                     format!("{next} knows no leader")
                 }
                 Ok(Ok(Joined::AskLeader(_))) => format!("{next} knows no leader"),
-                Ok(Ok(Joined::Answered(answer))) => return self.told(past, answer).await,
+                Ok(Ok(Joined::Answered(answer))) => return self.handle_answer(past, answer).await,
                 Ok(Err(error)) => error.to_string(),
                 Err(_) if next == self.address => {
                     "the others have not elected a new leader yet".to_owned()
@@ -181,7 +181,7 @@ impl Belonging {
     }
 
     /// Handles the leader's answer. `past` is what this node said in its question.
-    async fn told(&self, past: Past, answer: JoinAnswer) -> Result<(), String> {
+    async fn handle_answer(&self, past: Past, answer: JoinAnswer) -> Result<(), String> {
         match answer {
             JoinAnswer::Member { entries } => {
                 self.member.note_removed(false);

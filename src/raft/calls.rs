@@ -95,14 +95,14 @@ impl CallClient {
 
     pub async fn ask(&self, request: PeerRequest, limit: Duration) -> Result<Bytes, CallError> {
         let deadline = Instant::now() + limit;
-        let (tell, told) = oneshot::channel();
+        let (tell, receiver) = oneshot::channel();
         let asked = PendingCall { request, answer: Caller { tell, deadline } };
         let answer = async {
             if self.asked.send(asked).await.is_err() {
                 // This node is stopping.
                 return Err(CallError::Lost);
             }
-            told.await.unwrap_or(Err(CallError::Lost))
+            receiver.await.unwrap_or(Err(CallError::Lost))
         };
         tokio::time::timeout_at(deadline, answer).await.unwrap_or(Err(CallError::Late))
     }

@@ -88,7 +88,7 @@ pub enum ChangeFailure {
 }
 
 impl ChangeFailure {
-    pub fn told(refusal: Refusal) -> ChangeFailure {
+    pub fn from_refusal(refusal: Refusal) -> ChangeFailure {
         match refusal.fate {
             Fate::RetryElsewhere => ChangeFailure::NotLeader,
             Fate::OutcomeUnknown => ChangeFailure::LeadershipLost,
@@ -478,8 +478,8 @@ mod tests {
     #[test]
     fn a_refusal_is_recognised_by_its_code() {
         let reworded = Refusal { reason: "other words".to_owned(), fate: Fate::RetryHere };
-        assert!(matches!(ChangeFailure::told(reworded), ChangeFailure::InProgress));
+        assert!(matches!(ChangeFailure::from_refusal(reworded), ChangeFailure::InProgress));
         let same_words = Refusal::new(ChangeFailure::InProgress);
-        assert!(matches!(ChangeFailure::told(same_words), ChangeFailure::Refused(_)));
+        assert!(matches!(ChangeFailure::from_refusal(same_words), ChangeFailure::Refused(_)));
     }
 }

@@ -123,8 +123,8 @@ impl Identity {
         let others = voters.filter(|(id, _)| **id != self.node);
         let mut shortest = Some(u32::MAX);
         for (id, _) in others {
-            let told = members.leases.get(id).copied().filter(|ms| *ms > 0);
-            shortest = shortest.zip(told).map(|(shortest, told)| shortest.min(told));
+            let granted = members.leases.get(id).copied().filter(|ms| *ms > 0);
+            shortest = shortest.zip(granted).map(|(shortest, granted)| shortest.min(granted));
         }
         shortest.map(|ms| Duration::from_millis(u64::from(ms)))
     }
@@ -386,12 +386,12 @@ pub fn connect(
         let limited = tokio::time::timeout(limits::PEER_CONNECT_TIMEOUT, handshake).await;
         match limited.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
             Ok((connection, Admission::Admitted { cluster, node, promise, lease_ms })) => {
-                let ours = identity.cluster();
+                let local = identity.cluster();
                 if to != 0 && node != to {
                     let reason = format!("expected node {to}, but node {node} answered");
                     return Err(ConnectError::Refused { address, reason });
                 }
-                if cluster != 0 && ours != 0 && cluster != ours {
+                if cluster != 0 && local != 0 && cluster != local {
                     return Err(ConnectError::WrongCluster { address });
                 }
                 identity.note_answer(to, &address, None);
@@ -436,14 +436,14 @@ pub fn lost_its_data(node: NodeId) -> String {
 
 /// Returns the channel for the sender of `hello`, or the reason why it is refused.
 pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
-    let ours = identity.cluster();
+    let local = identity.cluster();
     if hello.version != VERSION {
         return Err(
             format!("unknown protocol version {}, expected {VERSION}", hello.version).into()
         );
     }
     // This check comes first, because other clusters use the same node ids.
-    if hello.cluster != 0 && ours != 0 && hello.cluster != ours {
+    if hello.cluster != 0 && local != 0 && hello.cluster != local {
         return Err(Rejection { cause: Cause::WrongCluster, reason: WRONG_CLUSTER.to_owned() });
     }
     let Some(channel) = hello.channel() else {
@@ -463,7 +463,7 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
         Channel::Client => {
             let own = hello.from == identity.node();
             let is_member = own || identity.standing_of(hello.from) != Standing::Unknown;
-            hello.cluster != 0 && ours != 0 && is_member
+            hello.cluster != 0 && local != 0 && is_member
         }
     };
     if !known {
@@ -478,7 +478,7 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
     {
         return Err(silent.to_string().into());
     }
-    if hello.standing == Standing::Unknown && ours == 0 && channel != Channel::Requests {
+    if hello.standing == Standing::Unknown && local == 0 && channel != Channel::Requests {
         return Err(not_listed_yet());
     }
     Ok(channel)
@@ -543,12 +543,12 @@ mod tests {
         let member = |id, role| MemberInfo { id, address: format!("a:{id}"), role };
         assert!(identity.shortest_lease().is_some(), "alone");
         identity.learn(&[1, 2, 3].map(|id| member(id, Role::Voter)));
-        let told = |node, ms| identity.members.lock().leases.insert(node, ms);
-        told(2, 450);
+        let granted = |node, ms| identity.members.lock().leases.insert(node, ms);
+        granted(2, 450);
         assert_eq!(identity.shortest_lease(), None, "the lease of node 3 is unknown");
-        told(3, 0);
+        granted(3, 0);
         assert_eq!(identity.shortest_lease(), None, "an earlier build reports no lease");
-        told(3, 300);
+        granted(3, 300);
         assert_eq!(identity.shortest_lease(), Some(Duration::from_millis(300)));
         identity.learn(&[member(1, Role::Voter), member(2, Role::Voter), member(3, Role::Spare)]);
         assert_eq!(identity.shortest_lease(), Some(Duration::from_millis(450)));
@@ -558,17 +558,17 @@ mod tests {
     #[tokio::test]
     async fn reading_may_be_cut_off_anywhere() {
         let (here, there) = tokio::io::duplex(1000);
-        let mut ours = PeerConnection::new(Box::new(here));
+        let mut local = PeerConnection::new(Box::new(here));
         let mut theirs = PeerConnection::new(Box::new(there));
         theirs.admit();
         let payload = Bytes::from(vec![7u8; 300_000]);
         let mut frame = FrameBuilder::new(kind::PAGES, 0);
         frame.payload(&payload);
-        ours.writer.push(frame.finish());
+        local.writer.push(frame.finish());
         let sending = tokio::spawn(async move {
-            let mut ours = ours;
-            while ours.writer.pending() {
-                ours.writer.write_some().await.unwrap();
+            let mut local = local;
+            while local.writer.pending() {
+                local.writer.write_some().await.unwrap();
                 tokio::time::sleep(std::time::Duration::from_millis(2)).await;
             }
         });
@@ -600,9 +600,9 @@ mod tests {
     #[tokio::test]
     async fn a_stranger_cannot_make_us_reserve_memory() {
         let (here, mut there) = tokio::io::duplex(1000);
-        let mut ours = PeerConnection::new(Box::new(here));
+        let mut local = PeerConnection::new(Box::new(here));
         there.write_all(&[0, 0, 0, 1, kind::HELLO, 0, 0, 0, 0]).await.unwrap();
-        let error = ours.reader.next().await.unwrap_err();
+        let error = local.reader.next().await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidData);
     }
 }

@@ -76,8 +76,8 @@ pub struct CoreView {
 /// True when this node leads. openraft's own `as_leader` uses only the saved vote, so it still
 /// reports a leader as leading after that node has restarted.
 fn leads(server: &ServerMetrics) -> bool {
-    let ours = server.vote.committed && server.vote.leader_id.voted_for == server.id;
-    ours && server.state == ServerState::Leader
+    let is_own_vote = server.vote.committed && server.vote.leader_id.voted_for == server.id;
+    is_own_vote && server.state == ServerState::Leader
 }
 
 fn age_of(acked: &SerdeInstantOf<TypeConfig>) -> Duration {

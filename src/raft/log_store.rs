@@ -80,9 +80,9 @@ impl LogStore {
 
     /// Makes a call to the log and waits until its effect is durable.
     async fn durable(&self, call: impl FnOnce(&Log, Done)) -> io::Result<()> {
-        let (tell, told) = oneshot::channel();
+        let (tell, receiver) = oneshot::channel();
         call(&self.log, Box::new(move |result| drop(tell.send(result))));
-        told.await.unwrap_or_else(|_| Err(io::Error::other("the log has stopped")))
+        receiver.await.unwrap_or_else(|_| Err(io::Error::other("the log has stopped")))
     }
 
     /// Fails unless the last vote is for `leader`.
@@ -291,8 +291,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// undo a purge, which only leaves unneeded entries. If the log fails, the next append returns
     /// the error.
     async fn purge(&mut self, upto: RaftLogId) -> io::Result<()> {
-        let (tell, mut told) = oneshot::channel();
+        let (tell, mut receiver) = oneshot::channel();
         self.log.purge(log_id(&upto), Box::new(move |result| drop(tell.send(result))));
-        told.try_recv().unwrap_or(Ok(()))
+        receiver.try_recv().unwrap_or(Ok(()))
     }
 }

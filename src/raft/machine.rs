@@ -380,10 +380,10 @@ pub fn replay(catalog: &Catalog, entry: &log::Entry) -> io::Result<()> {
 /// cover `last`.
 pub fn purge(log: &Log, last: LogId) -> io::Result<()> {
     log.set_purge_limit(Some(last.index));
-    let (tell, told) = mpsc::sync_channel(1);
+    let (tell, receiver) = mpsc::sync_channel(1);
     let done = Box::new(move |result| drop(tell.send(result)));
     log.purge(last, done);
-    told.recv().unwrap_or_else(|_| Err(io::Error::other("the log has stopped")))
+    receiver.recv().unwrap_or_else(|_| Err(io::Error::other("the log has stopped")))
 }
 
 pub(super) fn io_error(error: PagesError) -> io::Error {

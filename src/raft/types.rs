@@ -112,8 +112,8 @@ pub type WriteResult = openraft::raft::ClientWriteResult<TypeConfig>;
 /// vote, so it treats a restarted leader as still leading.
 pub fn leading_term(metrics: &Metrics) -> Option<u64> {
     let vote = &metrics.vote;
-    let ours = vote.committed && vote.leader_id.voted_for == metrics.id;
-    (metrics.state == ServerState::Leader && ours).then_some(vote.leader_id.term)
+    let is_own_vote = vote.committed && vote.leader_id.voted_for == metrics.id;
+    (metrics.state == ServerState::Leader && is_own_vote).then_some(vote.leader_id.term)
 }
 
 pub fn raft_log_id(id: log::LogId) -> RaftLogId {

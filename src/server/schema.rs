@@ -64,7 +64,7 @@ impl SchemaReporter {
         // A migration holds the write lock, so the leader cannot write heartbeats meanwhile.
         let statuses =
             NodeStatus::of(&all, now, threshold.saturating_add(migrating.unwrap_or_default()));
-        let told = all.into_iter().zip(statuses).map(|(node, status)| {
+        let reply = all.into_iter().zip(statuses).map(|(node, status)| {
             let own = migrating.filter(|_| node.id == self.node);
             let status = own.map_or(status, NodeStatus::Migrating);
             let words = (status.to_string(), status.message());
@@ -74,7 +74,7 @@ impl SchemaReporter {
             let (status, message) = PENDING;
             line(node, (status.to_owned(), message.to_owned()))
         });
-        Ok(told.chain(pending).collect())
+        Ok(reply.chain(pending).collect())
     }
 }
 

@@ -787,11 +787,11 @@ impl Connection {
         reading: &mut QueryProgress,
         sink: &mut dyn RowSink,
     ) -> Result<Option<Ran>, SqlError> {
-        let QueryProgress { query, has_columns: told, rows, .. } = reading;
+        let QueryProgress { query, has_columns, rows, .. } = reading;
         let statement = query.statement();
         loop {
             let found = statement.step()?;
-            if !std::mem::replace(told, true) {
+            if !std::mem::replace(has_columns, true) {
                 tell_columns(statement, sink)?;
             }
             if !found {

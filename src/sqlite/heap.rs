@@ -142,12 +142,12 @@ impl Heap {
     /// Counts SQLite's allocations on this thread in this heap, from now on.
     #[inline]
     pub fn enter(&self) {
-        let ours = self.0.as_ptr().cast_const();
+        let own_usage = self.0.as_ptr().cast_const();
         // This fails on a thread that is ending. Such a thread has no heap.
         let _ = CURRENT.try_with(|current| {
-            if current.usage.get() != ours {
+            if current.usage.get() != own_usage {
                 self.usage().used.fetch_add(1, Ordering::Relaxed);
-                current.leave(ours);
+                current.leave(own_usage);
             }
         });
     }

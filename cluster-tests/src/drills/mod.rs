@@ -82,6 +82,7 @@ drills! { size:
     "bulk-writes" => sizes::bulk_writes(size),
     "many-loaded" => sizes::many_loaded(),
     "long-reader" => sizes::long_reader(size),
+    "old-reader" => sizes::old_reader(),
     "long-statements" => sizes::long_statements(size),
     "vacuum" => sizes::vacuum(size),
 }

@@ -121,6 +121,39 @@ pub async fn long_reader(size: Size) -> Result<()> {
     drill.finish().await
 }
 
+/// Past bug: the old pages that a reader needed counted as work for a checkpoint. So the leader made
+/// two checkpoints a second, and each kept another file open.
+pub async fn old_reader() -> Result<()> {
+    let mut drill = Drill::start().await?;
+    let (mut writer, mut reader) =
+        (fill(&drill, "big", 400).await?, drill.cluster.raw("big").await?);
+    let leader = drill.cluster.wait_for_leader().await?;
+    drill.cluster.checkpoint("big").await?;
+    reader.run("BEGIN").await?;
+    for part in 0..150 {
+        reader.integer("SELECT max(id) FROM b").await?;
+        writer.run(&write_part(part)).await?;
+    }
+    let files =
+        || fs::read_dir(format!("/proc/{}/fd", drill.cluster.pid(leader).unwrap_or_default()));
+    let files_before = files()?.count();
+    for part in 150..200 {
+        reader.integer("SELECT max(id) FROM b").await?;
+        writer.run(&write_part(part)).await?;
+        drill.cluster.checkpoint("big").await?;
+    }
+    let more = files()?.count().saturating_sub(files_before);
+    ensure!(more < 25, "50 checkpoints have left {more} files open");
+    let mut records = BTreeSet::new();
+    for _ in 0..50 {
+        reader.integer("SELECT max(id) FROM b").await?;
+        drill.wait_for_writes().await?;
+        records.insert(fs::read(drill.cluster.dir(leader).join("checkpoint"))?);
+    }
+    ensure!(records.len() <= 3, "{} checkpoints for a few small rows", records.len());
+    drill.finish().await
+}
+
 /// Runs a statement on `big`, while clients read that database and write to another one.
 async fn run_long(drill: &Drill, size: Size, sql: &str) -> Result<()> {
     let (mut writer, mut reader) =

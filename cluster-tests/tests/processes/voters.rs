@@ -70,6 +70,22 @@ async fn a_voter_that_lost_its_data_votes_again_when_it_has_caught_up() -> Resul
     all_vote_again(&cluster, 3).await
 }
 
+/// Past bug: the keeper wants an odd number of voters, so the fourth never voted again. Writes were
+/// then on two disks instead of three.
+#[tokio::test]
+async fn the_fourth_voter_votes_again_after_it_has_lost_its_data() -> Result<()> {
+    let mut cluster = Cluster::start(5).await?;
+    create(&cluster.client()?).await?;
+    cluster.client()?.remove(5).await?;
+    cluster.kill(5)?;
+    let emptied = if cluster.wait_for_leader().await? == 2 { 3 } else { 2 };
+    cluster.kill(emptied)?;
+    std::fs::remove_dir_all(cluster.dir(emptied))?;
+    cluster.restart(emptied)?;
+    wait_logged(&cluster, cluster.wait_for_leader().await?, "its vote was removed").await?;
+    cluster.wait_for_roles("VVVV ").await
+}
+
 /// An operator deleted everything but `node.toml`, to fetch the data again. Past bug: the node knew
 /// its cluster, so all members accepted it, and it voted a second time.
 #[tokio::test]

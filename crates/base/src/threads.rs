@@ -163,7 +163,7 @@ impl Threads {
     /// The system cannot start more threads.
     pub async fn start() -> io::Result<Threads> {
         let (ready, started) = oneshot::channel();
-        let (end, told) = oneshot::channel();
+        let (end, end_signal) = oneshot::channel();
         let (left, ended) = oneshot::channel();
         let name = "quire-consensus".to_owned();
         let thread = std::thread::Builder::new().name(name).spawn(move || {
@@ -175,7 +175,7 @@ impl Threads {
                 Ok((consensus, clients)) => {
                     let handles = (consensus.handle().clone(), clients.handle().clone());
                     if ready.send(Ok(handles)).is_ok() {
-                        run(consensus, clients, told);
+                        run(consensus, clients, end_signal);
                     }
                 }
                 // The caller may have gone away.

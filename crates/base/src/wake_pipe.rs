@@ -108,9 +108,12 @@ mod tests {
             .unwrap();
         pipe.serve(reader, runtime.handle()).unwrap();
         for _ in 0..1000 {
-            let (tell, told): (Vec<_>, Vec<_>) = (0..20).map(|_| oneshot::channel::<u32>()).unzip();
-            let waiting: Vec<_> =
-                told.into_iter().map(|told| runtime.spawn(woken_by_pipe(told))).collect();
+            let (tell, receiver): (Vec<_>, Vec<_>) =
+                (0..20).map(|_| oneshot::channel::<u32>()).unzip();
+            let waiting: Vec<_> = receiver
+                .into_iter()
+                .map(|receiver| runtime.spawn(woken_by_pipe(receiver)))
+                .collect();
             for (number, tell) in (0..).zip(tell) {
                 tell.send(number).unwrap();
             }

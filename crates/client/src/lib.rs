@@ -350,7 +350,7 @@ impl Client {
     /// Returns the answering node's client sessions. Those that block most clients come first.
     pub async fn sessions(&self) -> Result<Sessions, DriverError> {
         match self.request(Request::Sessions).await? {
-            Response::SessionsOk(told) => Ok(told),
+            Response::SessionsOk(reply) => Ok(reply),
             _ => Err(unexpected("no sessions")),
         }
     }

@@ -105,19 +105,19 @@ impl<S: RowSink> Work<S> {
     }
 
     /// Runs a reading statement. Returns `None` without effect if it is slow or fills the sink.
-    pub fn read_quickly(&mut self, connection: &Connection) -> Option<Result<Ran, SqlError>> {
+    pub fn try_short_read(&mut self, connection: &Connection) -> Option<Result<Ran, SqlError>> {
         let Work { sql, params, surplus, cancel, sink, .. } = self;
         connection.try_short(sql, params, *surplus, cancel, sink)
     }
 
-    /// Converts the work to a query after [`Work::read_quickly`] returned `None`.
+    /// Converts the work to a query after [`Work::try_short_read`] returned `None`.
     pub fn into_query(self) -> (Query, Cancel, S) {
         let Work { sql, params, surplus, cancel, sink, .. } = self;
         (Query { sql, params, surplus }, cancel, sink)
     }
 
     /// Runs a writing statement in autocommit mode. Returns `None` without effect if it is slow.
-    pub fn write_quickly(&mut self, connection: &Connection) -> Option<Done> {
+    pub fn try_short_write(&mut self, connection: &Connection) -> Option<Done> {
         let Work { sql, params, surplus, batch, request, cancel, sink, .. } = self;
         let result = match request {
             _ if !batch.is_empty() => {

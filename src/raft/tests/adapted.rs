@@ -245,10 +245,10 @@ async fn a_cut_install_leaves_log_and_checkpoint_that_fit() {
     leader.machine.open_views();
     let disk = FakeDisk::new();
     let (mut follower, log) = machine_on(&disk);
-    let (tell, told) = TypeConfig::oneshot();
+    let (tell, receiver) = TypeConfig::oneshot();
     let mut store = LogStore::new(log.clone(), Executor::Inline);
     store.append(entries(&names[..2]), IOFlushed::signal(tell)).await.unwrap();
-    told.await.unwrap().unwrap();
+    receiver.await.unwrap().unwrap();
     apply(&mut follower, entries(&names[..2])).await;
     follower.catalog.checkpoint().unwrap();
     let first = disk.calls();

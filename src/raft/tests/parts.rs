@@ -36,8 +36,8 @@ impl Replica {
         let log_disk = Arc::new(FakeDisk::unrecorded());
         let log = Log::open(log_disk, Executor::Inline, LogOptions::default()).unwrap();
         let holds = PurgeHolds::new(Env::real().clock);
-        let (of, told) = (catalog.clone(), Arc::new(Notify::new()));
-        let machine = Machine::new(of, log, holds, Executor::Inline, told).unwrap();
+        let (of, reply) = (catalog.clone(), Arc::new(Notify::new()));
+        let machine = Machine::new(of, log, holds, Executor::Inline, reply).unwrap();
         Replica { disk, catalog, machine }
     }
 

@@ -49,9 +49,9 @@ fn entries(from: u64, count: u64, payload: usize) -> Vec<RaftEntry> {
 }
 
 async fn append(store: &mut LogStore, entries: Vec<RaftEntry>) {
-    let (tell, told) = TypeConfig::oneshot();
+    let (tell, receiver) = TypeConfig::oneshot();
     store.append(entries, IOFlushed::signal(tell)).await.unwrap();
-    told.await.unwrap().unwrap();
+    receiver.await.unwrap().unwrap();
 }
 
 /// A limited read returns a bounded number of bytes. A stream continues with further reads.
@@ -83,9 +83,9 @@ async fn what_a_failed_log_refused_is_not_streamed_as_if_it_were_nothing() {
     append(&mut store, entries(0, 3, 10)).await;
     disk.fail_from(disk.calls(), Fault::Io);
     for index in 3..5 {
-        let (tell, told) = TypeConfig::oneshot();
+        let (tell, receiver) = TypeConfig::oneshot();
         store.append(entries(index, 1, 10), IOFlushed::signal(tell)).await.unwrap();
-        assert!(told.await.unwrap().is_err());
+        assert!(receiver.await.unwrap().is_err());
     }
     let streamed: Vec<_> = store.entries_stream(2..5).await.collect().await;
     assert!(streamed.last().unwrap().is_err(), "{} entries and no error", streamed.len());

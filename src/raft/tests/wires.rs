@@ -53,9 +53,9 @@ impl PeerRaft for Door {
         match &mut *self.held.lock() {
             None => Box::pin(async { Ok(AppendAnswer::Success) }),
             Some(held) => {
-                let (tell, told) = oneshot::channel();
+                let (tell, receiver) = oneshot::channel();
                 held.push(tell);
-                Box::pin(async { told.await.map_err(|_| Stopped("test".to_owned())) })
+                Box::pin(async { receiver.await.map_err(|_| Stopped("test".to_owned())) })
             }
         }
     }
@@ -543,10 +543,10 @@ async fn strangers_ask_for_no_votes_and_no_term_comes_from_nowhere() {
 
     let log = Log::open(Arc::new(FakeDisk::unrecorded()), Executor::Threads, LogOptions::default());
     let log = log.unwrap();
-    let (tell, told) = oneshot::channel();
+    let (tell, receiver) = oneshot::channel();
     let vote = Vote { term: 5, node: 1, committed: true };
     log.save_vote(vote, Box::new(move |saved| drop(tell.send(saved))));
-    told.await.unwrap().unwrap();
+    receiver.await.unwrap().unwrap();
     handler.identity.promises().keep(log);
     let member = calls(&pipes);
     assert!(member.ask(ask(1000), limit).await.is_ok());

@@ -85,11 +85,11 @@ fn read(connection: &mut Connection) -> rusqlite::Result<Vec<Server>> {
 }
 
 fn write(connection: &mut Connection, servers: &[Server]) -> rusqlite::Result<()> {
-    let ours = is_ours(connection)?;
+    let has_own_format = is_ours(connection)?;
     let transaction = connection.transaction()?;
     transaction.execute("DELETE FROM servers", [])?;
     for server in servers {
-        if ours {
+        if has_own_format {
             let (id, role) = (server.id.cast_signed(), server.role.code().cast_signed());
             transaction.execute(
                 "INSERT OR REPLACE INTO servers(address, id, role) VALUES (?, ?, ?)",

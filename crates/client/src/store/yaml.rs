@@ -147,18 +147,18 @@ mod tests {
         assert_eq!(old[0], Server { id: 1, address: "a:1".into(), role: Role::Voter });
         assert_eq!(old[1].address, "b:2");
         store.set(servers()).await.unwrap();
-        let ours = fs::read_to_string(&path).unwrap();
-        let mut ours: Vec<&str> = ours.lines().collect();
+        let own_text = fs::read_to_string(&path).unwrap();
+        let mut own_text: Vec<&str> = own_text.lines().collect();
         let mut expected: Vec<&str> = theirs.lines().collect();
         let bare = |line: &mut &str| *line = line.trim_start_matches(['-', ' ']);
-        ours.iter_mut().for_each(bare);
+        own_text.iter_mut().for_each(bare);
         expected.iter_mut().for_each(bare);
         let quotes = |lines: Vec<&str>| -> Vec<String> {
             let mut lines: Vec<_> = lines.iter().map(|l| l.replace('"', "'")).collect();
             lines.sort();
             lines
         };
-        assert_eq!(quotes(ours), quotes(expected));
+        assert_eq!(quotes(own_text), quotes(expected));
     }
 
     #[tokio::test]

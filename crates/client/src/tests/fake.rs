@@ -209,8 +209,8 @@ async fn serve(mut stream: Box<dyn Stream>, shared: &Shared) -> Option<()> {
         };
         let request = Request::decode(&frame).unwrap();
         shared.log.lock().push(request.clone());
-        let told = shared.replies.lock().get_mut(&request.kind()).and_then(VecDeque::pop_front);
-        let reply = told.unwrap_or_else(|| usual(shared, &request, &mut statements));
+        let reported = shared.replies.lock().get_mut(&request.kind()).and_then(VecDeque::pop_front);
+        let reply = reported.unwrap_or_else(|| usual(shared, &request, &mut statements));
         let mut out = BytesMut::new();
         if let Request::Interrupt { .. } = request
             && let Some(response) = stalled.take().flatten()

@@ -30,8 +30,8 @@ async fn a_write_with_an_id_is_repeated_whatever_happened_to_it() {
         let client = client(&[&fake]);
         let id = client.request_id();
         fake.next(kind::EXEC_SQL, reply.clone());
-        let told = client.database("db").execute_once(&id, INSERT, vec![]).await;
-        assert!(told.is_ok(), "{reply:?}: {told:?}");
+        let reported = client.database("db").execute_once(&id, INSERT, vec![]).await;
+        assert!(reported.is_ok(), "{reply:?}: {reported:?}");
         assert_eq!(fake.sql(), [INSERT, INSERT], "{reply:?}");
         assert_eq!(ids(&fake), [id.bytes(), id.bytes()], "{reply:?}");
     }
@@ -46,9 +46,9 @@ async fn old_servers_are_sent_nothing_that_has_an_id() {
         }
         let client = client(&[&fake]);
         let (db, id) = (client.database("db"), client.request_id());
-        let told = db.execute_once(&id, INSERT, vec![]).await.map(drop);
+        let reported = db.execute_once(&id, INSERT, vec![]).await.map(drop);
         let begun = db.begin_once(&id, Begin::Immediate).await.map(drop);
-        for refused in [told, begun] {
+        for refused in [reported, begun] {
             let Err(DriverError::Invalid(text)) = refused else { panic!("{refused:?}") };
             assert!(text.contains("does not know request ids; nothing was sent"), "{text}");
         }
@@ -74,7 +74,7 @@ async fn a_transaction_with_an_id_by_hand() {
     let before = Response::AlreadyExecuted { last_insert_id: 1, rows_affected: 1, outcome };
     fake.next(kind::EXEC_SQL, Reply::One(before));
     let begun = db.begin_once(&id, Begin::Immediate).await.unwrap();
-    assert!(matches!(begun, BeginOnce::AlreadyCommitted(told) if told == b"told"));
+    assert!(matches!(begun, BeginOnce::AlreadyCommitted(reported) if reported == b"told"));
     assert_eq!(ids(&fake), [id.bytes(), id.bytes()]);
     assert_eq!(fake.sql().len(), 4);
 }
@@ -93,14 +93,14 @@ async fn a_closure_with_an_executed_commit_is_not_run_again() {
     }
     let (db, id) = (client.database("db"), client.request_id());
     let mut runs = 0;
-    let told = db.transaction_once(&id, |mut tx| {
+    let reported = db.transaction_once(&id, |mut tx| {
         runs += 1;
         async move {
             tx.execute(INSERT, vec![]).await?;
             Ok::<_, DriverError>(b"told".to_vec())
         }
     });
-    assert_eq!(told.await.as_deref(), Ok(&b"told"[..]));
+    assert_eq!(reported.await.as_deref(), Ok(&b"told"[..]));
     assert_eq!(runs, 1);
     assert_eq!(fake.sql(), ["BEGIN IMMEDIATE", INSERT, "COMMIT", "BEGIN IMMEDIATE"]);
 }
@@ -127,8 +127,8 @@ async fn an_attempt_that_sends_nothing_tells_nothing_of_those_before_it() {
     fake.next(kind::EXEC_SQL, Reply::Close);
     fake.next(kind::OPEN, Reply::One(Response::Db { id: 0 }));
     fake.fail_next(kind::OPEN, code::ERROR, "no");
-    let told = client.database("db").execute_once(&id, INSERT, vec![]).await;
-    assert!(matches!(told, Err(DriverError::OutcomeUnknown { .. })), "{told:?}");
+    let reported = client.database("db").execute_once(&id, INSERT, vec![]).await;
+    assert!(matches!(reported, Err(DriverError::OutcomeUnknown { .. })), "{reported:?}");
     assert_eq!(fake.sql(), [INSERT]);
 }
 
@@ -143,8 +143,8 @@ async fn a_repeat_of_a_prepared_statement_is_not_prepared_again() {
     let sql = "DROP TABLE t";
     let statement = client.database("db").prepare(sql).await.unwrap();
     fake.next(kind::EXEC, Reply::Close);
-    let told = statement.execute(vec![]).await;
-    assert!(told.is_ok(), "{told:?}");
+    let reported = statement.execute(vec![]).await;
+    assert!(reported.is_ok(), "{reported:?}");
     assert_eq!((fake.count(kind::PREPARE), fake.count(kind::EXEC)), (1, 1));
     assert_eq!(fake.sql(), [sql]);
     let ids = ids(&fake);
@@ -163,8 +163,8 @@ async fn an_id_on_an_idle_connection_goes_behind_a_fresh_answer() {
     let client = client(&[&fake]);
     let db = client.database("db");
     let once = async || {
-        let told = db.execute_once(&client.request_id(), INSERT, vec![]).await;
-        assert!(told.is_ok(), "{told:?}");
+        let reported = db.execute_once(&client.request_id(), INSERT, vec![]).await;
+        assert!(reported.is_ok(), "{reported:?}");
         fake.count(kind::LEADER)
     };
     let asked = once().await;

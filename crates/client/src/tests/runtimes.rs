@@ -30,8 +30,8 @@ fn a_client_outlives_the_runtimes_of_its_callers() {
     for n in 0..10 {
         let runtime = caller();
         for _ in 0..2 {
-            let told = runtime.block_on(db.execute(INSERT, vec![]));
-            assert!(told.is_ok(), "runtime {n}: {told:?}");
+            let reply = runtime.block_on(db.execute(INSERT, vec![]));
+            assert!(reply.is_ok(), "runtime {n}: {reply:?}");
         }
         // Half of the runtimes end, the other half only stop running.
         if n % 2 == 0 {
@@ -50,8 +50,8 @@ fn a_search_goes_on_when_its_first_caller_has_stopped() {
     let db = client(&[&fake]).database("db");
     let first = caller();
     assert!(first.block_on(async { db.execute(INSERT, vec![]).now_or_never() }).is_none());
-    let told = caller().block_on(db.execute(INSERT, vec![]));
-    assert!(told.is_ok(), "{told:?}");
+    let reply = caller().block_on(db.execute(INSERT, vec![]));
+    assert!(reply.is_ok(), "{reply:?}");
 }
 
 /// Past bug: a caller abandoned a statement, and its runtime stopped. The interrupt did not
@@ -67,8 +67,8 @@ fn a_place_in_the_pool_does_not_depend_on_the_runtime_that_had_it() {
     fake.next(kind::EXEC_SQL, Reply::Stall(None));
     assert!(first.block_on(async { db.execute(INSERT, vec![]).now_or_never() }).is_none());
     assert_eq!(client.metrics().cancels, 1);
-    let told = caller().block_on(db.execute(INSERT, vec![]));
-    assert!(told.is_ok(), "{told:?}");
+    let reply = caller().block_on(db.execute(INSERT, vec![]));
+    assert!(reply.is_ok(), "{reply:?}");
 }
 
 /// Past bug: these calls panicked without a runtime.

@@ -249,8 +249,8 @@ async fn a_batch_is_one_request_where_the_server_knows_it() {
         until("the connections are closed", || fake.open() == 0).await;
     }
     fake.extend_to(EXTENSION_VERSION_BATCH);
-    let told = db.batch(statements.clone()).await.unwrap();
-    assert_eq!(told, ExecResult { last_insert_id: 2, rows_affected: 1 });
+    let reply = db.batch(statements.clone()).await.unwrap();
+    assert_eq!(reply, ExecResult { last_insert_id: 2, rows_affected: 1 });
     db.batch([update]).await.unwrap();
     // A failed batch leaves no transaction, so its connection is used again.
     let accepted = fake.accepted();
@@ -314,9 +314,9 @@ async fn nothing_runs_outside_a_transaction_that_was_lost() {
         until("the server sees it", || fake.sql().len() == 2).await;
         for _ in 0..2 {
             assert!(session.in_transaction());
-            let told = session.execute(INSERT, params![2]).await.map(drop);
+            let reply = session.execute(INSERT, params![2]).await.map(drop);
             let asked = session.query("SELECT n FROM t", vec![]).await.map(drop);
-            for refused in [told, asked] {
+            for refused in [reply, asked] {
                 let error = refused.unwrap_err().to_string();
                 assert!(error.ends_with("nothing else runs until a ROLLBACK"), "{error}");
             }
@@ -391,8 +391,8 @@ async fn a_closure_that_cannot_begin_is_tried_again() {
         for _ in 0..busy {
             fake.fail_next(kind::EXEC_SQL, code::BUSY, code::LOCKED);
         }
-        let told = db.transaction_with(options, work).await;
-        assert_eq!(told.is_ok(), ends_well, "{told:?}");
+        let reply = db.transaction_with(options, work).await;
+        assert_eq!(reply.is_ok(), ends_well, "{reply:?}");
         assert_eq!(client.metrics().transaction_retries - before, 2);
     }
     assert_eq!(fake.sql().len(), 3 + 2 + 3);

@@ -421,7 +421,7 @@ impl Response {
             }
             Response::StatusOk(status) => put_status(out, status),
             Response::SchemaOk(status) => schema::put(out, status),
-            Response::SessionsOk(told) => sessions::encode_sessions(out, told),
+            Response::SessionsOk(reply) => sessions::encode_sessions(out, reply),
             Response::AlreadyExecuted { last_insert_id, rows_affected, outcome } => {
                 out.put_i64_le(*last_insert_id);
                 out.put_u64_le(*rows_affected);

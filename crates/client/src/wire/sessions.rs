@@ -115,13 +115,13 @@ pub(super) fn encode_sessions(out: &mut BytesMut, sessions: &Sessions) {
 }
 
 pub(super) fn read(reader: &mut Fields<'_>) -> Result<Sessions, WireError> {
-    let mut told = Sessions {
+    let mut reply = Sessions {
         node: reader.u64("a node id")?,
         total: reader.u64("a count of sessions")?,
         sessions: Vec::new(),
     };
     for _ in 0..reader.u64("a count of sessions")? {
-        told.sessions.push(SessionInfo {
+        reply.sessions.push(SessionInfo {
             id: reader.u64("a session id")?,
             from: reader.text("an address")?.into(),
             database: reader.text("a database name")?.into(),
@@ -135,5 +135,5 @@ pub(super) fn read(reader: &mut Fields<'_>) -> Result<Sessions, WireError> {
             memory_bytes: reader.u64("a count of bytes")?,
         });
     }
-    Ok(told)
+    Ok(reply)
 }

@@ -51,9 +51,9 @@ fn ignore() -> Done {
 }
 
 fn wait(call: impl FnOnce(Done)) -> io::Result<()> {
-    let (tell, told) = mpsc::channel();
+    let (tell, receiver) = mpsc::channel();
     call(Box::new(move |result| tell.send(result).unwrap()));
-    told.recv().unwrap()
+    receiver.recv().unwrap()
 }
 
 fn all(log: &Log) -> Vec<Entry> {
@@ -275,7 +275,7 @@ fn a_vote_is_not_reported_before_the_entries_written_before_it() {
     let disk = FakeDisk::new();
     let log = Log::open(Arc::new(disk.clone()), Executor::Threads, SMALL).unwrap();
     disk.hold_syncs();
-    let (tell, told) = mpsc::channel();
+    let (tell, receiver) = mpsc::channel();
     let say = |what: &'static str| -> Done {
         let tell = tell.clone();
         Box::new(move |result| tell.send((what, result.is_ok())).unwrap())
@@ -286,11 +286,11 @@ fn a_vote_is_not_reported_before_the_entries_written_before_it() {
     }
     log.save_vote(Vote { term: 2, node: 1, committed: false }, say("vote"));
     std::thread::sleep(std::time::Duration::from_millis(50));
-    assert!(told.try_recv().is_err(), "nothing is durable while the sync is held");
+    assert!(receiver.try_recv().is_err(), "nothing is durable while the sync is held");
     assert_eq!(log.read(0, 1, 0).unwrap().len(), 1, "but it can be read");
     disk.release_syncs();
-    assert_eq!(told.recv().unwrap(), ("append", true));
-    assert_eq!(told.recv().unwrap(), ("vote", true));
+    assert_eq!(receiver.recv().unwrap(), ("append", true));
+    assert_eq!(receiver.recv().unwrap(), ("vote", true));
 }
 
 #[test]
@@ -309,12 +309,12 @@ fn log_speed() {
         let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::open(dir.path()).unwrap();
         let log = Log::open(disk, Executor::Threads, LogOptions::default()).unwrap();
-        let (tell, told) = mpsc::sync_channel(under_way);
+        let (tell, receiver) = mpsc::sync_channel(under_way);
         (0..under_way).for_each(|_| tell.send(()).unwrap());
         let start = std::time::Instant::now();
         let mut index = 0;
         while start.elapsed().as_secs_f64() < 3.0 {
-            told.recv().unwrap();
+            receiver.recv().unwrap();
             let tell = tell.clone();
             let done: Done = Box::new(move |result| {
                 result.unwrap();

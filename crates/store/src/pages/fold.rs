@@ -24,7 +24,7 @@ use quire_disk::{Disk, DiskFile, SqliteLock, read_exact_at};
 
 use super::base_file::{BaseFile, BaseRead};
 use super::error::PagesError;
-use super::page::{Image, PageNo, page_hash};
+use super::page::{Body, Image, PageNo, page_hash};
 use super::position::{DatabaseDescription, FOLDED_BYTES, Folded, Point};
 use super::spill::Spill;
 use super::store::Store;
@@ -217,7 +217,7 @@ impl Store {
         let cut_off = point.page_count + 1..=base_before.page_count;
         let overwritten = pages.iter().map(|(page, _)| *page);
         let mut kept_bytes = (self.overlay.read().len_below_base() * self.page_size()) as u64;
-        let mut spill = Spill::unbounded(self.spill(), 0);
+        let mut spill = Spill::continuing(self.spill(), &self.preserved.lock());
         let mut content = vec![0; self.page_size()];
         for page in overwritten.chain(cut_off).filter(|page| *page <= base_before.page_count) {
             if readers.is_empty() {
@@ -243,6 +243,9 @@ impl Store {
                 read => read?,
             };
             let image = Image { body: spill.keep_or_use_memory(&content), hash };
+            if let Body::File { file, .. } = &image.body {
+                *self.preserved.lock() = Arc::downgrade(file);
+            }
             kept_bytes += content.len() as u64;
             self.overlay.write().preserve(page, image);
         }
@@ -288,6 +291,7 @@ pub(super) fn redo(
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error.into()),
     };
+    tracing::info!(database = name, bytes = file.len()?, "checking an interrupted checkpoint");
     let base = BaseFile::open(disk, name, page_size)?;
     let Some(written) = CheckpointFile::read(&*file, page_size, &base)? else {
         // The file was complete and synced before its rename, so it was damaged later.

@@ -38,8 +38,8 @@ pub fn newer_format(disk: &dyn Disk) -> io::Result<Option<String>> {
 fn newer_than(file: &dyn DiskFile, magic: &[u8; 8]) -> io::Result<Option<char>> {
     let mut head = [0; 8];
     let got = file.read_at(&mut head, 0)?;
-    let ([kind @ .., format], [ours @ .., known]) = (&head, magic);
-    if got < head.len() || kind != ours || format <= known || !format.is_ascii_graphic() {
+    let ([kind @ .., format], [own_kind @ .., known]) = (&head, magic);
+    if got < head.len() || kind != own_kind || format <= known || !format.is_ascii_graphic() {
         return Ok(None);
     }
     let Some(end) = file.len()?.checked_sub(4) else { return Ok(None) };

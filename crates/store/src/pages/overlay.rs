@@ -44,7 +44,7 @@ pub(crate) struct Overlay {
     base_version: u64,
     held: Held,
     /// Number of images at or below the base's version, counted at the last fold.
-    below_base: usize,
+    below_base: Held,
 }
 
 /// Number of images in memory and in files.
@@ -87,7 +87,12 @@ impl Held {
 impl Overlay {
     /// Creates an empty overlay above a base at `base_version`.
     pub(crate) fn new(base_version: u64) -> Overlay {
-        Overlay { chains: PageMap::default(), base_version, held: Held::default(), below_base: 0 }
+        Overlay {
+            chains: PageMap::default(),
+            base_version,
+            held: Held::default(),
+            below_base: Held::default(),
+        }
     }
 
     pub(crate) fn held(&self) -> Held {
@@ -104,7 +109,14 @@ impl Overlay {
 
     /// Returns the number of images that only readers below the base use.
     pub(crate) fn len_below_base(&self) -> usize {
-        self.below_base
+        self.below_base.total()
+    }
+
+    /// Returns the number of all other images. It may be too low after a reader has ended.
+    pub(crate) fn above_base(&self) -> Held {
+        let (all, below) = (self.held, self.below_base);
+        let spilled = all.spilled.saturating_sub(below.spilled);
+        Held { heap: all.heap.saturating_sub(below.heap), spilled }
     }
 
     /// Returns the image of `page` for a snapshot at `version`, or `None` if the base has the page.
@@ -176,7 +188,7 @@ impl Overlay {
     pub(crate) fn folded(&mut self, version: u64, page_count: u32, keep: &[u64]) {
         let before = std::mem::replace(&mut self.base_version, version);
         let older = &keep[..keep.partition_point(|k| *k < version)];
-        let (mut held, mut below) = (Held::default(), 0);
+        let (mut held, mut below) = (Held::default(), Held::default());
         self.chains.retain(|page, chain| {
             let mut prefix = chain.partition_point(|(at, _)| *at <= version);
             let folded = prefix.checked_sub(1).filter(|last| chain[*last].0 > before);
@@ -193,7 +205,7 @@ impl Overlay {
             }
             prune(chain, prefix, older);
             held.sum(Held::of(chain));
-            below += Held::of(&chain[..chain.partition_point(|(at, _)| *at <= version)]).total();
+            below.sum(Held::of(&chain[..chain.partition_point(|(at, _)| *at <= version)]));
             !chain.is_empty()
         });
         if self.chains.capacity() > 4 * self.chains.len().max(1024) {

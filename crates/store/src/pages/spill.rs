@@ -8,13 +8,16 @@
 
 use std::io;
 use std::ops::Deref;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 
 use quire_base::{NodeEnd, limits};
 use quire_disk::{Disk, DiskFile, Room, read_exact_at};
 
 use super::page::Body;
+
+/// Size up to which an earlier file is continued. A file is freed only as a whole.
+const CONTINUED_BYTES_MAX: u64 = 64 << 20;
 
 /// Space for spilled images and deltas. All databases of a node share it.
 pub struct SpillSpace {
@@ -188,6 +191,13 @@ impl Spill {
     /// Creates storage without a limit, for committed data and for other data that must be kept.
     pub(crate) fn unbounded(space: &Arc<SpillSpace>, heap_bytes: usize) -> Spill {
         Spill { bounded: false, ..Spill::new(space, heap_bytes) }
+    }
+
+    /// Creates storage without a limit and without memory. Appends to `earlier` if that is still
+    /// open and small, so that many small uses need few descriptors.
+    pub(crate) fn continuing(space: &Arc<SpillSpace>, earlier: &Weak<SpillFile>) -> Spill {
+        let file = earlier.upgrade().filter(|file| file.bytes() < CONTINUED_BYTES_MAX);
+        Spill { file, ..Spill::unbounded(space, 0) }
     }
 
     pub(crate) fn keep(&mut self, content: &[u8]) -> io::Result<Body> {

@@ -18,8 +18,8 @@ pub(super) mod snapshot;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use futures::channel::oneshot;
@@ -36,10 +36,10 @@ use super::encoded::{Encoded, Parts};
 use super::error::PagesError;
 use super::freeze::Frozen;
 use super::node_wide::NodeWide;
-use super::overlay::Overlay;
+use super::overlay::{Held, Overlay};
 use super::page::{Image, PageNo};
 use super::position::{DatabaseDescription, Folded, Place, Point};
-use super::spill::{PendingBytes, SpillSpace};
+use super::spill::{PendingBytes, SpillFile, SpillSpace};
 
 use snapshot::{Snapshot, StillValid};
 
@@ -254,6 +254,8 @@ pub struct Store {
     in_doubt: AtomicBool,
     damage: Mutex<Option<String>>,
     pub(super) folding: Mutex<()>,
+    /// File in which the last fold kept old images for readers.
+    pub(super) preserved: Mutex<Weak<SpillFile>>,
     /// Locked before the publish permit.
     pub(super) stage: Mutex<Option<Stage>>,
     progress: AtomicU64,
@@ -322,6 +324,7 @@ impl Store {
             in_doubt: AtomicBool::new(false),
             damage: Mutex::new(None),
             folding: Mutex::new(()),
+            preserved: Mutex::default(),
             stage: Mutex::new(None),
             progress: AtomicU64::new(0),
         })
@@ -391,7 +394,18 @@ impl Store {
 
     /// Returns the bytes of page images in memory, and of those in files.
     pub fn overlay_held(&self) -> (u64, u64) {
-        let held = self.overlay.read().held();
+        self.bytes_of(self.overlay.read().held())
+    }
+
+    /// Returns the part of [`Store::overlay_held`] that a checkpoint can free now.
+    pub fn overlay_foldable(&self) -> (u64, u64) {
+        if self.is_checkpoint_blocked() || self.damage().is_some() {
+            return (0, 0);
+        }
+        self.bytes_of(self.overlay.read().above_base())
+    }
+
+    fn bytes_of(&self, held: Held) -> (u64, u64) {
         let bytes = |images: usize| (images * self.page_size) as u64;
         (bytes(held.heap), bytes(held.spilled))
     }

@@ -98,13 +98,13 @@ impl Run {
         let n = calls.len();
         let results = Arc::new(Mutex::new(Vec::new()));
         let log = self.log.clone().unwrap();
-        let (again, told) = (log.clone(), results.clone());
+        let (again, reply) = (log.clone(), results.clone());
         log.append(
             Vec::new(),
             Box::new(move |_| {
                 for call in calls {
-                    let told = told.clone();
-                    call(&again, Box::new(move |result| told.lock().push(result)));
+                    let reply = reply.clone();
+                    call(&again, Box::new(move |result| reply.lock().push(result)));
                 }
             }),
         );
