@@ -517,7 +517,6 @@ impl Member {
             Some(known)
                 if known.address != address && self.runs_elsewhere(known, address).await =>
             {
-                self.note_moved(id, &known.address);
                 return Some(JoinAnswer::Runs(known.address.clone()));
             }
             Some(known) if past == Past::Forgot || is_empty && known.votes() => {
@@ -637,10 +636,13 @@ impl Member {
     }
 
     /// Makes this node dial a member at `address`, even if the membership does not list that yet.
-    pub fn note_moved(&self, id: NodeId, address: &str) {
+    /// Ignores a copy of a running member.
+    pub async fn note_moved(&self, id: NodeId, address: &str) {
         let members = self.core.view().members;
         let Some(listed) = members.iter().find(|member| member.id == id) else { return };
-        self.network.moved(id, &listed.address, address);
+        if listed.address == address || !self.runs_elsewhere(listed, address).await {
+            self.network.moved(id, &listed.address, address);
+        }
     }
 }
 

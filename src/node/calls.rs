@@ -464,7 +464,7 @@ async fn join(member: &Arc<Member>, from: NodeId, body: &[u8]) -> Result<Bytes, 
     if past != Past::Fresh {
         // The caller may have a new address. Every node notes it, not only the leader. If all
         // members have moved, they must reach each other before they can elect a leader.
-        member.note_moved(id, address);
+        member.note_moved(id, address).await;
     }
     let leadership = member.leadership();
     let joined = match leadership.open_term {

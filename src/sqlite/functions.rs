@@ -21,6 +21,9 @@ const FLAGS: FunctionFlags = FunctionFlags::SQLITE_UTF8
 /// Bytes of the largest compiled pattern of `regexp`. Its cache has the same limit.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
 
+/// Length of the longest pattern. The parser has no limit, and needs up to 3 KB for each byte.
+const PATTERN_TEXT_BYTES_MAX: usize = 4 << 10;
+
 /// Functions of one number, by name. SQLite turns a result of NaN into NULL.
 type OfOne = [(&'static str, fn(f64) -> f64)];
 type OfTwo = [(&'static str, fn(f64, f64) -> f64)];
@@ -138,6 +141,9 @@ fn regexp(context: &Context<'_>) -> Result<Option<bool>> {
 }
 
 fn compile(pattern: &[u8]) -> std::result::Result<Regex, String> {
+    if pattern.len() > PATTERN_TEXT_BYTES_MAX {
+        return Err(format!("regexp: the pattern is longer than {PATTERN_TEXT_BYTES_MAX} bytes"));
+    }
     let pattern = str::from_utf8(pattern).map_err(|_| "regexp: the pattern is not UTF-8")?;
     let mut builder = RegexBuilder::new(pattern);
     builder.size_limit(PATTERN_BYTES_MAX).dfa_size_limit(PATTERN_BYTES_MAX);

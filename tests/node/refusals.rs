@@ -263,3 +263,12 @@ fn a_name_that_sqlite_is_given_opens_once_and_for_its_own_connection_only() {
         assert!(name.is_empty() || wrote.is_err(), "{name}");
     }
 }
+
+/// Past bug: the parser needed gigabytes for a pattern of some megabytes, outside of every limit.
+#[test]
+fn a_long_pattern_is_refused() {
+    let replicas = Replicas::new();
+    let sql = r"SELECT 'a' REGEXP replace(hex(zeroblob(2000)), '0', '\w')";
+    let error = fails(&replicas.writer(), sql);
+    assert!(error.message.contains("longer than 4096 bytes"), "{error:?}");
+}
