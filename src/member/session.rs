@@ -268,7 +268,7 @@ impl Session {
     async fn exec_all(
         &mut self,
         sql: &str,
-        mut params: Vec<Value>,
+        params: Vec<Value>,
         cancel: &Cancel,
         debts: &mut Debts,
     ) -> Result<Ran, Failure> {
@@ -287,12 +287,12 @@ impl Session {
             );
             return self.run(work, debts).await.map(|answer| answer.ran());
         }
-        let mut pieces = sql::pieces(sql).peekable();
+        let (mut pieces, mut params) = (sql::pieces(sql).peekable(), params.into_iter());
         while let Some(piece) = pieces.next() {
             let surplus = if pieces.peek().is_some() { Surplus::Kept } else { Surplus::Refused };
-            let taken = sql::parameters(piece.text).min(params.len());
-            let rest = if surplus == Surplus::Kept { params.split_off(taken) } else { vec![] };
-            let given = std::mem::replace(&mut params, rest);
+            let taken =
+                if surplus == Surplus::Kept { sql::parameters(piece.text) } else { usize::MAX };
+            let given = params.by_ref().take(taken).collect();
             let work =
                 Work::new(piece.text, given, surplus, self.request, cancel, NoRows::of(piece.text));
             if self.is_overdue() {

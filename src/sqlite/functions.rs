@@ -8,11 +8,12 @@ mod percentile;
 mod series;
 
 use std::borrow::Cow;
+use std::cell::RefCell;
 
 use regex::bytes::{Regex, RegexBuilder};
 use rusqlite::functions::{Context, FunctionFlags};
 use rusqlite::types::{Value, ValueRef};
-use rusqlite::{Connection, Result};
+use rusqlite::{Connection, Error, Result};
 
 const FLAGS: FunctionFlags = FunctionFlags::SQLITE_UTF8
     .union(FunctionFlags::SQLITE_DETERMINISTIC)
@@ -23,6 +24,14 @@ const PATTERN_BYTES_MAX: usize = 1 << 20;
 
 /// Length of the longest pattern. The parser has no limit, and needs up to 3 KB for each byte.
 const PATTERN_TEXT_BYTES_MAX: usize = 4 << 10;
+
+/// Number of compiled patterns that a thread keeps.
+const PATTERNS_MAX: usize = 8;
+
+thread_local! {
+    /// The newest patterns. If the statement kept them, their memory would have no limit.
+    static COMPILED: RefCell<Vec<Regex>> = const { RefCell::new(Vec::new()) };
+}
 
 /// Functions of one number, by name. SQLite turns a result of NaN into NULL.
 type OfOne = [(&'static str, fn(f64) -> f64)];
@@ -136,8 +145,16 @@ fn number(value: ValueRef<'_>) -> Option<Number> {
 fn regexp(context: &Context<'_>) -> Result<Option<bool>> {
     let (pattern, text) = (text(context.get_raw(0)), text(context.get_raw(1)));
     let (Some(pattern), Some(text)) = (pattern, text) else { return Ok(None) };
-    let compiled = context.get_or_create_aux(0, |_| compile(&pattern))?;
-    Ok(Some(compiled.is_match(&text)))
+    COMPILED.with_borrow_mut(|compiled| {
+        if let Some(known) = compiled.iter().find(|known| known.as_str().as_bytes() == &*pattern) {
+            return Ok(Some(known.is_match(&text)));
+        }
+        let new = compile(&pattern).map_err(|why| Error::UserFunctionError(why.into()))?;
+        let is_match = new.is_match(&text);
+        compiled.truncate(PATTERNS_MAX - 1);
+        compiled.insert(0, new);
+        Ok(Some(is_match))
+    })
 }
 
 fn compile(pattern: &[u8]) -> std::result::Result<Regex, String> {

@@ -202,6 +202,9 @@ impl Guard {
             return Authorization::Allow;
         }
         let verdict = match judge(&context.action, self.shared) {
+            _ if super::heap::is_stack_too_deep() => {
+                Verdict::Deny("a statement that is nested this deeply".to_owned())
+            }
             Verdict::Allow if writes_reserved(&context.action, context.database_name) => {
                 Verdict::Deny("writing to a reserved table (_quire_...)".to_owned())
             }

@@ -5,6 +5,8 @@
 //! A [`Heap`] belongs to one SQLite connection. [`Heap::enter`] selects it for the current thread.
 //! Each allocation records its heap, so any thread can free it correctly.
 //!
+//! An allocation also fails when the stack is too deep. That ends SQLite's recursion.
+//!
 //! SQLite accepts an allocator only before its first use. If an application used SQLite before it
 //! started a node, nothing is counted.
 //!
@@ -22,6 +24,7 @@ use std::sync::{Arc, LazyLock};
 use parking_lot::Mutex;
 use rusqlite::ffi;
 
+use quire_base::limits;
 use quire_base::memory::{Account, Exhausted};
 
 /// A heap takes bytes from its account in multiples of this size.
@@ -60,11 +63,13 @@ struct Current {
     unlimited: Cell<bool>,
     /// Countdown to the allocation that fails, for tests. 0: none fails.
     failing: Cell<u32>,
+    /// Highest stack address at which a heap was entered. The stack grows downwards.
+    stack_top: Cell<usize>,
 }
 
 thread_local! {
     static CURRENT: Current = const {
-        Current { usage: Cell::new(ptr::null()), unlimited: Cell::new(false), failing: Cell::new(0) }
+        Current { usage: Cell::new(ptr::null()), unlimited: Cell::new(false), failing: Cell::new(0), stack_top: Cell::new(0) }
     };
 }
 
@@ -145,6 +150,7 @@ impl Heap {
         let own_usage = self.0.as_ptr().cast_const();
         // This fails on a thread that is ending. Such a thread has no heap.
         let _ = CURRENT.try_with(|current| {
+            current.stack_top.set(current.stack_top.get().max(stack_address()));
             if current.usage.get() != own_usage {
                 self.usage().used.fetch_add(1, Ordering::Relaxed);
                 current.leave(own_usage);
@@ -206,8 +212,22 @@ impl Current {
     fn fails(&self) -> bool {
         let left = self.failing.get();
         self.failing.set(left.saturating_sub(1));
-        left == 1
+        left == 1 || self.is_too_deep()
     }
+
+    fn is_too_deep(&self) -> bool {
+        self.stack_top.get().saturating_sub(stack_address()) > limits::SQL_STACK_BYTES_MAX
+    }
+}
+
+fn stack_address() -> usize {
+    let local = 0_u8;
+    ptr::from_ref(&local).addr()
+}
+
+/// True when SQLite uses more of this thread's stack than a statement may.
+pub fn is_stack_too_deep() -> bool {
+    CURRENT.try_with(Current::is_too_deep).unwrap_or(false)
 }
 
 impl Drop for Current {

@@ -567,3 +567,19 @@ async fn an_error_keeps_its_code_whatever_its_text() -> Result<()> {
     assert_eq!(raw.exec("INSERT INTO t VALUES(1)").await?.failure(), Some((code, text.to_owned())));
     Ok(())
 }
+
+/// Past bug: each of these statements overflowed the stack, and so ended the leader.
+#[tokio::test]
+async fn a_statement_that_is_nested_too_deeply_is_refused() -> Result<()> {
+    let mut raw = CLUSTER.get().await?.raw("nested").await?;
+    raw.run("CREATE TABLE c0(x)").await?;
+    let (terms, sum) = (" UNION ALL SELECT 1".repeat(499), "+1".repeat(990));
+    for (sum, terms) in [("", terms.as_str()), (sum.as_str(), "")] {
+        let table = |n| format!("c{n}(x) AS (SELECT x{sum} FROM c{}{terms})", n - 1);
+        let tables: Vec<String> = (1..=100).map(table).collect();
+        let said = raw.query(&format!("WITH {} SELECT * FROM c100", tables.join(", "))).await?;
+        ensure!(said.failure().is_some(), "{said:?}");
+        assert_eq!(raw.integer("SELECT count(*) FROM c0").await?, 0);
+    }
+    Ok(())
+}

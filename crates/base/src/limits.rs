@@ -119,6 +119,13 @@ pub const BUSY_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 /// Threads for SQL. They run all statements except the short ones.
 pub const SQL_THREADS_MAX: usize = 32;
 
+/// Stack that SQLite may use for one statement. SQLite limits each kind of nesting, but not their
+/// product.
+pub const SQL_STACK_BYTES_MAX: usize = 2 << 20;
+
+/// Stack of a thread that runs SQL. Most of it is a reserve for recursions that cannot be stopped.
+pub const SQL_THREAD_STACK_BYTES: usize = 32 * SQL_STACK_BYTES_MAX;
+
 /// Threads for SQL that large queries may occupy. The rest stays free for writers.
 pub const READING_THREADS_MAX: usize = SQL_THREADS_MAX / 4 * 3;
 

@@ -254,6 +254,7 @@ fn clients_runtime() -> io::Result<Runtime> {
         .thread_name("quire-clients")
         .worker_threads(cores + 1)
         .max_blocking_threads(limits::SQL_THREADS_MAX)
+        .thread_stack_size(limits::SQL_THREAD_STACK_BYTES)
         .on_thread_start(move || here.assign_thread())
         .on_thread_park(before_sleep)
         .build()?;

@@ -119,7 +119,9 @@ unsafe impl VTabCursor for Cursor<'_> {
             if given & 1 << bit == 0 {
                 continue;
             }
-            let value: rusqlite::types::Value = values.get(next)?;
+            // rusqlite panics if SQLite gets no memory to copy a text.
+            let value: rusqlite::types::Value =
+                crate::sqlite::heap::unlimited(|| values.get(next))?;
             next += 1;
             if value == rusqlite::types::Value::Null {
                 // These arguments give no row.
