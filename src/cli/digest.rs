@@ -3,7 +3,8 @@
 //! Only digests of the same version can be compared. So the command waits until every member has
 //! reached the leader's version. It asks again while writes keep the members at different versions.
 //!
-//! *Invariant*: success means that every member was compared with the leader at one version.
+//! *Invariant*: success means that every member was compared with the leader. The version of
+//! that comparison may differ from member to member.
 
 use std::time::{Duration, Instant};
 

@@ -103,15 +103,13 @@ pub fn raft_config(timeouts: &RaftTimeouts) -> Result<Config, ConfigError> {
         // again. Otherwise replication to this follower would stop until the next leader, and with
         // debug assertions the leader would panic.
         allow_log_reversion: Some(true),
-        // A snapshot covers the durable checkpoint and is built when there is one. This node purges
-        // the log by bytes, but openraft's policy counts entries. With this value openraft never
-        // purges by itself.
+        // This node asks for snapshots itself: a snapshot is its last checkpoint.
         snapshot_policy: SnapshotPolicy::Never,
+        // Stops openraft from purging by the number of entries. This node purges by bytes.
         max_in_snapshot_log_to_keep: u64::MAX,
 
         // After the loss of a quorum openraft's quorum probe would stop heartbeats and force an
-        // election. It would do so even if both followers only wait for their disks. The probe
-        // helps only clusters with an even number of nodes.
+        // election. It would do so even if both followers only wait for their disks.
         quorum_loss_probe_interval: None,
 
         // One request carries the entries of one read of the log, which is bounded by bytes.

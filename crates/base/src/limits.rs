@@ -179,12 +179,12 @@ pub const TRANSACTION_MAX: Duration = Duration::from_secs(30);
 /// then, and clients must go there.
 pub const QUORUM_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// Longest wait for a leader that lost its lease for a moment. Shorter than the time that a
-/// stopping node gives its clients.
+/// Time that a request waits on a leader until the leader has its lease again. Shorter than the
+/// time that a stopping node gives its clients.
 pub const LEASE_GAP_WAIT_MAX: Duration = Duration::from_millis(400);
 
-/// If a statement took longer than this inside a transaction, the statement runs on the SQL threads
-/// the next time.
+/// A statement that took at most this long on a thread for SQL counts as short. The next time, it
+/// may run on a thread that serves clients.
 pub const SHORT_STATEMENT_MAX: Duration = Duration::from_millis(1);
 
 const _: () = assert!(IDLE_WRITER_MAX.as_millis() < BUSY_TIMEOUT.as_millis());
@@ -202,7 +202,7 @@ pub const REQUESTS_BYTES_MAX: u64 = 32 << 20;
 /// Age at which remembered requests are forgotten.
 pub const REQUESTS_KEPT_FOR: Duration = Duration::from_secs(60 * 60);
 
-/// The newest requests, up to this size, are remembered at any age. Enough for a thousand requests.
+/// The newest requests, up to this size, are remembered at any age. That is several hundred requests.
 pub const REQUESTS_BYTES_MIN: u64 = 1000 * REQUEST_OVERHEAD_BYTES;
 
 /// Greatest difference between the speeds of two clocks: one part in this many. Applies to the age

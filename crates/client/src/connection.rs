@@ -80,8 +80,9 @@ pub(super) struct Connection {
 
 const STATEMENTS_MAX: usize = 64;
 
-/// The server adds the time since its last answer to the age of a request id. If that time is
-/// longer than this limit, the client first sends a small request to get a fresh answer.
+/// A request may be delayed on its way, so the server adds the time since its last answer to the
+/// age of a request id. After a pause longer than this, the client first sends a small request.
+/// Otherwise a new id could seem too old.
 const ID_AFTER_ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// Decodes a message. The second value says if more messages of the same answer follow.
@@ -364,7 +365,7 @@ impl Connection {
         level: Freshness,
         deadline: Instant,
     ) -> Result<Option<Response>, Fault> {
-        // Hello is always needed: without it, a server cuts each text at its first NUL.
+        // Hello is always needed: without it, a server cuts the texts in rows at their first NUL.
         if self.extension == Extension::NotAsked {
             self.extension = match self.request(&self.hello(), deadline).await? {
                 Response::HelloOk { version, .. } => Extension::Present(version),

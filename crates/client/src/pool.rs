@@ -236,7 +236,7 @@ impl Lent {
 
 impl Drop for Lent {
     fn drop(&mut self) {
-        // The permit is dropped after this function, so the place stays reserved until then.
+        // Each path releases the permit last, so no other caller takes this place too early.
         let Some(mut connection) = self.connection.take() else { return };
         if !connection.is_interruptible() {
             return self.pool.give_back(connection);

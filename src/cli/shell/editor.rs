@@ -52,7 +52,7 @@ struct Words {
     names: Names,
 }
 
-/// Returns the words that complete the text before the cursor, and the start of that text.
+/// Returns the position of the last word or path in `line`, and its completions.
 fn candidates(line: &str, names: &[String]) -> (usize, Vec<String>) {
     if let Some(path) = line.trim_start().strip_prefix(".read ").map(str::trim_start) {
         return (line.len() - path.len(), paths(path));

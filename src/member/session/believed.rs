@@ -216,8 +216,8 @@ mod tests {
         assert!(matches!(believed, ClientTransaction::Ended { .. }));
     }
 
-    /// Past bug: BEGIN failed with "not leader". The node still led, so it ran BEGIN again. The
-    /// client had no transaction, but got the error "send ROLLBACK first".
+    /// Past bug: a BEGIN that had failed counted as an open transaction. So the client had none,
+    /// but got the error "send ROLLBACK first".
     #[test]
     fn a_begin_that_failed_leaves_nothing_to_end() {
         assert!(leaves_none("BEGIN", true) && leaves_none("COMMIT", false));

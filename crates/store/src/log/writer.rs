@@ -53,7 +53,8 @@ impl Segment {
         }
         self.zeroed = end.next_multiple_of(BLOCK_BYTES);
         let until = self.bytes.min(self.zeroed + self.bytes / SEGMENT_PART_ZEROED);
-        // One block per call: after a large write, the kernel handles all its blocks at each sync.
+        // One block per call. The kernel caches a large write as one unit, and then each small
+        // write into that unit takes longer to sync.
         while self.zeroed + BLOCK_BYTES <= until {
             self.file.write_at(&[0; BLOCK_BYTES as usize], self.zeroed)?;
             self.zeroed += BLOCK_BYTES;
@@ -199,7 +200,7 @@ fn begin_fresh(
     Ok((segment, end))
 }
 
-/// Creates a segment of zeros, and syncs the file and its directory.
+/// Allocates an empty segment, and syncs the file and its directory.
 fn create_segment(disk: &dyn Disk, number: u64, bytes: u64) -> io::Result<Segment> {
     let path = segment_path(number);
     let file = disk.create(&path)?;
