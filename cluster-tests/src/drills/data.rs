@@ -33,7 +33,10 @@ pub async fn copied() -> Result<()> {
     drill.cluster.restart_as(copy, 3)?;
     drill.exits(copy, 2, "and this is a copy of its data directory").await?;
     // Past bug: the others went on dialling the copy, so node 3 was lost to the next leader.
-    drill.cluster.kill(if drill.cluster.wait_for_leader().await? == 2 { 2 } else { 1 })?;
+    let killed = if drill.cluster.wait_for_leader().await? == 2 { 2 } else { 1 };
+    drill.cluster.kill(killed)?;
+    drill.wait_for_writes().await?;
+    drill.cluster.restart(killed)?;
     drill.finish().await
 }
 
