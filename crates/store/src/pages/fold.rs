@@ -24,9 +24,8 @@ use quire_disk::{Disk, DiskFile, SqliteLock, read_exact_at};
 
 use super::base_file::{BaseFile, BaseRead};
 use super::error::PagesError;
-use super::page::{Body, Image, PageNo, page_hash};
+use super::page::{Image, PageNo, page_hash};
 use super::position::{DatabaseDescription, FOLDED_BYTES, Folded, Point};
-use super::spill::Spill;
 use super::store::Store;
 
 pub(super) const MAGIC: &[u8; 8] = b"QUIRECK1";
@@ -217,7 +216,7 @@ impl Store {
         let cut_off = point.page_count + 1..=base_before.page_count;
         let overwritten = pages.iter().map(|(page, _)| *page);
         let mut kept_bytes = (self.overlay.read().len_below_base() * self.page_size()) as u64;
-        let mut spill = Spill::continuing(self.spill(), &self.preserved.lock());
+        let mut spill = self.preserved.lock();
         let mut content = vec![0; self.page_size()];
         for page in overwritten.chain(cut_off).filter(|page| *page <= base_before.page_count) {
             if readers.is_empty() {
@@ -242,10 +241,7 @@ impl Store {
                 }
                 read => read?,
             };
-            let image = Image { body: spill.keep_or_use_memory(&content), hash };
-            if let Body::File { file, .. } = &image.body {
-                *self.preserved.lock() = Arc::downgrade(file);
-            }
+            let image = Image { body: spill.keep(self.spill(), &content), hash };
             kept_bytes += content.len() as u64;
             self.overlay.write().preserve(page, image);
         }

@@ -177,21 +177,20 @@ impl Store {
         }
         let pages = out.end()?;
         if matches!(pages, Ended::Parts { .. }) {
-            self.move_to_file(&mut images)?;
+            self.move_to_file(&mut images);
         }
         self.stamp(snapshot, Built { page_count, digest, pages, images }).map(Some)
     }
 
     /// Moves the images of a large delta to a file, where a follower keeps them too. In memory they
     /// would make the leader checkpoint several times as often.
-    fn move_to_file(&self, images: &mut [(PageNo, Image)]) -> io::Result<()> {
-        let mut spill = Spill::new(self.spill(), 0);
+    fn move_to_file(&self, images: &mut [(PageNo, Image)]) {
+        let mut shared = self.moved.lock();
         for (_, image) in images {
             if let Body::Heap(content) = &image.body {
-                image.body = spill.keep(content)?;
+                image.body = shared.keep(self.spill(), content);
             }
         }
-        Ok(())
     }
 
     /// Takes the publish permit and assigns the id. Fails if `snapshot` is no longer the head.

@@ -16,8 +16,8 @@ use quire_disk::{Disk, DiskFile, Room, read_exact_at};
 
 use super::page::Body;
 
-/// Size up to which an earlier file is continued. A file is freed only as a whole.
-const CONTINUED_BYTES_MAX: u64 = 64 << 20;
+/// Size at which a [`SharedSpill`] begins another file. A file is freed only as a whole.
+const SHARED_BYTES_MAX: u64 = 64 << 20;
 
 /// Space for spilled images and deltas. All databases of a node share it.
 pub struct SpillSpace {
@@ -173,6 +173,22 @@ impl Drop for SpillFile {
     }
 }
 
+/// Files that many transactions or checkpoints append to, so that they need few descriptors.
+#[derive(Default)]
+pub(crate) struct SharedSpill(Weak<SpillFile>);
+
+impl SharedSpill {
+    /// Stores a page in a file, or in memory if that fails.
+    pub(crate) fn keep(&mut self, space: &Arc<SpillSpace>, content: &[u8]) -> Body {
+        let file = self.0.upgrade().filter(|file| file.bytes() < SHARED_BYTES_MAX);
+        let body = Spill { file, ..Spill::unbounded(space, 0) }.keep_or_use_memory(content);
+        if let Body::File { file, .. } = &body {
+            self.0 = Arc::downgrade(file);
+        }
+        body
+    }
+}
+
 /// Storage for the pages of one transaction: the first ones in memory, the others in a file.
 pub(crate) struct Spill {
     space: Arc<SpillSpace>,
@@ -191,13 +207,6 @@ impl Spill {
     /// Creates storage without a limit, for committed data and for other data that must be kept.
     pub(crate) fn unbounded(space: &Arc<SpillSpace>, heap_bytes: usize) -> Spill {
         Spill { bounded: false, ..Spill::new(space, heap_bytes) }
-    }
-
-    /// Creates storage without a limit and without memory. Appends to `earlier` if that is still
-    /// open and small, so that many small uses need few descriptors.
-    pub(crate) fn continuing(space: &Arc<SpillSpace>, earlier: &Weak<SpillFile>) -> Spill {
-        let file = earlier.upgrade().filter(|file| file.bytes() < CONTINUED_BYTES_MAX);
-        Spill { file, ..Spill::unbounded(space, 0) }
     }
 
     pub(crate) fn keep(&mut self, content: &[u8]) -> io::Result<Body> {

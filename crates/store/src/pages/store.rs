@@ -18,8 +18,8 @@ pub(super) mod snapshot;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use futures::channel::oneshot;
@@ -39,7 +39,7 @@ use super::node_wide::NodeWide;
 use super::overlay::{Held, Overlay};
 use super::page::{Image, PageNo};
 use super::position::{DatabaseDescription, Folded, Place, Point};
-use super::spill::{PendingBytes, SpillFile, SpillSpace};
+use super::spill::{PendingBytes, SharedSpill, SpillSpace};
 
 use snapshot::{Snapshot, StillValid};
 
@@ -254,8 +254,10 @@ pub struct Store {
     in_doubt: AtomicBool,
     damage: Mutex<Option<String>>,
     pub(super) folding: Mutex<()>,
-    /// File in which the last fold kept old images for readers.
-    pub(super) preserved: Mutex<Weak<SpillFile>>,
+    /// Old images that folds have kept for readers.
+    pub(super) preserved: Mutex<SharedSpill>,
+    /// Images of the large deltas that this node has made.
+    pub(super) moved: Mutex<SharedSpill>,
     /// Locked before the publish permit.
     pub(super) stage: Mutex<Option<Stage>>,
     progress: AtomicU64,
@@ -325,6 +327,7 @@ impl Store {
             damage: Mutex::new(None),
             folding: Mutex::new(()),
             preserved: Mutex::default(),
+            moved: Mutex::default(),
             stage: Mutex::new(None),
             progress: AtomicU64::new(0),
         })
