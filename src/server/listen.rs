@@ -65,16 +65,30 @@ struct Accepted {
     stream: Box<dyn Stream>,
     /// Address of the other side. `None` for Unix sockets and streams from the application.
     from: Option<IpAddr>,
-    /// Set when few file descriptors are left.
-    scarce: bool,
+    descriptors: Descriptors,
 }
 
-/// True when `socket` uses one of the last file descriptors, which are reserved for the node. The
-/// system assigns the lowest free number, so all lower numbers are in use.
-fn is_scarce(socket: &impl AsRawFd) -> bool {
-    let number = u64::try_from(socket.as_raw_fd()).unwrap_or_default();
-    let max = getrlimit(Resource::Nofile).current;
-    max.is_some_and(|max| number >= max - limits::DESCRIPTORS_RESERVED.min(max / 4))
+/// State of the file descriptors that are reserved for the node.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Descriptors {
+    Plenty,
+    /// The reserve is in use.
+    Scarce,
+    /// Half of the reserve is in use.
+    Last,
+}
+
+impl Descriptors {
+    /// The system assigns the lowest free number, so all numbers below that of `socket` are in use.
+    fn at(socket: &impl AsRawFd) -> Descriptors {
+        let Some(max) = getrlimit(Resource::Nofile).current else { return Descriptors::Plenty };
+        let left = max.saturating_sub(u64::try_from(socket.as_raw_fd()).unwrap_or_default());
+        match limits::DESCRIPTORS_RESERVED.min(max / 4) {
+            reserve if left <= reserve / 2 => Descriptors::Last,
+            reserve if left <= reserve => Descriptors::Scarce,
+            _ => Descriptors::Plenty,
+        }
+    }
 }
 
 impl Listener {
@@ -149,17 +163,19 @@ impl Listener {
                         break (stream, from);
                     }
                 };
-                let scarce = is_scarce(&stream);
+                let descriptors = Descriptors::at(&stream);
                 let from = Some(from.ip().to_canonical());
-                Ok(Accepted { stream: Box::new(stream), from, scarce })
+                Ok(Accepted { stream: Box::new(stream), from, descriptors })
             }
             Listener::Unix(listener) => {
                 let (stream, _) = listener.accept().await?;
-                let scarce = is_scarce(&stream);
-                Ok(Accepted { stream: Box::new(stream), from: None, scarce })
+                let descriptors = Descriptors::at(&stream);
+                Ok(Accepted { stream: Box::new(stream), from: None, descriptors })
             }
             Listener::Streams(streams) => match streams.recv().await {
-                Some(stream) => Ok(Accepted { stream, from: None, scarce: false }),
+                Some(stream) => {
+                    Ok(Accepted { stream, from: None, descriptors: Descriptors::Plenty })
+                }
                 None => std::future::pending().await,
             },
         }
@@ -209,7 +225,12 @@ pub async fn serve(
             accepted = listener.accept() => accepted,
         };
         match accepted {
-            Ok(Accepted { stream, from, scarce }) => {
+            Ok(Accepted { stream, from, descriptors }) => {
+                // The last descriptors are for files, so even a young silent socket has to go.
+                if descriptors == Descriptors::Last && context.sockets.close_silent() {
+                    tokio::time::sleep(CLOSE_PAUSE).await;
+                }
+                let scarce = descriptors != Descriptors::Plenty;
                 let Some(place) = context.sockets.admit(from, scarce) else {
                     context.closings.note(
                         "too many connections are open: close some, or raise limits.connections",

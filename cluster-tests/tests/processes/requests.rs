@@ -556,7 +556,8 @@ async fn a_view_that_takes_long_to_compile_stops_no_other_client() -> Result<()>
 /// lost its error code.
 #[tokio::test]
 async fn an_error_keeps_its_code_whatever_its_text() -> Result<()> {
-    let mut raw = CLUSTER.get().await?.raw("worded").await?;
+    let cluster = CLUSTER.get().await?;
+    let mut raw = cluster.raw("worded").await?;
     let text = quire_client::wire::code::ROWS_YIELDED;
     raw.run("CREATE TABLE t(x)").await?;
     raw.run(&format!(
@@ -571,7 +572,8 @@ async fn an_error_keeps_its_code_whatever_its_text() -> Result<()> {
 /// Past bug: each of these statements overflowed the stack, and so ended the leader.
 #[tokio::test]
 async fn a_statement_that_is_nested_too_deeply_is_refused() -> Result<()> {
-    let mut raw = CLUSTER.get().await?.raw("nested").await?;
+    let cluster = CLUSTER.get().await?;
+    let mut raw = cluster.raw("nested").await?;
     raw.run("CREATE TABLE c0(x)").await?;
     let (terms, sum) = (" UNION ALL SELECT 1".repeat(499), "+1".repeat(990));
     for (sum, terms) in [("", terms.as_str()), (sum.as_str(), "")] {
