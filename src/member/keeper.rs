@@ -100,6 +100,11 @@ impl Memory {
         if !member.options.roles.automatic {
             return member.keeper.joined.lock().clear();
         }
+        // A role may have changed during the survey. The keeper must not undo that.
+        let roles = member.core.view().members.into_iter().map(|of| (of.id, of.role));
+        if !roles.eq(known.iter().map(|of| (of.id, of.role))) {
+            return;
+        }
         let members = member.leadership().members;
         if self.members.0 != members {
             self.members = (members, now);

@@ -43,7 +43,7 @@ use quire_client::Stream;
 /// Pause after a failed accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Pause after a failed accept, if an idle connection is being closed to make room.
+/// Pause while an idle connection is being closed to make room.
 const CLOSE_PAUSE: Duration = Duration::from_millis(1);
 
 /// Limit of the connections that are served at a time while the log is repaired.

@@ -83,7 +83,7 @@ async fn the_fourth_voter_votes_again_after_it_has_lost_its_data() -> Result<()>
     std::fs::remove_dir_all(cluster.dir(emptied))?;
     cluster.restart(emptied)?;
     wait_logged(&cluster, cluster.wait_for_leader().await?, "its vote was removed").await?;
-    cluster.wait_for_roles("VVVV ").await
+    cluster.wait_for_roles("VVVV").await
 }
 
 /// An operator deleted everything but `node.toml`, to fetch the data again. Past bug: the node knew
