@@ -526,7 +526,8 @@ async fn what_to_do_about_a_damaged_checkpoint_record_is_said() {
     let refused = refused.to_string();
     for part in [
         "the data directory is damaged: the checkpoint record does not match its checksum",
-        ": remove this member from the cluster",
+        "in a cluster of one, keep the directory",
+        "otherwise remove this member from the cluster",
         "join the cluster again",
     ] {
         assert!(refused.contains(part), "{refused}");
