@@ -16,6 +16,8 @@
 //! | [`node`] | assembly of a running node |
 //! | [`cli`] | subcommands of `quire` |
 
+#![warn(unreachable_pub)]
+
 pub mod cli;
 pub mod member;
 pub mod node;

@@ -26,7 +26,7 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
 const ID_MAX: u64 = i64::MAX as u64;
 
 #[derive(Clone, Debug, Default, Args)]
-pub struct LogArgs {
+pub(crate) struct LogArgs {
     /// Log level on stderr: error, warn, info, debug, trace, or directives such as
     /// info,quire::raft=debug
     #[arg(long, global = true, value_name = "LEVEL", help_heading = "Logging")]
@@ -55,7 +55,7 @@ impl From<Format> for LogFormat {
 
 /// Action of a node if another member has a later schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Policy {
+pub(crate) enum Policy {
     /// Refuse clients until this node is upgraded or the other members are downgraded
     Wait,
     /// Stop the node
@@ -64,7 +64,7 @@ pub enum Policy {
 
 impl LogArgs {
     /// Returns the same settings as flags for another `quire` process.
-    pub fn as_flags(&self) -> Vec<String> {
+    pub(crate) fn as_flags(&self) -> Vec<String> {
         let mut flags = Vec::new();
         if let Some(level) = &self.log_level {
             flags.extend(["--log-level".to_owned(), level.clone()]);
@@ -78,7 +78,7 @@ impl LogArgs {
 }
 
 #[derive(Clone, Debug, Default, Args)]
-pub struct NodeArgs {
+pub(crate) struct NodeArgs {
     /// Configuration file (TOML); the environment (QUIRE_...) and flags win over it
     #[arg(long, value_name = "FILE", env = "QUIRE_CONFIG")]
     pub config: Option<PathBuf>,
@@ -138,12 +138,16 @@ pub struct NodeArgs {
 
 impl NodeArgs {
     /// Reads the configuration from the file, the environment and the flags, and checks it.
-    pub fn load(&self, log: &LogArgs) -> Result<Config, CommandError> {
+    pub(crate) fn load(&self, log: &LogArgs) -> Result<Config, CommandError> {
         self.load_without(&[], log)
     }
 
     /// Same as [`NodeArgs::load`], without some variables of the environment.
-    pub fn load_without(&self, variables: &[&str], log: &LogArgs) -> Result<Config, CommandError> {
+    pub(crate) fn load_without(
+        &self,
+        variables: &[&str],
+        log: &LogArgs,
+    ) -> Result<Config, CommandError> {
         let environment = std::env::vars_os()
             .filter(|(name, _)| variables.iter().all(|skipped| name != skipped))
             .filter_map(|(name, value)| {
@@ -218,7 +222,7 @@ impl NodeArgs {
 }
 
 #[derive(Clone, Debug, Args)]
-pub struct ServerArgs {
+pub(crate) struct ServerArgs {
     /// Addresses of members, separated by commas [default: this machine's node: $QUIRE_ADDRESS, or
     /// its entry in $QUIRE_CLUSTER, or 127.0.0.1:9001]
     #[arg(long, short, value_name = "ADDRESSES", env = "QUIRE_SERVER", value_delimiter = ',')]
@@ -226,7 +230,7 @@ pub struct ServerArgs {
 }
 
 impl ServerArgs {
-    pub fn addresses(&self) -> Vec<String> {
+    pub(crate) fn addresses(&self) -> Vec<String> {
         if self.server.is_empty() {
             return vec![this_machines_node()];
         }
@@ -235,7 +239,7 @@ impl ServerArgs {
     }
 
     /// Makes a client. If no leader is found soon, the user is told why the command waits.
-    pub fn client(&self, options: Options) -> Result<Client, DriverError> {
+    pub(crate) fn client(&self, options: Options) -> Result<Client, DriverError> {
         static WATCHED: Once = Once::new();
         let limit = options.call_timeout;
         let probe = Options { call_timeout: SILENCE_MAX / 2, ..Options::default() };
@@ -264,7 +268,7 @@ fn this_machines_node() -> String {
 }
 
 /// Reads a time limit such as `30s` or `2m`. A bare number means seconds.
-pub fn parse_timeout(text: &str) -> Result<Duration, String> {
+pub(crate) fn parse_timeout(text: &str) -> Result<Duration, String> {
     let seconds = text.parse().map(Duration::from_secs);
     let limit = seconds.or_else(|_| humantime::parse_duration(text)).ok();
     let limit = limit.filter(|limit| !limit.is_zero() && *limit <= TIMEOUT_MAX);

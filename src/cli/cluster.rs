@@ -28,7 +28,7 @@ const DESCRIBE_MAX: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug, Subcommand)]
-pub enum ClusterCommand {
+pub(crate) enum ClusterCommand {
     /// List the members with their roles, failure domains and weights
     List(Asked),
     /// Show the leader
@@ -79,7 +79,7 @@ pub enum ClusterCommand {
 }
 
 #[derive(Clone, Debug, Args)]
-pub struct Asked {
+pub(crate) struct Asked {
     #[command(flatten)]
     server: ServerArgs,
     /// Print JSON, one object on a line
@@ -91,7 +91,7 @@ pub struct Asked {
 }
 
 #[derive(Clone, Debug, Args)]
-pub struct Named {
+pub(crate) struct Named {
     #[command(flatten)]
     asked: Asked,
     /// Id or address of the member
@@ -119,7 +119,7 @@ impl From<RoleName> for quire_client::Role {
     }
 }
 
-pub fn run(command: &ClusterCommand, log: &LogArgs) -> Result<(), CommandError> {
+pub(crate) fn run(command: &ClusterCommand, log: &LogArgs) -> Result<(), CommandError> {
     if let ClusterCommand::Recover(args) = command {
         return recover::run(args, log);
     }

@@ -12,7 +12,7 @@ use super::args::{LogArgs, NodeArgs};
 use super::process::{CommandError, say};
 
 #[derive(Clone, Debug, Args)]
-pub struct ConfigArgs {
+pub(crate) struct ConfigArgs {
     #[command(subcommand)]
     command: ConfigCommand,
 }
@@ -28,7 +28,7 @@ enum ConfigCommand {
     Print(Box<NodeArgs>),
 }
 
-pub fn run(args: &ConfigArgs, log: &LogArgs) -> Result<(), CommandError> {
+pub(crate) fn run(args: &ConfigArgs, log: &LogArgs) -> Result<(), CommandError> {
     match &args.command {
         ConfigCommand::Check { file } => {
             Config::from_file(file)?;

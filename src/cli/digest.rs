@@ -27,7 +27,7 @@ const DEEP_MAX: Duration = Duration::from_secs(3600);
 const PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Debug, Args)]
-pub struct DigestArgs {
+pub(crate) struct DigestArgs {
     #[command(flatten)]
     server: ServerArgs,
     /// Name of the database
@@ -43,7 +43,7 @@ pub struct DigestArgs {
     timeout: Duration,
 }
 
-pub fn run(args: &DigestArgs, log: &LogArgs) -> Result<(), CommandError> {
+pub(crate) fn run(args: &DigestArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     let (answers, verdict) = runtime()?.block_on(compare(args))?;
     if args.json {

@@ -16,7 +16,7 @@ use super::logging;
 use super::process::{CommandError, runtime, say};
 
 #[derive(Clone, Debug, Args)]
-pub struct DumpArgs {
+pub(crate) struct DumpArgs {
     #[command(flatten)]
     server: ServerArgs,
     /// Copy from this member instead of the leader; its data may be older
@@ -28,7 +28,7 @@ pub struct DumpArgs {
     file: PathBuf,
 }
 
-pub fn run(args: &DumpArgs, log: &LogArgs) -> Result<(), CommandError> {
+pub(crate) fn run(args: &DumpArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     // This check only saves a useless download. The hard link in `dump` prevents overwriting.
     if args.file.symlink_metadata().is_ok() {

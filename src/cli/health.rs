@@ -14,7 +14,7 @@ use super::process::{CommandError, runtime, say};
 use super::{ask, logging};
 
 #[derive(Clone, Debug, Args)]
-pub struct HealthArgs {
+pub(crate) struct HealthArgs {
     #[command(flatten)]
     server: ServerArgs,
     /// Check only that the process answers, even without a leader (for liveness probes)
@@ -25,7 +25,7 @@ pub struct HealthArgs {
     timeout: Duration,
 }
 
-pub fn run(args: &HealthArgs, log: &LogArgs) -> Result<(), CommandError> {
+pub(crate) fn run(args: &HealthArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     Ok(runtime()?.block_on(check(&args.server.addresses(), args.live, args.timeout))?)
 }

@@ -59,7 +59,7 @@ const DECIDED_HERE: [&str; 8] = [
 ];
 
 #[derive(Clone, Debug)]
-pub struct NodePlan {
+pub(crate) struct NodePlan {
     pub id: u16,
     pub address: String,
     /// Data directory, which also has `node.pid` and `node.log`.
@@ -71,7 +71,7 @@ pub struct NodePlan {
 }
 
 /// Plans a cluster. Node N uses the directory `dir/N` and the Nth of `addresses`.
-pub fn plan(dir: &Path, addresses: &[String], flags: &[String]) -> Vec<NodePlan> {
+pub(crate) fn plan(dir: &Path, addresses: &[String], flags: &[String]) -> Vec<NodePlan> {
     let node = |(id, address): (u16, &String)| NodePlan {
         id,
         address: address.clone(),
@@ -83,18 +83,18 @@ pub fn plan(dir: &Path, addresses: &[String], flags: &[String]) -> Vec<NodePlan>
 }
 
 /// Checks the common configuration (`set`: keys with values) before any node starts.
-pub fn check_settings(set: &[String], log: &LogArgs) -> Result<(), CommandError> {
+pub(crate) fn check_settings(set: &[String], log: &LogArgs) -> Result<(), CommandError> {
     NodeArgs { set: set.to_vec(), ..NodeArgs::default() }.load_without(&DECIDED_HERE, log).map(drop)
 }
 
 /// Returns the common configuration as flags of `serve`.
-pub fn flags(set: &[String], log: &LogArgs) -> Vec<String> {
+pub(crate) fn flags(set: &[String], log: &LogArgs) -> Vec<String> {
     let mut flags = log.as_flags();
     flags.extend(set.iter().flat_map(|text| ["--set".to_owned(), text.clone()]));
     flags
 }
 
-pub struct LocalCluster {
+pub(crate) struct LocalCluster {
     addresses: Vec<String>,
     stop: CancellationToken,
     ended: CancellationToken,
@@ -104,7 +104,7 @@ pub struct LocalCluster {
 
 impl LocalCluster {
     /// Starts all nodes without waiting for them. The caller must be on the runtime.
-    pub fn start(nodes: Vec<NodePlan>) -> Result<LocalCluster> {
+    pub(crate) fn start(nodes: Vec<NodePlan>) -> Result<LocalCluster> {
         let program = std::env::current_exe().context("cannot find this executable")?;
         let (stop, ended) = (CancellationToken::new(), CancellationToken::new());
         let addresses = nodes.iter().map(|node| node.address.clone()).collect();
@@ -118,13 +118,13 @@ impl LocalCluster {
     }
 
     /// Returns the nodes' addresses in the order of their ids.
-    pub fn addresses(&self) -> &[String] {
+    pub(crate) fn addresses(&self) -> &[String] {
         &self.addresses
     }
 
     /// Waits until so many nodes have failed that no majority is left. Returns the reason. Until
     /// then, failures of nodes are only printed.
-    pub async fn broken(&mut self) -> anyhow::Error {
+    pub(crate) async fn broken(&mut self) -> anyhow::Error {
         loop {
             match self.keepers.join_next().await {
                 Some(Ok(Err(error))) if self.keepers.len() > self.addresses.len() / 2 => {
@@ -138,7 +138,7 @@ impl LocalCluster {
         }
     }
 
-    pub async fn stop(self) {
+    pub(crate) async fn stop(self) {
         let LocalCluster { stop, ended, mut keepers, mut copiers, .. } = self;
         stop.cancel();
         while keepers.join_next().await.is_some() {}
@@ -148,7 +148,7 @@ impl LocalCluster {
 }
 
 /// Waits until every node is a member and all nodes name the same leader.
-pub async fn leader(addresses: &[String]) -> ListedMember {
+pub(crate) async fn leader(addresses: &[String]) -> ListedMember {
     let mut logged_at = Instant::now();
     loop {
         if let Some(leader) = leader_now(addresses).await {

@@ -12,7 +12,7 @@ use super::args::LogArgs;
 use super::process::CommandError;
 
 /// Starts logging. The caller does this once, before anything logs.
-pub fn start(log: &Log) -> Result<(), CommandError> {
+pub(crate) fn start(log: &Log) -> Result<(), CommandError> {
     let wrong = || CommandError::Usage(format!("log.level: \"{}\" is not a level", log.level));
     // Quire itself logs what operators need to know about consensus. openraft's own warnings appear
     // only if the level names openraft.
@@ -33,7 +33,7 @@ pub fn start(log: &Log) -> Result<(), CommandError> {
 }
 
 /// Starts logging for the client commands. The default level is `warn`.
-pub fn start_client(args: &LogArgs) -> Result<(), CommandError> {
+pub(crate) fn start_client(args: &LogArgs) -> Result<(), CommandError> {
     start(&Log {
         format: args.log_format.map_or(LogFormat::Text, Into::into),
         level: args.log_level.clone().unwrap_or_else(|| "warn".to_owned()),

@@ -7,10 +7,10 @@ use std::net::{Ipv4Addr, TcpListener};
 use super::process::CommandError;
 
 /// Address on which the nodes of a local cluster listen.
-pub const HOST: Ipv4Addr = Ipv4Addr::LOCALHOST;
+pub(crate) const HOST: Ipv4Addr = Ipv4Addr::LOCALHOST;
 
 /// Checks that the `count` ports from `first` upward exist and are free.
-pub fn check(first: u16, count: u16) -> Result<(), CommandError> {
+pub(crate) fn check(first: u16, count: u16) -> Result<(), CommandError> {
     let Some(last) = first.checked_add(count.saturating_sub(1)) else {
         return Err(CommandError::Usage(format!(
             "--port {first}: {count} nodes need as many ports in a row, and the last port is \
@@ -33,7 +33,7 @@ pub fn check(first: u16, count: u16) -> Result<(), CommandError> {
 }
 
 /// Finds `count` free ports.
-pub fn find(count: u16) -> std::io::Result<Vec<u16>> {
+pub(crate) fn find(count: u16) -> std::io::Result<Vec<u16>> {
     // All listeners stay open until the end, so that the ports differ.
     let listeners: Vec<TcpListener> =
         (0..count).map(|_| TcpListener::bind((HOST, 0))).collect::<Result<_, _>>()?;

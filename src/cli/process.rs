@@ -5,7 +5,7 @@ use std::io::Write;
 use crate::node::ConfigError;
 
 #[derive(Debug)]
-pub enum CommandError {
+pub(crate) enum CommandError {
     /// The user must first fix the command line, the configuration or the machine: exit code 2.
     Usage(String),
     /// The operation failed: exit code 1.
@@ -25,13 +25,13 @@ impl From<ConfigError> for CommandError {
 }
 
 /// Prints a line of results. A closed pipe (`quire ... | head -1`) is not an error.
-pub fn say(line: impl std::fmt::Display) {
+pub(crate) fn say(line: impl std::fmt::Display) {
     let mut out = std::io::stdout().lock();
     let _ = writeln!(out, "{line}");
     let _ = out.flush();
 }
 
-pub fn runtime() -> Result<tokio::runtime::Runtime, CommandError> {
+pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, CommandError> {
     tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()

@@ -30,7 +30,7 @@ use crate::raft::connection::NodeDial;
 use quire_client::Dial;
 
 #[derive(Clone, Debug, Args)]
-pub struct RecoverArgs {
+pub(crate) struct RecoverArgs {
     /// Remaining data directories, of stopped nodes
     #[arg(value_name = "DIR", required = true)]
     dirs: Vec<PathBuf>,
@@ -66,7 +66,7 @@ struct RecoveryLine<'a> {
     kept: &'a str,
 }
 
-pub fn run(args: &RecoverArgs, log: &LogArgs) -> Result<(), CommandError> {
+pub(crate) fn run(args: &RecoverArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     let mut found = Vec::new();
     for dir in &args.dirs {
@@ -106,7 +106,7 @@ pub fn run(args: &RecoverArgs, log: &LogArgs) -> Result<(), CommandError> {
     Ok(())
 }
 
-pub fn refused(error: NodeError) -> CommandError {
+pub(crate) fn refused(error: NodeError) -> CommandError {
     if error.is_configuration() {
         CommandError::Usage(error.to_string())
     } else {

@@ -22,14 +22,14 @@ use super::process::{CommandError, say};
 use super::recover::refused;
 
 #[derive(Clone, Debug, Args)]
-pub struct SalvageArgs {
+pub(crate) struct SalvageArgs {
     /// Data directory of a stopped node
     dir: PathBuf,
     /// New directory, for a file NAME.db of each database [default: DIR-salvaged]
     to: Option<PathBuf>,
 }
 
-pub fn run(args: &SalvageArgs, log: &LogArgs) -> Result<(), CommandError> {
+pub(crate) fn run(args: &SalvageArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     let to = args.to.clone().unwrap_or_else(|| {
         let mut to = args.dir.components().as_path().as_os_str().to_owned();

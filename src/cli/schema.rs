@@ -26,7 +26,7 @@ const ASK_MAX: Duration = Duration::from_secs(2);
 const ASK_MIGRATING_MAX: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, Subcommand)]
-pub enum SchemaCommand {
+pub(crate) enum SchemaCommand {
     /// Show each node's schema level, and whether its gate is open
     Status {
         #[command(flatten)]
@@ -57,13 +57,13 @@ pub enum SchemaCommand {
 }
 
 #[derive(Clone, Debug, Args)]
-pub struct Dir {
+pub(crate) struct Dir {
     /// Directory of the updates
     #[arg(long, value_name = "DIR", default_value = "schema")]
     dir: PathBuf,
 }
 
-pub fn run(command: &SchemaCommand, log: &LogArgs) -> Result<(), CommandError> {
+pub(crate) fn run(command: &SchemaCommand, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     Ok(runtime()?.block_on(perform(command))?)
 }

@@ -27,7 +27,7 @@ use super::recover::refused;
 const STOP_MAX: Duration = Duration::from_secs(9);
 
 #[derive(Clone, Debug, Args)]
-pub struct ServeArgs {
+pub(crate) struct ServeArgs {
     #[command(flatten)]
     node: NodeArgs,
     /// Start although the last entries of the Raft log are lost; only if this is the only voter
@@ -38,7 +38,7 @@ pub struct ServeArgs {
     parent_pipe: bool,
 }
 
-pub fn run(args: &ServeArgs, log: &LogArgs) -> Result<(), CommandError> {
+pub(crate) fn run(args: &ServeArgs, log: &LogArgs) -> Result<(), CommandError> {
     let config = Config { accept_loss: args.accept_loss, ..args.node.load(log)? };
     logging::start(&config.log)?;
     // One thread is enough, because the node has its own threads.
@@ -140,7 +140,7 @@ fn on(kind: SignalKind) -> Result<Signal, CommandError> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Why {
+pub(crate) enum Why {
     Signal(&'static str),
     /// The end of the parent process. All other processes that it started stop as well.
     ParentEnded,
@@ -156,7 +156,7 @@ impl std::fmt::Display for Why {
 }
 
 /// Signals and events that request a stop.
-pub struct StopSignals {
+pub(crate) struct StopSignals {
     terminate: Signal,
     interrupt: Signal,
     parent: Option<pipe::Receiver>,
@@ -164,7 +164,7 @@ pub struct StopSignals {
 
 impl StopSignals {
     /// Handles SIGTERM, SIGINT and, with `parent_pipe`, the end of standard input.
-    pub fn listen(parent_pipe: bool) -> Result<StopSignals, CommandError> {
+    pub(crate) fn listen(parent_pipe: bool) -> Result<StopSignals, CommandError> {
         let parent = if parent_pipe {
             let no_pipe = |error: std::io::Error| {
                 CommandError::Usage(format!(
@@ -183,7 +183,7 @@ impl StopSignals {
         })
     }
 
-    pub async fn requested(&mut self) -> Why {
+    pub(crate) async fn requested(&mut self) -> Why {
         let parent = async {
             match &mut self.parent {
                 Some(pipe) => end_of(pipe).await,
@@ -197,7 +197,7 @@ impl StopSignals {
         }
     }
 
-    pub async fn second_signal(&mut self) {
+    pub(crate) async fn second_signal(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => (),
             _ = self.interrupt.recv() => (),

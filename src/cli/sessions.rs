@@ -35,7 +35,7 @@ const STATEMENT_CHARS_MAX: usize = 60;
 
 #[derive(Clone, Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
-pub struct SessionsArgs {
+pub(crate) struct SessionsArgs {
     #[command(subcommand)]
     command: Option<SessionsCommand>,
     #[command(flatten)]
@@ -49,7 +49,7 @@ pub struct SessionsArgs {
 }
 
 #[derive(Clone, Debug, Subcommand)]
-pub enum SessionsCommand {
+pub(crate) enum SessionsCommand {
     /// End a session: interrupt its statement and roll back its transaction; a session that has
     /// neither is disconnected
     End {
@@ -62,7 +62,7 @@ pub enum SessionsCommand {
 
 /// Name of a session: the member's id, and the session's number there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Name {
+pub(crate) struct Name {
     member: u64,
     number: u64,
 }
@@ -84,7 +84,7 @@ impl std::fmt::Display for Name {
     }
 }
 
-pub fn run(args: &SessionsArgs, log: &LogArgs) -> Result<(), CommandError> {
+pub(crate) fn run(args: &SessionsArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     let work = async {
         match &args.command {

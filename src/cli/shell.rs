@@ -32,7 +32,7 @@ use quire_client::{Client, DriverError, Options, ReadLevel, Session, Value};
 use script::{Script, Step};
 
 #[derive(Clone, Debug, clap::Args)]
-pub struct SqlArgs {
+pub(crate) struct SqlArgs {
     #[command(flatten)]
     pub server: ServerArgs,
 
@@ -92,7 +92,7 @@ struct Shell<W> {
     depth: usize,
 }
 
-pub async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
+pub(crate) async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
     let text = match (&args.sql, &args.file) {
         (Some(sql), _) => sql.clone(),
         (None, Some(file)) => read(file)?,
@@ -282,15 +282,6 @@ impl<W: Write> Shell<W> {
         Ok(())
     }
 
-    /// Returns true when the connection has temporary tables; `None` if that cannot be asked now.
-    async fn has_temporary_tables(&mut self) -> Option<bool> {
-        if self.session.in_transaction() {
-            return None;
-        }
-        let rows = self.session.query("SELECT 1 FROM temp.sqlite_schema LIMIT 1", ()).await;
-        Some(!rows.ok()?.rows.is_empty())
-    }
-
     /// Returns the prompt's mark: `*` in a transaction, `!` if it was lost and needs a ROLLBACK.
     fn mark(&self) -> &'static str {
         match self.session.in_transaction() {
@@ -344,7 +335,6 @@ async fn interactive<W: Write>(database: &str, mut shell: Shell<W>) -> anyhow::R
     let mut editor = editor::editor(Arc::clone(&names));
     eprintln!("quire {}: .help for commands, Ctrl-D to leave", env!("CARGO_PKG_VERSION"));
     shell.learn(&names).await;
-    let (mut names_temporary, mut had_temporary) = (false, false);
     loop {
         let prompt = ShellPrompt { text: format!("{database}{}", shell.mark()) };
         let line = tokio::task::spawn_blocking(move || {
@@ -386,17 +376,11 @@ async fn interactive<W: Write>(database: &str, mut shell: Shell<W>) -> anyhow::R
             }
         }
         shell.output.flush()?;
-        names_temporary |= mentions(&text, &["temp"]);
-        had_temporary &= !mentions(&text, &["drop"]);
-        if names_temporary
-            && let Some(has) = shell.has_temporary_tables().await
-            && std::mem::replace(&mut had_temporary, has)
-            && !has
-        {
-            eprintln!("The connection was replaced: its temporary tables and settings are gone");
-        }
         if mentions(&text, &["create", "drop", "alter"]) {
             shell.learn(&names).await;
+        }
+        if shell.session.accept_lost_state() {
+            eprintln!("The connection was replaced: its temporary tables and settings are gone");
         }
     }
     shell.output.flush()?;

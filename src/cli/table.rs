@@ -19,7 +19,7 @@ use comfy_table::{ContentArrangement, Table};
 use quire_client::wire::{Text, Value};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
-pub enum Mode {
+pub(crate) enum Mode {
     /// A table for people.
     #[default]
     Table,
@@ -30,17 +30,17 @@ pub enum Mode {
 }
 
 /// Largest number of rows in a table. More rows begin another table.
-pub const TABLE_ROWS_MAX: usize = 10_000;
+pub(crate) const TABLE_ROWS_MAX: usize = 10_000;
 
 /// Size limit of a table's text, in bytes. Once it is reached, the next row begins a new table.
-pub const TABLE_BYTES_MAX: usize = 16 << 20;
+pub(crate) const TABLE_BYTES_MAX: usize = 16 << 20;
 
-pub struct Output<W> {
+pub(crate) struct Output<W> {
     out: W,
     pub mode: Mode,
 }
 
-pub struct ResultWriter<'a, W> {
+pub(crate) struct ResultWriter<'a, W> {
     output: &'a mut Output<W>,
     columns: Vec<String>,
     pending: Vec<Vec<String>>,
@@ -50,11 +50,11 @@ pub struct ResultWriter<'a, W> {
 
 impl<W: Write> Output<W> {
     /// Creates an output to `out`, which should be buffered.
-    pub fn new(out: W, mode: Mode) -> Output<W> {
+    pub(crate) fn new(out: W, mode: Mode) -> Output<W> {
         Output { out, mode }
     }
 
-    pub fn begin(&mut self, columns: &[String]) -> ResultWriter<'_, W> {
+    pub(crate) fn begin(&mut self, columns: &[String]) -> ResultWriter<'_, W> {
         let mut columns = columns.to_vec();
         if self.mode == Mode::Jsonl {
             make_unique(&mut columns);
@@ -63,17 +63,17 @@ impl<W: Write> Output<W> {
         ResultWriter { output: self, columns, pending, pending_bytes, begun }
     }
 
-    pub fn line(&mut self, text: &str) -> io::Result<()> {
+    pub(crate) fn line(&mut self, text: &str) -> io::Result<()> {
         writeln!(self.out, "{text}")
     }
 
-    pub fn flush(&mut self) -> io::Result<()> {
+    pub(crate) fn flush(&mut self) -> io::Result<()> {
         self.out.flush()
     }
 }
 
 impl<W: Write> ResultWriter<'_, W> {
-    pub fn row(&mut self, row: &[Value]) -> io::Result<()> {
+    pub(crate) fn row(&mut self, row: &[Value]) -> io::Result<()> {
         match self.output.mode {
             Mode::Table => {
                 let cells: Vec<String> = row.iter().map(table_cell).collect();
@@ -93,7 +93,7 @@ impl<W: Write> ResultWriter<'_, W> {
         }
     }
 
-    pub fn finish(mut self) -> io::Result<()> {
+    pub(crate) fn finish(mut self) -> io::Result<()> {
         match self.output.mode {
             Mode::Table if !self.pending.is_empty() || !self.begun => self.draw(),
             Mode::Csv => self.csv_header(),

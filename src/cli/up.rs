@@ -34,7 +34,7 @@ const PORT_DEFAULT: u16 = 9001;
 const ORPHANS_MAX: Duration = Duration::from_secs(12);
 
 #[derive(Clone, Debug, Default, Args)]
-pub struct UpArgs {
+pub(crate) struct UpArgs {
     /// Number of nodes [default: 3, or as many as the directory has]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=15))]
     nodes: Option<u16>,
@@ -59,7 +59,7 @@ struct Mark {
     port: u16,
 }
 
-pub fn run(args: &UpArgs, log: &LogArgs) -> Result<(), CommandError> {
+pub(crate) fn run(args: &UpArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     local::check_settings(&args.set, log)?;
     let before = look(&args.dir)?;

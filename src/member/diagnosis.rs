@@ -313,7 +313,7 @@ pub(super) fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::messages::Refusal;
+    use crate::raft::messages::PeerRefusal;
 
     #[test]
     fn what_an_error_says_of_a_member() {
@@ -324,7 +324,7 @@ mod tests {
         let refused = ConnectError::Refused { address: "a:1".into(), reason: "wrong".into() };
         let cases = [
             (None, None),
-            (Some(CallError::Refused(Refusal::new("asked for something unknown"))), None),
+            (Some(CallError::Refused(PeerRefusal::new("asked for something unknown"))), None),
             (Some(CallError::Late), Some("does not answer")),
             (unreachable(ErrorKind::ConnectionRefused.into()), Some("refused the connection")),
             (unreachable(ErrorKind::TimedOut.into()), Some("does not answer")),

@@ -59,7 +59,7 @@ struct Memory {
     away: BTreeSet<NodeId>,
 }
 
-pub fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
+pub(crate) fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
     let member = Arc::downgrade(member);
     tokio::spawn(async move {
         let mut memory = Memory::default();
@@ -214,7 +214,7 @@ impl Traits {
 
 impl Keeper {
     /// Notes a new member. If it is needed, it is promoted as soon as it has caught up.
-    pub fn joined(&self, id: NodeId) {
+    pub(crate) fn joined(&self, id: NodeId) {
         self.joined.lock().insert(id);
         self.wake.notify_one();
     }

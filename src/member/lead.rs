@@ -23,7 +23,7 @@ use super::{Leadership, Member};
 
 const CONFIRM_PAUSE: Duration = Duration::from_millis(20);
 
-pub fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
+pub(crate) fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
     let member = member.clone();
     tokio::spawn(async move {
         let mut core = member.core.clone();
@@ -48,7 +48,7 @@ pub fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
 }
 
 /// Starts the task that stops the core when another part of the node has failed.
-pub fn spawn_ender(member: &Arc<Member>) -> JoinHandle<()> {
+pub(crate) fn spawn_ender(member: &Arc<Member>) -> JoinHandle<()> {
     let member = member.clone();
     tokio::spawn(async move {
         member.catalog.node_end().failure().await;

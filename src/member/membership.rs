@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::{Failure, Member};
 use crate::raft::calls::CallError;
 use crate::raft::machine::applied_members;
-use crate::raft::messages::{Question, Refusal};
+use crate::raft::messages::{PeerRefusal, Question};
 use crate::raft::{ChangeFailure, ChangeTurn};
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{MemberInfo, NodeId, Role, address};
@@ -29,7 +29,7 @@ const ASSIGN: u8 = 2;
 const STOPPING: u8 = 3;
 
 /// Time limit of a handover. After a timeout this node stays the leader.
-pub const TRANSFER_MAX: Duration = Duration::from_secs(3);
+pub(crate) const TRANSFER_MAX: Duration = Duration::from_secs(3);
 
 /// Time limit until the new leader is known here and ready.
 const SUCCESSION_MAX: Duration = Duration::from_secs(5);
@@ -84,7 +84,7 @@ fn encode_description(description: Description) -> Bytes {
     out.freeze()
 }
 
-pub fn decode_description(bytes: &[u8]) -> Result<Description, Malformed> {
+pub(crate) fn decode_description(bytes: &[u8]) -> Result<Description, Malformed> {
     let mut reader = Reader::new(bytes);
     let bits = reader.u8()?;
     Ok(Description {
@@ -456,9 +456,9 @@ impl Member {
         self: &Arc<Member>,
         from: NodeId,
         body: &[u8],
-    ) -> Result<Bytes, Refusal> {
+    ) -> Result<Bytes, PeerRefusal> {
         let mut reader = Reader::new(body);
-        let malformed = |error: Malformed| Refusal::new(error);
+        let malformed = |error: Malformed| PeerRefusal::new(error);
         let (word, role) = (reader.u8().map_err(malformed)?, reader.u8().map_err(malformed)?);
         let role = Role::from_code(u64::from(role));
         let done = match (word, role) {
@@ -470,10 +470,10 @@ impl Member {
                 let replaced = tokio::spawn(async move { member.replace(from).await }).await;
                 replaced.unwrap_or(Err(ChangeFailure::LeadershipLost)).map(drop)
             }
-            _ => return Err(Refusal::new("unknown kind of membership change")),
+            _ => return Err(PeerRefusal::new("unknown kind of membership change")),
         };
         done.map(|()| Bytes::new())
-            .map_err(|failure| Refusal { reason: failure.to_string(), fate: failure.fate() })
+            .map_err(|failure| PeerRefusal { reason: failure.to_string(), fate: failure.fate() })
     }
 
     /// Answers [`Question::Describe`]. The question also brings the voters' promises.

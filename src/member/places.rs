@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-pub struct Places(Arc<AtomicUsize>);
+pub(crate) struct Places(Arc<AtomicUsize>);
 
 impl Default for Places {
     fn default() -> Places {
@@ -14,7 +14,7 @@ impl Default for Places {
 }
 
 /// One place. Dropping it makes the place free.
-pub struct Place(Arc<AtomicUsize>);
+pub(crate) struct Place(Arc<AtomicUsize>);
 
 impl Drop for Place {
     fn drop(&mut self) {
@@ -24,7 +24,7 @@ impl Drop for Place {
 
 impl Places {
     /// Takes a place for a short statement on this thread, if one is free.
-    pub fn take(&self) -> Option<Place> {
+    pub(crate) fn take(&self) -> Option<Place> {
         let free = &self.0;
         let take = |count: usize| count.checked_sub(1);
         let taken = free.fetch_update(Ordering::Acquire, Ordering::Relaxed, take);

@@ -41,7 +41,7 @@ struct Proposer {
 }
 
 /// Starts the task that appends deltas, and the task that handles the outcomes.
-pub fn spawn_proposer(member: &Arc<Member>) -> [JoinHandle<()>; 2] {
+pub(crate) fn spawn_proposer(member: &Arc<Member>) -> [JoinHandle<()>; 2] {
     let (sender, receiver) = mpsc::channel(limits::PROPOSALS_OPEN_MAX);
     let outcomes = tokio::spawn(watch_proposals(member.clone(), receiver));
     let parts = Arc::new(Semaphore::new(limits::PARTS_IN_FLIGHT_MAX));

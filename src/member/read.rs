@@ -20,7 +20,7 @@ use super::database::Database;
 use super::rounds::Reader;
 use super::{Failure, Member};
 use crate::raft::config::without_drift;
-use crate::raft::messages::{Question, Refusal};
+use crate::raft::messages::{PeerRefusal, Question};
 use crate::raft::terms::{TermRounds, own_term};
 use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseName, Freshness, ReadLevel};
@@ -33,7 +33,7 @@ const TERMS_ALONE_MAX: Duration = Duration::from_millis(10);
 
 /// Starts the task that runs the quorum rounds. On the runtime of the clients, a round and its
 /// reads need no other thread.
-pub fn spawn_rounds(member: &Arc<Member>, runtime: &Handle) -> JoinHandle<()> {
+pub(crate) fn spawn_rounds(member: &Arc<Member>, runtime: &Handle) -> JoinHandle<()> {
     let member = member.clone();
     let mut terms = TermRounds::new(member.log.clone(), member.network.clone());
     runtime.spawn(async move {
@@ -75,7 +75,7 @@ async fn round(member: &Member, terms: Option<&mut TermRounds>) -> Option<u64> {
 
 /// Starts the task that waits until everything applied before the last stop is applied again.
 /// Before that, a local read could return older data than the node has served.
-pub fn spawn_recovery(member: &Arc<Member>) -> JoinHandle<()> {
+pub(crate) fn spawn_recovery(member: &Arc<Member>) -> JoinHandle<()> {
     let member = member.clone();
     tokio::spawn(async move {
         while let Some(recovered) = member.core.recovered().await {
@@ -115,9 +115,9 @@ impl Member {
     }
 
     /// Answers [`Question::Term`].
-    pub fn answer_term(&self) -> Result<Bytes, Refusal> {
+    pub fn answer_term(&self) -> Result<Bytes, PeerRefusal> {
         let term = own_term(&self.log, &self.network);
-        let term = term.ok_or_else(|| Refusal::new("this node does not know its term"))?;
+        let term = term.ok_or_else(|| PeerRefusal::new("this node does not know its term"))?;
         Ok(Bytes::copy_from_slice(&term.to_le_bytes()))
     }
 

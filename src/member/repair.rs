@@ -21,7 +21,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
-use crate::raft::messages::{Question, Refusal};
+use crate::raft::messages::{PeerRefusal, Question};
 use crate::raft::snapshot::{DatabaseOffer, PageRange};
 use crate::raft::view::{described_of, offer_of, ranges};
 use quire_base::codec::Reader;
@@ -47,7 +47,7 @@ const COMPARE_PAUSE: Duration = Duration::from_secs(10);
 const HANDOVER_PAUSE: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
-pub struct Repairs {
+pub(crate) struct Repairs {
     lent: Mutex<Lending>,
     stood_down: AtomicBool,
 }
@@ -78,69 +78,75 @@ impl Member {
         self.repairs.stood_down.load(Ordering::Acquire)
     }
 
-    pub async fn answer_repair(&self, question: Question, body: &Bytes) -> Result<Bytes, Refusal> {
+    pub async fn answer_repair(
+        &self,
+        question: Question,
+        body: &Bytes,
+    ) -> Result<Bytes, PeerRefusal> {
         let mut reader = Reader::new(body);
         if question == Question::View {
-            let database = reader.u64().map_err(Refusal::new)?;
+            let database = reader.u64().map_err(PeerRefusal::new)?;
             return self.lend(database).await;
         }
         if question == Question::Page {
             return self.piece(reader).await;
         }
-        let number = reader.u64().map_err(Refusal::new)?;
+        let number = reader.u64().map_err(PeerRefusal::new)?;
         let (first, count) =
-            (reader.u32().map_err(Refusal::new)?, reader.u32().map_err(Refusal::new)?);
+            (reader.u32().map_err(PeerRefusal::new)?, reader.u32().map_err(PeerRefusal::new)?);
         let (view, database) = self.lent(number)?;
         let work = move || {
-            let viewed = view.by_id(database).ok_or(Refusal::new("no such view"))?;
+            let viewed = view.by_id(database).ok_or(PeerRefusal::new("no such view"))?;
             let described = viewed.described();
             let end = u64::from(first) + u64::from(count);
             let exist = end <= u64::from(described.folded.point.page_count) + 1;
             let bytes = u64::from(count) * described.page_size as u64;
             if first == 0 || !exist || count > limits::SNAPSHOT_HASHES_MAX {
-                return Err(Refusal::new("the view does not have these pages"));
+                return Err(PeerRefusal::new("the view does not have these pages"));
             }
             if question == Question::Hashes {
-                let hashes = viewed.hashes(first, count).map_err(Refusal::new)?;
+                let hashes = viewed.hashes(first, count).map_err(PeerRefusal::new)?;
                 return Ok(hashes.iter().flat_map(|hash| hash.to_le_bytes()).collect());
             }
             if bytes > limits::SNAPSHOT_CHUNK_BYTES_MAX as u64 {
-                return Err(Refusal::new("too many pages in one request"));
+                return Err(PeerRefusal::new("too many pages in one request"));
             }
             let mut out = Vec::new();
-            viewed.read(first, count, &mut out).map_err(Refusal::new)?;
+            viewed.read(first, count, &mut out).map_err(PeerRefusal::new)?;
             Ok(Bytes::from(lz4_flex::block::compress(&out)))
         };
         let done = self.env.executor.blocking(work).await;
-        done.unwrap_or_else(|| Err(Refusal::new("the node is stopping")))
+        done.unwrap_or_else(|| Err(PeerRefusal::new("the node is stopping")))
     }
 
     /// Returns the requested page if it has the requested hash, else an empty answer. This works
     /// even if other pages of this copy are damaged.
-    async fn piece(&self, mut reader: Reader<&[u8]>) -> Result<Bytes, Refusal> {
-        let database = reader.u64().map_err(Refusal::new)?;
+    async fn piece(&self, mut reader: Reader<&[u8]>) -> Result<Bytes, PeerRefusal> {
+        let database = reader.u64().map_err(PeerRefusal::new)?;
         let (page, hash) =
-            (reader.u32().map_err(Refusal::new)?, reader.u128().map_err(Refusal::new)?);
+            (reader.u32().map_err(PeerRefusal::new)?, reader.u128().map_err(PeerRefusal::new)?);
         let store = self.catalog.by_id(database).filter(|_| page > 0);
-        let store = store.ok_or(Refusal::new("no such page"))?;
+        let store = store.ok_or(PeerRefusal::new("no such page"))?;
         let read = move || {
             let mut content = vec![0; store.page_size()];
             let is_here = store.page_with_hash(page, hash, &mut content)?;
             Ok(if is_here { content.into() } else { Bytes::new() })
         };
-        self.aside(read).await.map_err(Refusal::new)
+        self.aside(read).await.map_err(PeerRefusal::new)
     }
 
-    async fn lend(&self, database: DatabaseId) -> Result<Bytes, Refusal> {
+    async fn lend(&self, database: DatabaseId) -> Result<Bytes, PeerRefusal> {
         self.forget_idle_views();
         let catalog = self.catalog.clone();
-        let view = self.aside(move || catalog.view(Some(database))).await.map_err(Refusal::new)?;
-        let viewed = view.by_id(database).ok_or(Refusal::new("there is no such database here"))?;
+        let view =
+            self.aside(move || catalog.view(Some(database))).await.map_err(PeerRefusal::new)?;
+        let viewed =
+            view.by_id(database).ok_or(PeerRefusal::new("there is no such database here"))?;
         let offer = offer_of(viewed.described());
         let index = view.applied().last.map_or(0, |last| last.index);
         let mut lending = self.repairs.lent.lock();
         if lending.views.len() >= limits::REPAIR_VIEWS_MAX {
-            return Err(Refusal::new("too many copies are being repaired at a time"));
+            return Err(PeerRefusal::new("too many copies are being repaired at a time"));
         }
         lending.count += 1;
         let number = lending.count;
@@ -155,9 +161,10 @@ impl Member {
         Ok(out.into())
     }
 
-    fn lent(&self, number: u64) -> Result<(Arc<View>, DatabaseId), Refusal> {
+    fn lent(&self, number: u64) -> Result<(Arc<View>, DatabaseId), PeerRefusal> {
         let mut lending = self.repairs.lent.lock();
-        let lent = lending.views.get_mut(&number).ok_or(Refusal::new("this view has expired"))?;
+        let lent =
+            lending.views.get_mut(&number).ok_or(PeerRefusal::new("this view has expired"))?;
         lent.used = self.env.clock.monotonic();
         Ok((lent.view.clone(), lent.database))
     }
@@ -171,7 +178,7 @@ impl Member {
 
 // ---- the member with the damaged copy
 
-pub fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
+pub(crate) fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
     let member = Arc::downgrade(member);
     tokio::spawn(async move {
         let mut watch = Watch::default();

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use quire_base::{NodeId, Role};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Known {
+pub(crate) struct Known {
     pub id: NodeId,
     pub role: Role,
     /// False once the member has been offline so long that another member should take its role.
@@ -39,14 +39,14 @@ pub struct Targets {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Next {
+pub(crate) enum Next {
     Assign(NodeId, Role),
     /// The first member loses its vote, and the second member becomes a voter.
     Swap(NodeId, NodeId),
 }
 
 /// Returns the next change, if one is needed.
-pub fn next_change(leader: NodeId, members: &[Known], targets: Targets) -> Option<Next> {
+pub(crate) fn next_change(leader: NodeId, members: &[Known], targets: Targets) -> Option<Next> {
     let voters = InRole::of(members, Role::Voter);
     let wanted = voters_wanted(members, targets);
     let best = best_candidate(members, &[Role::Standby, Role::Spare], &voters);
@@ -83,7 +83,7 @@ pub fn next_change(leader: NodeId, members: &[Known], targets: Targets) -> Optio
 
 /// Returns the best member to vote instead of `leaver`, which is about to stop. Without such a
 /// member `leaver` keeps its vote: otherwise a write would be on fewer disks.
-pub fn successor_of(leaver: NodeId, members: &[Known]) -> Option<NodeId> {
+pub(crate) fn successor_of(leaver: NodeId, members: &[Known]) -> Option<NodeId> {
     let votes = members.iter().any(|known| known.id == leaver && known.role == Role::Voter);
     let rest: Vec<Known> = members.iter().filter(|known| known.id != leaver).copied().collect();
     let voters = InRole::of(&rest, Role::Voter);

@@ -42,7 +42,7 @@ struct FullDisks {
     refuses: bool,
 }
 
-pub fn spawn_room_keeper(member: &Arc<Member>) -> JoinHandle<()> {
+pub(crate) fn spawn_room_keeper(member: &Arc<Member>) -> JoinHandle<()> {
     let member = member.clone();
     tokio::spawn(async move {
         let mut said = FullDisks::default();

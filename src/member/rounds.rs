@@ -17,7 +17,7 @@ const CROWD_MIN: usize = 12;
 /// Longest wait of a round for more reads.
 const GATHER_MAX: Duration = Duration::from_millis(1);
 
-pub struct Reader {
+pub(crate) struct Reader {
     pub tell: oneshot::Sender<Result<u64, Failure>>,
     /// Set when the read runs on a follower.
     pub is_remote: bool,
@@ -31,7 +31,7 @@ struct Waiting {
 }
 
 #[derive(Default)]
-pub struct Rounds {
+pub(crate) struct Rounds {
     waiting: Mutex<Waiting>,
     wake: Notify,
     /// True while at least [`CROWD_MIN`] clients read.
@@ -45,7 +45,7 @@ pub struct Rounds {
 
 /// Record of the suspensions of this machine that this node has noticed.
 #[derive(Default)]
-pub struct Awake {
+pub(crate) struct Awake {
     /// Total time that the machine has been suspended.
     slept: Duration,
     /// End of the last suspension, on the monotonic clock.
@@ -57,7 +57,7 @@ const SLEEP_MIN: Duration = Duration::from_millis(10);
 
 impl Awake {
     /// True if the machine was awake for the last `age`. Leases run out while it is suspended.
-    pub fn for_the_last(&mut self, age: Duration, slept: Duration, now: Duration) -> bool {
+    pub(crate) fn for_the_last(&mut self, age: Duration, slept: Duration, now: Duration) -> bool {
         if slept > self.slept + SLEEP_MIN {
             *self = Awake { slept, since: now };
         }
@@ -66,7 +66,7 @@ impl Awake {
 }
 
 impl Rounds {
-    pub fn join(&self, reader: Reader) {
+    pub(crate) fn join(&self, reader: Reader) {
         let mut waiting = self.waiting.lock();
         waiting.readers.push(reader);
         if waiting.readers.len() == waiting.wanted {
@@ -75,7 +75,7 @@ impl Rounds {
         }
     }
 
-    pub fn expect_the_crowd(&self) {
+    pub(crate) fn expect_the_crowd(&self) {
         if self.is_crowded.load(Ordering::Relaxed) {
             expect_requests();
         }
@@ -92,7 +92,7 @@ impl Rounds {
     /// Takes the readers of the next round. `last` is the size of the round that has just ended. A
     /// round costs as much processor time as several reads. So if many clients read, this function
     /// waits a moment for most of them. It does not wait for all: the cores would then be idle.
-    pub async fn gather(&self, last: usize) -> Vec<Reader> {
+    pub(crate) async fn gather(&self, last: usize) -> Vec<Reader> {
         let crowd = last + self.waiting.lock().readers.len();
         self.is_crowded.store(crowd >= CROWD_MIN, Ordering::Relaxed);
         if crowd >= CROWD_MIN {

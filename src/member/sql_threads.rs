@@ -17,13 +17,13 @@ use super::Failure;
 
 /// Work that competes for the threads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Job {
+pub(crate) enum Job {
     Query,
     /// Any statement of a session that holds a write slot.
     Write,
 }
 
-pub struct SqlThreads {
+pub(crate) struct SqlThreads {
     executor: Executor,
     slices: Semaphore,
     long: Semaphore,
@@ -33,7 +33,7 @@ pub struct SqlThreads {
 }
 
 impl SqlThreads {
-    pub fn new(executor: Executor) -> SqlThreads {
+    pub(crate) fn new(executor: Executor) -> SqlThreads {
         SqlThreads {
             executor,
             slices: Semaphore::new(limits::READING_THREADS_MAX),
@@ -45,7 +45,7 @@ impl SqlThreads {
 
     /// Runs `work`, which `cancel` can stop. Also returns true if the work was displaced. That
     /// never happens with a `permit` from [`SqlThreads::wait_for_permit`].
-    pub async fn run<T: Send + 'static>(
+    pub(crate) async fn run<T: Send + 'static>(
         &self,
         job: Job,
         mut permit: Option<SemaphorePermit<'_>>,
@@ -75,7 +75,7 @@ impl SqlThreads {
     }
 
     /// Waits until a displaced query may run again. `None` after a timeout or `cancel`.
-    pub async fn wait_for_permit(&self, cancel: &Cancel) -> Option<SemaphorePermit<'_>> {
+    pub(crate) async fn wait_for_permit(&self, cancel: &Cancel) -> Option<SemaphorePermit<'_>> {
         tokio::select! {
             biased;
             () = cancel.cancelled() => None,
@@ -85,7 +85,7 @@ impl SqlThreads {
     }
 
     /// Runs `work`, which reads a whole database and cannot be stopped.
-    pub async fn scan(&self, work: impl FnOnce() + Send + 'static) {
+    pub(crate) async fn scan(&self, work: impl FnOnce() + Send + 'static) {
         let permit = self.scans.clone().acquire_owned().await;
         // The thread keeps the permit, even if the client goes away.
         self.executor.blocking(move || (work(), drop(permit))).await;
@@ -93,7 +93,7 @@ impl SqlThreads {
 }
 
 /// Adds the reason to the error of a displaced statement, unless its client has stopped it.
-pub fn explain_displaced(error: SqlError, cancel: &Cancel) -> SqlError {
+pub(crate) fn explain_displaced(error: SqlError, cancel: &Cancel) -> SqlError {
     if error.primary() != ffi::SQLITE_INTERRUPT || cancel.is_cancelled() {
         return error;
     }

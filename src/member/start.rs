@@ -87,9 +87,9 @@ impl Member {
         let room = room::spawn_room_keeper(&member);
         let reads = read::spawn_rounds(&member, &clients);
         let tasks = [lead::spawn(&member), proposer, outcomes, reads, recovery, room];
-        member.tasks.lock().extend(tasks);
         let others = [repair::spawn(&member), keeper::spawn(&member), diagnosis::spawn(&member)];
-        member.tasks.lock().extend(others);
+        let watch = |task| member.catalog.node_end().watch(task);
+        member.tasks.lock().extend(tasks.into_iter().chain(others).map(watch));
         member.tasks.lock().push(lead::spawn_ender(&member));
         member
     }

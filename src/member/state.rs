@@ -18,7 +18,7 @@ pub struct Leadership {
 }
 
 #[derive(Default)]
-pub struct Keeper {
+pub(crate) struct Keeper {
     /// New members that may wait for a role.
     pub joined: Mutex<BTreeSet<NodeId>>,
     /// Last description of each member. It stays valid while a member does not answer.
@@ -27,12 +27,12 @@ pub struct Keeper {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Traits {
+pub(crate) struct Traits {
     pub failure_domain: u64,
     pub weight: u64,
 }
 
-pub enum Entry {
+pub(crate) enum Entry {
     /// Clients are admitted. A schema gate can change that.
     Open,
     /// No client is admitted, for this reason.

@@ -26,7 +26,7 @@ use quire_store::pages::Store;
 use super::Failure;
 
 /// Opens the connection for autocommit statements. Each epoch needs a new one.
-pub type Connect = Box<dyn Fn() -> Option<Box<Connection>> + Send + Sync>;
+pub(crate) type Connect = Box<dyn Fn() -> Option<Box<Connection>> + Send + Sync>;
 
 /// Session that holds the slot or waits for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

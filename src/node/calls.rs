@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::member::Member;
 use crate::member::membership::{JoinAnswer, Past};
-use crate::raft::messages::{Question, Refusal, put_entry, read_entry};
+use crate::raft::messages::{PeerRefusal, Question, put_entry, read_entry};
 use crate::raft::peers::PeerHooks;
 use crate::raft::snapshot::SnapshotSink;
 use crate::raft::view::IncomingSink;
@@ -35,7 +35,7 @@ const REMOVED: u8 = 2;
 const REFUSED: u8 = 3;
 const RUNS: u8 = 4;
 
-pub fn encode_join(id: NodeId, past: Past, address: &str) -> Bytes {
+pub(crate) fn encode_join(id: NodeId, past: Past, address: &str) -> Bytes {
     let mut out = BytesMut::new();
     out.put_u64_le(id);
     out.put_u8(match past {
@@ -68,7 +68,7 @@ const MALFORMED: Malformed = Malformed::expected("a join");
 
 /// Answer to [`Question::Join`].
 #[derive(Debug, PartialEq, Eq)]
-pub enum Joined {
+pub(crate) enum Joined {
     Answered(JoinAnswer),
     /// Address of the leader; empty if it is unknown or cannot confirm its leadership.
     AskLeader(String),
@@ -91,7 +91,7 @@ fn encode_joined(joined: &Joined) -> Bytes {
     out.into()
 }
 
-pub fn decode_joined(bytes: &[u8]) -> Result<Joined, Malformed> {
+pub(crate) fn decode_joined(bytes: &[u8]) -> Result<Joined, Malformed> {
     let mut reader = Reader::new(bytes);
     let kind = reader.u8()?;
     let text = std::str::from_utf8(reader.rest()).map_err(|_| MALFORMED)?.to_owned();
@@ -109,7 +109,7 @@ pub fn decode_joined(bytes: &[u8]) -> Result<Joined, Malformed> {
 }
 
 /// Encodes the body of [`Question::Entries`]: the first wanted index, and the index after the last.
-pub fn encode_entries_wanted(wanted: &Range<u64>) -> Bytes {
+pub(crate) fn encode_entries_wanted(wanted: &Range<u64>) -> Bytes {
     let mut out = BytesMut::new();
     out.put_u64_le(wanted.start);
     out.put_u64_le(wanted.end);
@@ -123,7 +123,7 @@ fn encode_entries(entries: &[log::Entry]) -> Bytes {
     out.freeze()
 }
 
-pub fn decode_entries(bytes: Bytes) -> Result<Vec<log::Entry>, Malformed> {
+pub(crate) fn decode_entries(bytes: Bytes) -> Result<Vec<log::Entry>, Malformed> {
     let mut reader = Reader::shared(bytes);
     let mut entries = Vec::new();
     while !reader.is_empty() {
@@ -133,7 +133,7 @@ pub fn decode_entries(bytes: Bytes) -> Result<Vec<log::Entry>, Malformed> {
 }
 
 /// Answers calls from other nodes, and keeps `node.toml`.
-pub struct Hooks {
+pub(crate) struct Hooks {
     own: Weak<Hooks>,
     disk: Arc<dyn Disk>,
     log: Log,
@@ -149,7 +149,7 @@ pub struct Hooks {
 }
 
 impl Hooks {
-    pub fn new(
+    pub(crate) fn new(
         disk: Arc<dyn Disk>,
         log: Log,
         executor: Executor,
@@ -165,7 +165,7 @@ impl Hooks {
     }
 
     /// Returns this node's founding status, as it is sent to the node at address `to`.
-    pub fn status_for(&self, to: &str) -> NodeStatus {
+    pub(crate) fn status_for(&self, to: &str) -> NodeStatus {
         let stored = self.stored.lock().clone();
         let standing = match stored.cluster_id() {
             0 => FoundingState::Empty,
@@ -183,8 +183,8 @@ impl Hooks {
     }
 
     /// Answers another founder. If that node is founding the cluster, this node joins the founding.
-    async fn answer_founder(&self, body: &[u8]) -> Result<Bytes, Refusal> {
-        let asked = NodeStatus::decode(body).map_err(Refusal::new)?;
+    async fn answer_founder(&self, body: &[u8]) -> Result<Bytes, PeerRefusal> {
+        let asked = NodeStatus::decode(body).map_err(PeerRefusal::new)?;
         let own = self.status_for(&asked.address);
         let founding = self.founding.get().and_then(Weak::upgrade);
         let agrees = !self.list.is_empty() && own.list == asked.list;
@@ -195,7 +195,7 @@ impl Hooks {
             && agrees
             && (own.standing, asked.standing) == (FoundingState::Empty, FoundingState::Founds)
         {
-            founding.take_part(asked.cluster).await.map_err(Refusal::new)?;
+            founding.take_part(asked.cluster).await.map_err(PeerRefusal::new)?;
         }
         let own = self.status_for(&asked.address);
         // Any computer may ask. Only founders need the cluster's id, and only until there is a
@@ -205,7 +205,7 @@ impl Hooks {
     }
 
     /// Notes durably that this node has founded `cluster` alone.
-    pub fn found_alone(&self, cluster: u64) -> io::Result<()> {
+    pub(crate) fn found_alone(&self, cluster: u64) -> io::Result<()> {
         self.change_stored(|stored| StoredIdentity {
             entries_needed: None,
             ..stored.in_cluster(cluster)
@@ -213,7 +213,7 @@ impl Hooks {
     }
 
     /// Notes durably that this node is one of the founders of `cluster`.
-    pub async fn begin_founding(self: &Arc<Hooks>, cluster: u64) -> io::Result<()> {
+    pub(crate) async fn begin_founding(self: &Arc<Hooks>, cluster: u64) -> io::Result<()> {
         self.note(move |stored| {
             let founding = !stored.joined;
             StoredIdentity { founding, entries_needed: None, ..stored.in_cluster(cluster) }
@@ -222,34 +222,34 @@ impl Hooks {
     }
 
     /// True when a leader has ever said that this node is a member.
-    pub fn has_joined(&self) -> bool {
+    pub(crate) fn has_joined(&self) -> bool {
         self.stored.lock().joined
     }
 
     /// Notes durably that a leader has confirmed this node's membership. So the node never counts
     /// as new after a removal. The leader had applied `entries` entries by then.
-    pub async fn remember_joined(self: &Arc<Hooks>, entries: u64) -> io::Result<()> {
+    pub(crate) async fn remember_joined(self: &Arc<Hooks>, entries: u64) -> io::Result<()> {
         self.note(move |stored| stored.with_admission(entries)).await
     }
 
     /// Number of log entries that this node needs before it may campaign, if it lacked some.
-    pub fn entries_needed(&self) -> Option<u64> {
+    pub(crate) fn entries_needed(&self) -> Option<u64> {
         self.stored.lock().entries_needed
     }
 
     /// Notes that the log has the entries that it lacked.
-    pub async fn note_caught_up(self: &Arc<Hooks>) -> io::Result<()> {
+    pub(crate) async fn note_caught_up(self: &Arc<Hooks>) -> io::Result<()> {
         self.note(|stored| StoredIdentity { entries_needed: None, others: Vec::new(), ..stored })
             .await
     }
 
     /// Members of the old cluster that do not know yet that a recovered cluster has replaced it.
-    pub fn old_members(&self) -> Vec<String> {
+    pub(crate) fn old_members(&self) -> Vec<String> {
         self.stored.lock().old_members.clone()
     }
 
     /// Removes a member from [`Hooks::old_members`].
-    pub async fn forget_old_member(self: &Arc<Hooks>, member: &str) -> io::Result<()> {
+    pub(crate) async fn forget_old_member(self: &Arc<Hooks>, member: &str) -> io::Result<()> {
         let member = member.to_owned();
         self.note(move |mut stored| {
             stored.old_members.retain(|one| *one != member);
@@ -258,28 +258,28 @@ impl Hooks {
         .await
     }
 
-    pub fn cluster_and_address(&self) -> (u64, String) {
+    pub(crate) fn cluster_and_address(&self) -> (u64, String) {
         let stored = self.stored.lock();
         (stored.cluster_id(), stored.address.clone())
     }
 
     /// Notes durably that a recovered cluster replaces this node's cluster, and stops the node.
-    async fn end(self: &Arc<Hooks>, member: &Member, body: &[u8]) -> Result<Bytes, Refusal> {
-        let End { old, new, address } = End::decode(body).map_err(Refusal::new)?;
+    async fn end(self: &Arc<Hooks>, member: &Member, body: &[u8]) -> Result<Bytes, PeerRefusal> {
+        let End { old, new, address } = End::decode(body).map_err(PeerRefusal::new)?;
         let own_cluster = self.cluster_and_address().0;
         if own_cluster == 0 || old != own_cluster || new == own_cluster {
-            return Err(Refusal::new("this node belongs to another cluster"));
+            return Err(PeerRefusal::new("this node belongs to another cluster"));
         }
         let why = ended::why(&address);
         let noted =
             self.note(|stored| StoredIdentity { recovered_at: Some(address), ..stored }).await;
         // The node stops even if `node.toml` was not written: the recovered cluster calls again.
         member.catalog().node_end().fail(&why);
-        noted.map(|()| Bytes::new()).map_err(Refusal::new)
+        noted.map(|()| Bytes::new()).map_err(PeerRefusal::new)
     }
 
     /// Notes durably whether this node is silent.
-    pub async fn remember_silence(self: &Arc<Hooks>, silent: bool) -> io::Result<()> {
+    pub(crate) async fn remember_silence(self: &Arc<Hooks>, silent: bool) -> io::Result<()> {
         self.note(move |stored| match silent {
             true if !stored.silent => StoredIdentity { silent, ..stored.with_entries_needed() },
             _ => StoredIdentity { silent, ..stored },
@@ -319,7 +319,7 @@ impl Hooks {
     }
 
     /// Sets the member, so that calls can be answered.
-    pub fn attach(
+    pub(crate) fn attach(
         &self,
         member: &Arc<Member>,
         gate: Option<&Arc<NodeGate>>,
@@ -342,25 +342,24 @@ impl PeerHooks for Hooks {
         from: NodeId,
         kind: u8,
         body: Bytes,
-    ) -> BoxFuture<'static, Result<Bytes, Refusal>> {
+    ) -> BoxFuture<'static, Result<Bytes, PeerRefusal>> {
         let member = self.member.get().and_then(Weak::upgrade);
         let gate = self.gate.get().and_then(Weak::upgrade);
         let (log, executor, own) = (self.log.clone(), self.executor, self.own.clone());
         Box::pin(async move {
             let Some(member) = member else {
-                return Err(Refusal::new("this node is starting"));
+                return Err(PeerRefusal::new("this node is starting"));
             };
             let Some(question) = Question::numbered(kind) else {
-                return Err(Refusal::new(format!(
+                return Err(PeerRefusal::new(format!(
                     "node {from} asked a question that this version does not know"
                 )));
             };
             match question {
                 Question::Join => join(&member, from, &body).await,
                 Question::ReadIndex => {
-                    let index = member.confirm_for_follower().await.map_err(|failure| Refusal {
-                        reason: failure.to_string(),
-                        fate: failure.fate(),
+                    let index = member.confirm_for_follower().await.map_err(|failure| {
+                        PeerRefusal { reason: failure.to_string(), fate: failure.fate() }
                     })?;
                     Ok(Bytes::copy_from_slice(&index.to_le_bytes()))
                 }
@@ -383,11 +382,11 @@ impl PeerHooks for Hooks {
                 Question::Ping => Ok(member.answer_there()),
                 Question::Found => match own.upgrade() {
                     Some(hooks) => hooks.answer_founder(&body).await,
-                    None => Err(Refusal::new("this node is stopping")),
+                    None => Err(PeerRefusal::new("this node is stopping")),
                 },
                 Question::Ended => match own.upgrade() {
                     Some(hooks) => hooks.end(&member, &body).await,
-                    None => Err(Refusal::new("this node is stopping")),
+                    None => Err(PeerRefusal::new("this node is stopping")),
                 },
             }
         })
@@ -441,25 +440,25 @@ impl PeerHooks for Hooks {
 }
 
 /// Answers [`Question::Entries`] with the wanted entries that `read` finds.
-pub async fn entries<E: ToString + Send + 'static>(
+pub(crate) async fn entries<E: ToString + Send + 'static>(
     executor: Executor,
     body: Bytes,
     read: impl FnOnce(Range<u64>) -> Result<Vec<log::Entry>, E> + Send + 'static,
-) -> Result<Bytes, Refusal> {
+) -> Result<Bytes, PeerRefusal> {
     let mut reader = Reader::new(&body);
-    let refuse = |error: quire_base::codec::Malformed| Refusal::new(error);
+    let refuse = |error: quire_base::codec::Malformed| PeerRefusal::new(error);
     let wanted = reader.u64().map_err(refuse)?..reader.u64().map_err(refuse)?;
     match executor.blocking(move || read(wanted)).await {
         Some(Ok(entries)) => Ok(encode_entries(&entries)),
-        Some(Err(error)) => Err(Refusal::new(error)),
-        None => Err(Refusal::new("this node is stopping")),
+        Some(Err(error)) => Err(PeerRefusal::new(error)),
+        None => Err(PeerRefusal::new("this node is stopping")),
     }
 }
 
-async fn join(member: &Arc<Member>, from: NodeId, body: &[u8]) -> Result<Bytes, Refusal> {
-    let (id, past, address) = decode_join(body).map_err(Refusal::new)?;
+async fn join(member: &Arc<Member>, from: NodeId, body: &[u8]) -> Result<Bytes, PeerRefusal> {
+    let (id, past, address) = decode_join(body).map_err(PeerRefusal::new)?;
     if id != from {
-        return Err(Refusal::new(format!("node {from} asked to join as node {id}")));
+        return Err(PeerRefusal::new(format!("node {from} asked to join as node {id}")));
     }
     if past != Past::Fresh {
         // The caller may have a new address. Every node notes it, not only the leader. If all

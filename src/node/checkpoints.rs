@@ -24,7 +24,7 @@ const IDLE: Duration = Duration::from_secs(3);
 /// Makes checkpoints and purges the log. A checkpoint is due after many writes, after a pause in
 /// the writes, long after the last checkpoint, or on a nearly full disk. The log keeps entries that
 /// followers may need.
-pub async fn keep(
+pub(crate) async fn keep(
     member: Arc<Member>,
     log: Log,
     limits: Limits,
@@ -55,7 +55,10 @@ pub async fn keep(
         // may hold these locks while it reads pages.
         let (of, bytes, max) = (member.clone(), log.clone(), limits.clone());
         let look = move || (of.catalog().applied().last, is_due(&of, &bytes, &max, tried));
-        let Some((applied, due)) = member.env().executor.blocking(look).await else { return };
+        let Some((applied, due)) = member.env().executor.blocking(look).await else {
+            let why = "the system starts no more threads, or one of them panicked";
+            return member.catalog().node_end().fail(why);
+        };
         let now = member.env().clock.monotonic();
         if seen.0 != applied {
             seen = (applied, now);

@@ -25,7 +25,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 /// Message that cluster `old` has ended, and that cluster `new` replaces it at `address`.
 #[derive(Debug, PartialEq, Eq)]
-pub struct End {
+pub(crate) struct End {
     pub old: u64,
     pub new: u64,
     pub address: String,
@@ -40,7 +40,7 @@ impl End {
         out.freeze()
     }
 
-    pub fn decode(body: &[u8]) -> Result<End, Malformed> {
+    pub(crate) fn decode(body: &[u8]) -> Result<End, Malformed> {
         let mut reader = Reader::new(body);
         let (old, new) = (reader.u64()?, reader.u64()?);
         let address = String::from_utf8_lossy(reader.rest()).into_owned();
@@ -49,7 +49,7 @@ impl End {
 }
 
 /// Explains why a member of an ended cluster does not run. `goes_on` is the new cluster's address.
-pub fn why(goes_on: &str) -> String {
+pub(crate) fn why(goes_on: &str) -> String {
     format!(
         "the cluster of this data directory has ended: it was recovered without this node, and the \
          new cluster runs at {goes_on}. Move the directory away, and start with an empty one and \
@@ -58,12 +58,12 @@ pub fn why(goes_on: &str) -> String {
 }
 
 /// Entry of `old_members` in `node.toml`: the ended cluster's id and a member's address.
-pub fn old_member(cluster: u64, address: &str) -> String {
+pub(crate) fn old_member(cluster: u64, address: &str) -> String {
     format!("{cluster:016x} {address}")
 }
 
 /// Calls each member of the old cluster until it answers or belongs to another cluster.
-pub async fn tell(
+pub(crate) async fn tell(
     hooks: Arc<Hooks>,
     id: NodeId,
     dialer: Arc<dyn Dial>,

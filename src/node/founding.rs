@@ -38,12 +38,12 @@ use super::{Config, NodeError};
 use quire_client::Dial;
 
 /// Time limit of a question to another founder.
-pub const ANSWER_MAX: Duration = Duration::from_secs(2);
+pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 /// Relation of a node to its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub enum FoundingState {
+pub(crate) enum FoundingState {
     Empty = 0,
     /// The node is a founder, and has not heard from a leader yet.
     Founds = 1,
@@ -52,7 +52,7 @@ pub enum FoundingState {
 
 /// Description that a node gives of itself, as a question and as an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NodeStatus {
+pub(crate) struct NodeStatus {
     pub standing: FoundingState,
     /// Node's cluster, or 0.
     pub cluster: u64,
@@ -64,7 +64,7 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    pub fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         out.put_u8(self.standing as u8);
         out.put_u64_le(self.cluster);
@@ -77,7 +77,7 @@ impl NodeStatus {
         out.freeze()
     }
 
-    pub fn decode(bytes: &[u8]) -> Result<NodeStatus, Malformed> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<NodeStatus, Malformed> {
         let malformed = Malformed::expected("a founder's word");
         let mut reader = Reader::new(bytes);
         let standing = match reader.u8()? {
@@ -100,7 +100,7 @@ fn numbered(list: &[String]) -> BTreeMap<NodeId, String> {
 }
 
 /// State of a node that is in the list and belongs to no cluster yet.
-pub struct Founding {
+pub(crate) struct Founding {
     pub id: NodeId,
     pub address: String,
     pub list: Vec<String>,
@@ -114,7 +114,7 @@ pub struct Founding {
 impl Founding {
     /// Asks all other nodes of the list, and founds the cluster if that is this node's task.
     /// Succeeds when there is a cluster for this node. An error says what the node waits for.
-    pub async fn attempt(&self) -> Result<(), String> {
+    pub(crate) async fn attempt(&self) -> Result<(), String> {
         let own = self.hooks.status_for(&self.address);
         let has_begun = own.standing == FoundingState::Founds && self.hooks.has_history();
         if self.list.is_empty() || own.standing == FoundingState::Belongs || has_begun {
@@ -183,7 +183,7 @@ impl Founding {
     }
 
     /// Begins the log of `cluster` with the whole membership.
-    pub async fn take_part(&self, cluster: u64) -> Result<(), String> {
+    pub(crate) async fn take_part(&self, cluster: u64) -> Result<(), String> {
         self.enter(cluster).await?;
         self.core.begin_cluster(&numbered(&self.list)).await
     }
@@ -200,7 +200,7 @@ impl Founding {
 
 /// Asks the other nodes for this node's id. `None` if no answering node has a cluster. `Some(None)`
 /// if their cluster does not list this node.
-pub async fn known_as(
+pub(crate) async fn known_as(
     config: &Config,
     dialer: &Arc<dyn Dial>,
     env: &Env,
@@ -230,7 +230,7 @@ pub async fn known_as(
 }
 
 /// Id of a founder that has no configured id: its position in the list.
-pub fn number_of(config: &Config) -> Option<NodeId> {
+pub(crate) fn number_of(config: &Config) -> Option<NodeId> {
     let numbered = numbered(&config.cluster);
     numbered.into_iter().find(|(_, address)| *address == config.address).map(|(id, _)| id)
 }
@@ -246,7 +246,7 @@ pub fn on_this_machine(addresses: &[String]) -> Vec<String> {
 
 /// Finds this node's address in `cluster`, if the configuration does not set it. Prefers the
 /// address of the last start (`before`), then a free address of this machine.
-pub fn own_address(config: &Config, before: Option<String>) -> Result<String, NodeError> {
+pub(crate) fn own_address(config: &Config, before: Option<String>) -> Result<String, NodeError> {
     let default = Config::default().address;
     if config.cluster.is_empty() || config.address != default {
         return Ok(config.address.clone());

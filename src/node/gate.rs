@@ -63,14 +63,14 @@ const LOOK_MAX: Duration = Duration::from_secs(5);
 const TELL_MAX: Duration = Duration::from_secs(2);
 
 /// Content of the directory `schema.dir`.
-pub struct Program {
+pub(crate) struct Program {
     module: Module,
     extensions: Extensions,
 }
 
 impl Program {
     /// Reads `schema.dir`; `None` if the node has no gate.
-    pub fn read(config: &Config) -> Result<Option<Program>, NodeError> {
+    pub(crate) fn read(config: &Config) -> Result<Option<Program>, NodeError> {
         let Some(dir) = &config.schema.dir else { return Ok(None) };
         let wrong = |error: &Error| {
             NodeError::Configuration(format!("schema.dir {}: {error}", dir.display()))
@@ -100,7 +100,7 @@ pub fn read_extensions(path: &Path) -> Result<Extensions, Error> {
     Ok(extensions)
 }
 
-pub struct Parts<'a> {
+pub(crate) struct Parts<'a> {
     pub config: &'a Config,
     pub program: Program,
     pub member: &'a Arc<Member>,
@@ -110,7 +110,7 @@ pub struct Parts<'a> {
     pub disk: &'a Arc<dyn Disk>,
 }
 
-pub struct NodeGate {
+pub(crate) struct NodeGate {
     member: Arc<Member>,
     cluster: Cluster,
     client: Client,
@@ -126,7 +126,7 @@ pub struct NodeGate {
 
 impl NodeGate {
     /// Builds the closed gate. From now on the member lets no clients in.
-    pub fn new(parts: Parts<'_>) -> Result<Arc<NodeGate>, NodeError> {
+    pub(crate) fn new(parts: Parts<'_>) -> Result<Arc<NodeGate>, NodeError> {
         let Parts { config, program, member, network, dialer, identity, disk } = parts;
         let dial = PeerDial { dialer: dialer.clone(), identity: identity.clone() };
         let given = [vec![config.address.clone()], config.known_addresses()].concat();
@@ -175,7 +175,7 @@ impl NodeGate {
     }
 
     /// Handler for clients' requests about the schema gate.
-    pub fn reporter(&self) -> Arc<SchemaReporter> {
+    pub(crate) fn reporter(&self) -> Arc<SchemaReporter> {
         Arc::new(SchemaReporter {
             node: self.member.id(),
             cluster: self.cluster.clone(),
@@ -186,23 +186,23 @@ impl NodeGate {
         })
     }
 
-    pub fn state(&self) -> watch::Receiver<Gate> {
+    pub(crate) fn state(&self) -> watch::Receiver<Gate> {
         self.cluster.gate()
     }
 
     /// Waits until the node must stop because of its gate, and returns the reason.
-    pub async fn wait_failed(&self) -> String {
+    pub(crate) async fn wait_failed(&self) -> String {
         let mut failed = self.failed.subscribe();
         let why = failed.wait_for(Option::is_some).await.map(|why| why.clone());
         why.ok().flatten().unwrap_or_default()
     }
 
     /// Wakes the gate, because a peer says that the schema is up to date.
-    pub fn note_upgraded(&self) {
+    pub(crate) fn note_upgraded(&self) {
         self.signal.notify();
     }
 
-    pub fn spawn(self: &Arc<NodeGate>) -> Vec<JoinHandle<()>> {
+    pub(crate) fn spawn(self: &Arc<NodeGate>) -> Vec<JoinHandle<()>> {
         let [passing, following, telling, keeping] = [(); 4].map(|()| self.clone());
         vec![
             tokio::spawn(async move { passing.pass().await }),

@@ -28,7 +28,7 @@ const FORMAT: u32 = 1;
 const FORMAT_MORE: u32 = 2;
 
 /// Value of `entries_needed` until a leader gives the number. This is TOML's largest integer.
-pub const ENTRIES_NEEDED_UNKNOWN: u64 = i64::MAX as u64;
+pub(crate) const ENTRIES_NEEDED_UNKNOWN: u64 = i64::MAX as u64;
 
 /// First line of a file with a checksum.
 const HEAD: &str =
@@ -38,7 +38,7 @@ const CHECKSUM: &str = "# checksum = ";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct StoredIdentity {
+pub(crate) struct StoredIdentity {
     pub format: u32,
     pub id: NodeId,
     /// Cluster's id as 16 hexadecimal digits. Missing until the node belongs to a cluster.
@@ -70,7 +70,7 @@ pub struct StoredIdentity {
 }
 
 impl StoredIdentity {
-    pub fn new(id: NodeId, address: &str) -> StoredIdentity {
+    pub(crate) fn new(id: NodeId, address: &str) -> StoredIdentity {
         let address = address.to_owned();
         StoredIdentity {
             format: FORMAT,
@@ -88,7 +88,7 @@ impl StoredIdentity {
     }
 
     /// Reads `node.toml`; `None` in a new data directory.
-    pub fn load(disk: &dyn Disk) -> Result<Option<StoredIdentity>, NodeError> {
+    pub(crate) fn load(disk: &dyn Disk) -> Result<Option<StoredIdentity>, NodeError> {
         let bytes = match quire_disk::read_all(disk, PATH) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -116,29 +116,29 @@ impl StoredIdentity {
     }
 
     /// Reads the address at which the directory's node last started, if possible.
-    pub fn last_address(dir: &Path) -> Option<String> {
+    pub(crate) fn last_address(dir: &Path) -> Option<String> {
         let text = std::fs::read_to_string(dir.join(PATH)).ok()?;
         toml::from_str(&text).ok().map(|stored: StoredIdentity| stored.address)
     }
 
     /// Cluster's id; 0 for none.
-    pub fn cluster_id(&self) -> u64 {
+    pub(crate) fn cluster_id(&self) -> u64 {
         let hex = self.cluster.as_deref().unwrap_or("0");
         u64::from_str_radix(hex, 16).unwrap_or(0)
     }
 
-    pub fn in_cluster(mut self, cluster: u64) -> StoredIdentity {
+    pub(crate) fn in_cluster(mut self, cluster: u64) -> StoredIdentity {
         self.cluster = Some(format!("{cluster:016x}"));
         self
     }
 
     /// Notes that a leader has said that the node is a member.
-    pub fn with_membership(self) -> StoredIdentity {
+    pub(crate) fn with_membership(self) -> StoredIdentity {
         StoredIdentity { joined: true, founding: false, ..self }
     }
 
     /// Notes that a leader has let the node in. The leader had applied `entries` entries by then.
-    pub fn with_admission(self, entries: u64) -> StoredIdentity {
+    pub(crate) fn with_admission(self, entries: u64) -> StoredIdentity {
         StoredIdentity {
             entries_needed: self.entries_needed.map(|known| known.min(entries)),
             ..self.with_membership()
@@ -146,12 +146,12 @@ impl StoredIdentity {
     }
 
     /// Notes that other members have entries that this node lacks.
-    pub fn with_entries_needed(self) -> StoredIdentity {
+    pub(crate) fn with_entries_needed(self) -> StoredIdentity {
         StoredIdentity { entries_needed: Some(ENTRIES_NEEDED_UNKNOWN), ..self }
     }
 
     /// Writes `node.toml` durably.
-    pub fn store(&self, disk: &dyn Disk) -> io::Result<()> {
+    pub(crate) fn store(&self, disk: &dyn Disk) -> io::Result<()> {
         let more = self.silent
             || self.entries_needed.is_some()
             || self.recovered_at.is_some()

@@ -22,7 +22,7 @@ const WAITING_MAX: usize = 16;
 
 /// Source of clients that reach this node without a socket.
 #[derive(Clone)]
-pub struct InProcess {
+pub(crate) struct InProcess {
     /// Address of this node for clients.
     address: String,
     connections: mpsc::Sender<Box<dyn Stream>>,
@@ -30,13 +30,13 @@ pub struct InProcess {
 
 impl InProcess {
     /// Creates the source, and the listener at which its connections arrive.
-    pub fn new(config: &Config) -> (InProcess, Listener) {
+    pub(crate) fn new(config: &Config) -> (InProcess, Listener) {
         let (connections, arriving) = mpsc::channel(WAITING_MAX);
         let address = address::for_clients(&config.listed_address()).to_owned();
         (InProcess { address, connections }, Listener::Streams(arriving))
     }
 
-    pub fn client(&self, member: &Arc<Member>, options: Options) -> Client {
+    pub(crate) fn client(&self, member: &Arc<Member>, options: Options) -> Client {
         let known = KnownServers::new(member, vec![self.address.clone()]);
         let dial = Arc::new(InProcessDial { own: self.clone(), others: options.dial.clone() });
         Client::with_store(Arc::new(known), Options { dial, ..options })
@@ -70,13 +70,13 @@ impl Dial for InProcessDial {
 }
 
 /// Addresses of the members that this node knows, and those from the configuration.
-pub struct KnownServers {
+pub(crate) struct KnownServers {
     member: Weak<Member>,
     given: Vec<String>,
 }
 
 impl KnownServers {
-    pub fn new(member: &Arc<Member>, given: Vec<String>) -> KnownServers {
+    pub(crate) fn new(member: &Arc<Member>, given: Vec<String>) -> KnownServers {
         KnownServers { member: Arc::downgrade(member), given }
     }
 }

@@ -40,7 +40,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 
 /// Opens the log, and repairs it if necessary.
-pub async fn open_log(
+pub(crate) async fn open_log(
     listener: &mut Listener,
     disk: &Arc<dyn Disk>,
     config: &Config,

@@ -9,7 +9,7 @@ use quire_base::limits;
 /// The default memory limit of clients is the machine's memory divided by this number.
 const CLIENTS_PART: u64 = 4;
 
-pub fn default_memory_limit() -> u64 {
+pub(crate) fn default_memory_limit() -> u64 {
     let read = |path: &str| std::fs::read_to_string(path).ok();
     let bytes = memory_bytes(&read).map(|bytes| bytes / CLIENTS_PART);
     bytes.unwrap_or(limits::CLIENTS_MEMORY_BYTES_MAX).max(limits::CLIENTS_MEMORY_BYTES_MIN)

@@ -330,6 +330,8 @@ impl Node {
             let _clients = clients.as_ref().map(Handle::enter);
             tasks.extend(gate.iter().flat_map(NodeGate::spawn));
         }
+        let watch = |task| member.catalog().node_end().watch(task);
+        let (serving, tasks) = (watch(serving), tasks.into_iter().map(watch).collect());
         Ok(Node { address, member, disk, gate, in_process, stopping, serving, tasks, running })
     }
 

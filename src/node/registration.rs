@@ -29,7 +29,7 @@ use super::{NodeError, failed};
 const LOOK: Duration = Duration::from_secs(10);
 
 /// Founds a cluster of this node alone, if `bootstrap` is set and the node was never a member.
-pub async fn found(
+pub(crate) async fn found(
     config: &Config,
     core: &Core,
     hooks: &Hooks,
@@ -52,7 +52,7 @@ pub async fn found(
 }
 
 /// State of the task that keeps this node listed in its cluster.
-pub struct Belonging {
+pub(crate) struct Belonging {
     pub id: NodeId,
     /// This node's address for the membership.
     pub address: String,
@@ -68,7 +68,7 @@ pub struct Belonging {
 }
 
 impl Belonging {
-    pub async fn keep(mut self, mut stopping: watch::Receiver<bool>) {
+    pub(crate) async fn keep(mut self, mut stopping: watch::Receiver<bool>) {
         let network = self.network.clone();
         let promises = network.promises();
         let mut said = String::new();

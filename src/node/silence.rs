@@ -23,7 +23,7 @@ use super::{Config, NodeError, REJOIN_ADVICE, cannot_open};
 const PATH: &str = "promises";
 
 /// Reads the membership from the checkpoint record, or from a newer readable entry of the log.
-pub fn members(disk: &dyn Disk) -> Result<Members, NodeError> {
+pub(crate) fn members(disk: &dyn Disk) -> Result<Members, NodeError> {
     let failed = |error: &dyn std::fmt::Display| NodeError::Failed(error.to_string());
     let newest = repair::newest_membership(disk).map_err(|error| failed(&error))?;
     let (recorded, _) = Catalog::recorded_on(disk).map_err(cannot_open)?;
@@ -41,7 +41,7 @@ fn votes_alone(voters: &[BTreeSet<NodeId>], stored: &StoredIdentity) -> bool {
 }
 
 /// Ends the silence if the operator accepts the loss and this node is known to be the only voter.
-pub fn accept_loss(
+pub(crate) fn accept_loss(
     disk: &dyn Disk,
     stored: &mut StoredIdentity,
     config: &Config,
@@ -57,7 +57,7 @@ pub fn accept_loss(
 /// Makes the node silent, because its promises are lost for the reason `why`. Fails if it knows no
 /// other node that could remove its vote. Also fails if it was the only voter and `--accept-loss`
 /// is set. The caller then decides if the node starts without the lost entries.
-pub fn fall_silent(
+pub(crate) fn fall_silent(
     disk: &dyn Disk,
     stored: &mut StoredIdentity,
     config: &Config,
@@ -91,7 +91,7 @@ pub fn fall_silent(
 }
 
 /// Reads the promises that this node remembered before this start. A damaged file is ignored.
-pub fn recall(disk: &dyn Disk, identity: &Identity) -> io::Result<()> {
+pub(crate) fn recall(disk: &dyn Disk, identity: &Identity) -> io::Result<()> {
     if !disk.exists(PATH)? {
         return Ok(());
     }
@@ -105,7 +105,7 @@ pub fn recall(disk: &dyn Disk, identity: &Identity) -> io::Result<()> {
 }
 
 /// Keeps the file of promises up to date until the node stops.
-pub async fn remember(
+pub(crate) async fn remember(
     disk: Arc<dyn Disk>,
     identity: Arc<Identity>,
     executor: Executor,
@@ -133,7 +133,7 @@ pub async fn remember(
 }
 
 /// Removes the remembered promises, because the directory begins a new cluster.
-pub fn forget_others(disk: &dyn Disk) -> io::Result<()> {
+pub(crate) fn forget_others(disk: &dyn Disk) -> io::Result<()> {
     if disk.exists(PATH)? {
         disk.remove(PATH)?;
         disk.sync_dir("")?;

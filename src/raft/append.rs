@@ -59,7 +59,7 @@ const PAUSE: Duration = Duration::from_millis(2);
 const PAUSE_BYTES_MAX: usize = 32 << 10;
 
 /// Answer to one append, as openraft expects it.
-pub type AppendResult = StreamAppendResult<TypeConfig>;
+pub(crate) type AppendResult = StreamAppendResult<TypeConfig>;
 
 struct SentAppend {
     sequence: u64,
@@ -333,7 +333,7 @@ enum LinkState {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum AppendError {
+pub(crate) enum AppendError {
     #[error(transparent)]
     Connect(#[from] ConnectError),
     #[error("the connection to the peer broke: {0}")]
@@ -341,7 +341,7 @@ pub enum AppendError {
 }
 
 /// Append connection to one peer, opened when it is needed.
-pub struct AppendClient {
+pub(crate) struct AppendClient {
     dialer: Arc<dyn Dial>,
     identity: Arc<Identity>,
     target: NodeId,
@@ -354,7 +354,7 @@ pub struct AppendClient {
 
 impl AppendClient {
     /// Creates a client of node `target`. `room_bytes` receives the peer's free space.
-    pub fn new(
+    pub(crate) fn new(
         dialer: Arc<dyn Dial>,
         identity: Arc<Identity>,
         target: u64,
@@ -367,7 +367,7 @@ impl AppendClient {
     }
 
     /// Opens a session. Its stream ends with the input, or after the first error or refused append.
-    pub async fn session<'s, S>(
+    pub(crate) async fn session<'s, S>(
         &'s mut self,
         input: S,
     ) -> Result<impl Stream<Item = Result<AppendResult, AppendError>> + Send + 's, AppendError>

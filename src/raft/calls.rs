@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::connection::{ConnectError, Identity, PeerAddress, PeerConnection, connect};
 use super::frames::{Channel, kind};
-use super::messages::{PeerRequest, Question, Refusal, decode_answer, encode_request};
+use super::messages::{PeerRefusal, PeerRequest, Question, decode_answer, encode_request};
 use quire_base::{Fate, limits};
 use quire_client::Dial;
 
@@ -28,7 +28,7 @@ pub enum CallError {
     #[error("{0}")]
     Unreachable(Arc<ConnectError>),
     #[error("refused: {0}")]
-    Refused(Refusal),
+    Refused(PeerRefusal),
     /// The connection broke before the answer arrived.
     #[error("the connection broke before the answer arrived")]
     Lost,

@@ -21,7 +21,7 @@ use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
 use super::core::Core;
-use super::messages::Refusal;
+use super::messages::PeerRefusal;
 use super::types::{Peer, TypeConfig, leading_term};
 use quire_base::planted::{Bug, planted};
 use quire_base::{Fate, MemberInfo, NodeId, Role, address, limits};
@@ -88,7 +88,7 @@ pub enum ChangeFailure {
 }
 
 impl ChangeFailure {
-    pub fn from_refusal(refusal: Refusal) -> ChangeFailure {
+    pub fn from_refusal(refusal: PeerRefusal) -> ChangeFailure {
         match refusal.fate {
             Fate::RetryElsewhere => ChangeFailure::NotLeader,
             Fate::OutcomeUnknown => ChangeFailure::LeadershipLost,
@@ -477,9 +477,9 @@ mod tests {
     /// text, "try again" became "refused".
     #[test]
     fn a_refusal_is_recognised_by_its_code() {
-        let reworded = Refusal { reason: "other words".to_owned(), fate: Fate::RetryHere };
+        let reworded = PeerRefusal { reason: "other words".to_owned(), fate: Fate::RetryHere };
         assert!(matches!(ChangeFailure::from_refusal(reworded), ChangeFailure::InProgress));
-        let same_words = Refusal::new(ChangeFailure::InProgress);
+        let same_words = PeerRefusal::new(ChangeFailure::InProgress);
         assert!(matches!(ChangeFailure::from_refusal(same_words), ChangeFailure::Refused(_)));
     }
 }

@@ -64,7 +64,7 @@ impl Default for RaftTimeouts {
 const LEASE_DRIFT_PARTS: u32 = 10;
 
 /// Time for which a leader may rely on a granted `lease`.
-pub fn without_drift(lease: Duration) -> Duration {
+pub(crate) fn without_drift(lease: Duration) -> Duration {
     lease - lease / LEASE_DRIFT_PARTS
 }
 
@@ -80,13 +80,14 @@ impl RaftTimeouts {
     }
 
     /// Longest time from the last message of a killed leader to the second campaign.
-    pub fn failover_max(&self) -> Duration {
+    #[cfg(test)]
+    fn failover_max(&self) -> Duration {
         self.lease() + 2 * self.election_max + self.heartbeat * 13 / 64
     }
 }
 
 /// Builds openraft's configuration. Fails if the intervals contradict each other.
-pub fn raft_config(timeouts: &RaftTimeouts) -> Result<Config, ConfigError> {
+pub(crate) fn raft_config(timeouts: &RaftTimeouts) -> Result<Config, ConfigError> {
     Config {
         cluster_name: "quire".to_owned(),
         heartbeat_interval: millis(timeouts.heartbeat),

@@ -7,7 +7,7 @@ use bytes::{BufMut, Bytes};
 use quire_base::codec::{Malformed, Reader};
 use quire_store::log::{LogId, Vote};
 
-pub trait ReadFields {
+pub(crate) trait ReadFields {
     /// Reads a u16 length and that many bytes of UTF-8.
     fn text(&mut self) -> Result<String, Malformed>;
     fn log_id(&mut self) -> Result<LogId, Malformed>;
@@ -37,7 +37,7 @@ impl ReadFields for Reader<Bytes> {
 }
 
 /// Writes a u16 length and the text. A text that is too long is cut at a character boundary.
-pub fn put_text(out: &mut impl BufMut, text: &str) {
+pub(crate) fn put_text(out: &mut impl BufMut, text: &str) {
     let mut len = text.len().min(usize::from(u16::MAX));
     while !text.is_char_boundary(len) {
         len -= 1;
@@ -46,17 +46,17 @@ pub fn put_text(out: &mut impl BufMut, text: &str) {
     out.put_slice(&text.as_bytes()[..len]);
 }
 
-pub fn put_log_id_option(out: &mut impl BufMut, id: Option<LogId>) {
+pub(crate) fn put_log_id_option(out: &mut impl BufMut, id: Option<LogId>) {
     out.put_u8(u8::from(id.is_some()));
     put_log_id(out, id.unwrap_or(LogId { term: 0, index: 0 }));
 }
 
-pub fn put_log_id(out: &mut impl BufMut, id: LogId) {
+pub(crate) fn put_log_id(out: &mut impl BufMut, id: LogId) {
     out.put_u64_le(id.term);
     out.put_u64_le(id.index);
 }
 
-pub fn put_vote(out: &mut impl BufMut, vote: Vote) {
+pub(crate) fn put_vote(out: &mut impl BufMut, vote: Vote) {
     out.put_u64_le(vote.term);
     out.put_u64_le(vote.node);
     out.put_u8(u8::from(vote.committed));

@@ -34,13 +34,13 @@ use quire_store::log::{Done, Log, LogId};
 
 /// The log as openraft uses it. Clones share the log.
 #[derive(Clone)]
-pub struct LogStore {
+pub(crate) struct LogStore {
     log: Log,
     executor: Executor,
 }
 
 impl LogStore {
-    pub fn new(log: Log, executor: Executor) -> LogStore {
+    pub(crate) fn new(log: Log, executor: Executor) -> LogStore {
         LogStore { log, executor }
     }
 

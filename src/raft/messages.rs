@@ -190,16 +190,16 @@ impl Question {
 /// Refusal of a request. Nothing was done, unless `fate` says that the outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
-pub struct Refusal {
+pub struct PeerRefusal {
     /// Reason, as text for the operator.
     pub reason: String,
     pub fate: Fate,
 }
 
-impl Refusal {
+impl PeerRefusal {
     /// Refusal that a retry does not change.
-    pub fn new(reason: impl ToString) -> Refusal {
-        Refusal { reason: reason.to_string(), fate: Fate::Reject }
+    pub fn new(reason: impl ToString) -> PeerRefusal {
+        PeerRefusal { reason: reason.to_string(), fate: Fate::Reject }
     }
 }
 
@@ -261,7 +261,7 @@ pub fn decode_request(body: Bytes) -> Result<(u64, PeerRequest), Malformed> {
 }
 
 /// Encodes the answer to request `id`. The request determines the meaning of the bytes.
-pub fn encode_answer(id: u64, answer: &Result<Bytes, Refusal>) -> Frame {
+pub fn encode_answer(id: u64, answer: &Result<Bytes, PeerRefusal>) -> Frame {
     let mut frame = FrameBuilder::new(kind::ANSWER, 64);
     let fields = frame.fields();
     fields.put_u64_le(id);
@@ -270,7 +270,7 @@ pub fn encode_answer(id: u64, answer: &Result<Bytes, Refusal>) -> Frame {
             fields.put_u8(0);
             frame.payload(body);
         }
-        Err(Refusal { reason, fate }) => {
+        Err(PeerRefusal { reason, fate }) => {
             fields.put_u8(1);
             put_text(fields, reason);
             let number = FATES.iter().position(|known| known == fate).unwrap_or_default();
@@ -280,7 +280,7 @@ pub fn encode_answer(id: u64, answer: &Result<Bytes, Refusal>) -> Frame {
     frame.finish()
 }
 
-pub fn decode_answer(body: Bytes) -> Result<(u64, Result<Bytes, Refusal>), Malformed> {
+pub fn decode_answer(body: Bytes) -> Result<(u64, Result<Bytes, PeerRefusal>), Malformed> {
     let mut reader = Reader::shared(body);
     let id = reader.u64()?;
     match reader.u8()? {
@@ -289,7 +289,7 @@ pub fn decode_answer(body: Bytes) -> Result<(u64, Result<Bytes, Refusal>), Malfo
             let reason = reader.text()?;
             // Earlier builds send no fate.
             let fate = reader.rest().first().and_then(|number| FATES.get(usize::from(*number)));
-            Ok((id, Err(Refusal { reason, fate: fate.copied().unwrap_or(Fate::Reject) })))
+            Ok((id, Err(PeerRefusal { reason, fate: fate.copied().unwrap_or(Fate::Reject) })))
         }
         _ => Err(Malformed::expected("a valid answer status")),
     }
@@ -440,7 +440,7 @@ mod tests {
                 let got = decode_request(body(&encode_request(number, &request))).unwrap();
                 prop_assert_eq!(got, (number, request));
             }
-            for answer in [Ok(Bytes::from(call)), Err(Refusal { reason: "not now".to_owned(), fate: Fate::RetryHere })] {
+            for answer in [Ok(Bytes::from(call)), Err(PeerRefusal { reason: "not now".to_owned(), fate: Fate::RetryHere })] {
                 let got = decode_answer(body(&encode_answer(number, &answer))).unwrap();
                 prop_assert_eq!(got, (number, answer));
             }

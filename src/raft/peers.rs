@@ -28,8 +28,8 @@ use super::connection::{
 use super::frames::{Admission, Cause, Channel, Hello, Rejection, Standing, kind};
 use super::lease::LeaseGuard;
 use super::messages::{
-    PeerRequest, Question, Refusal, decode_append, decode_request, encode_answer, encode_appended,
-    encode_transfer_answer, encode_vote_answer,
+    PeerRefusal, PeerRequest, Question, decode_append, decode_request, encode_answer,
+    encode_appended, encode_transfer_answer, encode_vote_answer,
 };
 use super::promises::{Promise, Silent};
 use super::snapshot::{SnapshotHandle, SnapshotSink};
@@ -123,7 +123,7 @@ pub trait PeerHooks: Send + Sync + 'static {
         from: NodeId,
         kind: u8,
         body: Bytes,
-    ) -> BoxFuture<'static, Result<Bytes, Refusal>>;
+    ) -> BoxFuture<'static, Result<Bytes, PeerRefusal>>;
 
     /// Opens a sink for a snapshot that node `from` is about to send. May block.
     fn open_sink(&self, from: NodeId) -> io::Result<Box<dyn SnapshotSink>>;
@@ -181,7 +181,7 @@ pub struct PeerHandler {
 
 /// Serves one connection until the peer closes it (`Ok`) or an error occurs. Calls `admitted` when
 /// the channel is known. Returns the stream if the peer is going to use the client protocol.
-pub async fn serve(
+pub(crate) async fn serve(
     stream: impl Stream,
     handler: Arc<PeerHandler>,
     admitted: impl FnOnce(Channel),
@@ -437,10 +437,10 @@ async fn serve_requests(
 
 /// Serves one connection while this node repairs its log and has no consensus yet. It only sends
 /// log entries to other members with damaged logs. The preamble has been read from `stream`.
-pub async fn lend_entries(
+pub(crate) async fn lend_entries(
     stream: Box<dyn Stream>,
     identity: &Identity,
-    read: impl Fn(Bytes) -> BoxFuture<'static, Result<Bytes, Refusal>>,
+    read: impl Fn(Bytes) -> BoxFuture<'static, Result<Bytes, PeerRefusal>>,
 ) -> io::Result<()> {
     let mut connection = PeerConnection::new(stream);
     let hello = read_hello(&mut connection).await?;
@@ -458,7 +458,7 @@ pub async fn lend_entries(
         let (id, request) = decode_request(body)?;
         let answer = match request {
             PeerRequest::Call { kind, body } if kind == Question::Entries as u8 => read(body).await,
-            _ => Err(Refusal::new("this node repairs its log: try again later")),
+            _ => Err(PeerRefusal::new("this node repairs its log: try again later")),
         };
         connection.send(encode_answer(id, &answer)).await?;
     }
@@ -469,28 +469,28 @@ async fn answer(
     handler: &PeerHandler,
     from: NodeId,
     request: PeerRequest,
-) -> Result<Bytes, Refusal> {
+) -> Result<Bytes, PeerRefusal> {
     if let PeerRequest::Call { kind, body } = request {
         let answer = handler.hooks.call(from, kind, body).await?;
         if answer.len() + 64 > limits::PEER_FRAME_BYTES_MAX {
-            return Err(Refusal::new("the answer is too large"));
+            return Err(PeerRefusal::new("the answer is too large"));
         }
         return Ok(answer);
     }
     if handler.identity.cluster() == 0 {
-        return Err(Refusal::new("this node belongs to no cluster yet"));
+        return Err(PeerRefusal::new("this node belongs to no cluster yet"));
     }
     if !handler.hooks.has_history() {
-        return Err(Refusal::new("this node has no log yet"));
+        return Err(PeerRefusal::new("this node has no log yet"));
     }
-    handler.check_not_silent().map_err(Refusal::new)?;
-    handler.lease.check().map_err(Refusal::new)?;
+    handler.check_not_silent().map_err(PeerRefusal::new)?;
+    handler.lease.check().map_err(PeerRefusal::new)?;
     let vote = match &request {
         PeerRequest::Vote(asked) | PeerRequest::PreVote(asked) => Some(&asked.vote),
         PeerRequest::Transfer(asked) => Some(asked.from_leader()),
         PeerRequest::Call { .. } => None,
     };
-    vote.map_or(Ok(()), |vote| handler.check_term(from, vote)).map_err(Refusal::new)?;
+    vote.map_or(Ok(()), |vote| handler.check_term(from, vote)).map_err(PeerRefusal::new)?;
     let answer = match request {
         PeerRequest::Vote(vote) => handler.raft.vote(vote).await.map(|a| encode_vote_answer(&a)),
         PeerRequest::PreVote(vote) => {
@@ -499,14 +499,14 @@ async fn answer(
         PeerRequest::Transfer(transfer)
             if *transfer.to_node_id() == handler.identity.node() && !handler.hooks.may_lead() =>
         {
-            return Err(Refusal::new("a database is damaged on this node"));
+            return Err(PeerRefusal::new("a database is damaged on this node"));
         }
         PeerRequest::Transfer(transfer) => {
             handler.raft.transfer(transfer).await.map(|a| encode_transfer_answer(&a))
         }
         PeerRequest::Call { .. } => unreachable!("answered above"),
     };
-    answer.map_err(Refusal::new)
+    answer.map_err(PeerRefusal::new)
 }
 
 async fn serve_snapshots(

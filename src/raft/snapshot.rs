@@ -33,7 +33,7 @@ use super::types::SnapshotMeta;
 use quire_base::DatabaseId;
 
 /// Hash of one page's number and content.
-pub type PageHash = u128;
+pub(crate) type PageHash = u128;
 
 /// Consecutive pages of one database. Page numbers begin at 1, as in SQLite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -26,7 +26,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(1);
 /// Each round forgets this part (1/1024) of a voter's time. So a slow voter is tried again later.
 const FORGOTTEN_PART: u32 = 1024;
 
-pub struct TermRounds {
+pub(crate) struct TermRounds {
     log: Log,
     network: Network,
     /// Voters other than this node. Their connections run on the runtime of the rounds.
@@ -54,18 +54,18 @@ impl Voter {
 }
 
 /// Term of this node. `None` if it has none, or if it may have forgotten a vote.
-pub fn own_term(log: &Log, network: &Network) -> Option<u64> {
+pub(crate) fn own_term(log: &Log, network: &Network) -> Option<u64> {
     log.state().vote.map(|vote| vote.term).filter(|_| !network.is_silent())
 }
 
 impl TermRounds {
-    pub fn new(log: Log, network: Network) -> TermRounds {
+    pub(crate) fn new(log: Log, network: Network) -> TermRounds {
         TermRounds { log, network, voters: BTreeMap::new() }
     }
 
     /// Confirms that this node, the leader of `term`, has no successor. `others` are the other
     /// voters. Returns the index of the last entry that any member may have applied.
-    pub async fn read_index(&mut self, term: u64, others: &[NodeId]) -> Option<u64> {
+    pub(crate) async fn read_index(&mut self, term: u64, others: &[NodeId]) -> Option<u64> {
         self.voters.retain(|id, _| others.contains(id));
         for id in others {
             if !self.voters.contains_key(id) {

@@ -31,7 +31,7 @@ use quire_base::{DatabaseId, Executor, limits};
 use quire_store::pages::is_page_size;
 
 #[derive(Debug, thiserror::Error)]
-pub enum TransferError {
+pub(crate) enum TransferError {
     /// The connection broke, or the peer broke the protocol.
     #[error("the connection for the snapshot broke: {0}")]
     Broken(#[from] io::Error),
@@ -104,7 +104,7 @@ struct Sender<'a> {
 }
 
 /// Sends a snapshot and waits until it is installed. Returns the receiver's vote.
-pub async fn send(
+pub(crate) async fn send(
     connection: &mut PeerConnection,
     from: u64,
     vote: &RaftVote,
@@ -343,7 +343,7 @@ struct Receiver<'a> {
 
 /// Receives one snapshot from node `from` into the sink that `open` makes. Passes it to `install`,
 /// which returns this node's vote. `false` if the peer closed the connection without an offer.
-pub async fn receive<I, F>(
+pub(crate) async fn receive<I, F>(
     connection: &mut PeerConnection,
     from: u64,
     executor: Executor,

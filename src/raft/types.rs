@@ -84,52 +84,52 @@ openraft::declare_raft_types!(
         AsyncRuntime = super::runtime::Runtime,
 );
 
-pub type RaftOf<M> = openraft::Raft<TypeConfig, M>;
-pub type RaftEntry = EntryOf<TypeConfig>;
-pub type RaftLogId = LogIdOf<TypeConfig>;
-pub type RaftVote = VoteOf<TypeConfig>;
+pub(crate) type RaftOf<M> = openraft::Raft<TypeConfig, M>;
+pub(crate) type RaftEntry = EntryOf<TypeConfig>;
+pub(crate) type RaftLogId = LogIdOf<TypeConfig>;
+pub(crate) type RaftVote = VoteOf<TypeConfig>;
 /// A term and its leader.
-pub type RaftLeaderId = <TypeConfig as RaftTypeConfig>::LeaderId;
+pub(crate) type RaftLeaderId = <TypeConfig as RaftTypeConfig>::LeaderId;
 /// Members of the cluster: learners, and voters of one or two configurations.
-pub type Membership = openraft::Membership<u64, Peer>;
+pub(crate) type Membership = openraft::Membership<u64, Peer>;
 /// Membership with the log id of its entry.
-pub type StoredMembership = StoredMembershipOf<TypeConfig>;
+pub(crate) type StoredMembership = StoredMembershipOf<TypeConfig>;
 /// Last entry in a snapshot, and the membership at that entry.
-pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
-pub type Snapshot = SnapshotOf<TypeConfig, SnapshotHandle>;
-pub type Metrics = openraft::RaftMetrics<TypeConfig>;
+pub(crate) type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
+pub(crate) type Snapshot = SnapshotOf<TypeConfig, SnapshotHandle>;
+pub(crate) type Metrics = openraft::RaftMetrics<TypeConfig>;
 /// Part of [`Metrics`] that does not change with every entry.
-pub type ServerMetrics = openraft::metrics::RaftServerMetrics<TypeConfig>;
-pub type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
-pub type AppendAnswer = openraft::raft::AppendEntriesResponse<TypeConfig>;
-pub type VoteRequest = openraft::raft::VoteRequest<TypeConfig>;
-pub type VoteAnswer = openraft::raft::VoteResponse<TypeConfig>;
-pub type TransferRequest = openraft::raft::TransferLeaderRequest<TypeConfig>;
-pub type TransferAnswer = openraft::raft::TransferLeaderResponse<TypeConfig>;
-pub type WriteResult = openraft::raft::ClientWriteResult<TypeConfig>;
+pub(crate) type ServerMetrics = openraft::metrics::RaftServerMetrics<TypeConfig>;
+pub(crate) type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
+pub(crate) type AppendAnswer = openraft::raft::AppendEntriesResponse<TypeConfig>;
+pub(crate) type VoteRequest = openraft::raft::VoteRequest<TypeConfig>;
+pub(crate) type VoteAnswer = openraft::raft::VoteResponse<TypeConfig>;
+pub(crate) type TransferRequest = openraft::raft::TransferLeaderRequest<TypeConfig>;
+pub(crate) type TransferAnswer = openraft::raft::TransferLeaderResponse<TypeConfig>;
+pub(crate) type WriteResult = openraft::raft::ClientWriteResult<TypeConfig>;
 
 /// Returns the term that this node leads, if any. openraft's `as_leader` checks only the saved
 /// vote, so it treats a restarted leader as still leading.
-pub fn leading_term(metrics: &Metrics) -> Option<u64> {
+pub(crate) fn leading_term(metrics: &Metrics) -> Option<u64> {
     let vote = &metrics.vote;
     let is_own_vote = vote.committed && vote.leader_id.voted_for == metrics.id;
     (metrics.state == ServerState::Leader && is_own_vote).then_some(vote.leader_id.term)
 }
 
-pub fn raft_log_id(id: log::LogId) -> RaftLogId {
+pub(crate) fn raft_log_id(id: log::LogId) -> RaftLogId {
     RaftLogId::new(id.term.into(), id.index)
 }
 
-pub fn log_id(id: &RaftLogId) -> log::LogId {
+pub(crate) fn log_id(id: &RaftLogId) -> log::LogId {
     log::LogId { term: id.committed_leader_id().term, index: id.index }
 }
 
-pub fn raft_vote(vote: log::Vote) -> RaftVote {
+pub(crate) fn raft_vote(vote: log::Vote) -> RaftVote {
     let leader_id = RaftLeaderId { term: vote.term, voted_for: vote.node };
     RaftVote { leader_id, committed: vote.committed }
 }
 
-pub fn log_vote(vote: &RaftVote) -> log::Vote {
+pub(crate) fn log_vote(vote: &RaftVote) -> log::Vote {
     log::Vote {
         term: vote.leader_id.term,
         node: vote.leader_id.voted_for,
@@ -138,7 +138,7 @@ pub fn log_vote(vote: &RaftVote) -> log::Vote {
 }
 
 /// Converts an entry for openraft. Fails with `InvalidData` if its membership is malformed.
-pub fn raft_entry(entry: log::Entry) -> io::Result<RaftEntry> {
+pub(crate) fn raft_entry(entry: log::Entry) -> io::Result<RaftEntry> {
     let payload = match entry.kind {
         log::EntryKind::Blank => EntryPayload::Blank,
         log::EntryKind::Command => EntryPayload::Normal(Command(entry.payload)),
@@ -149,7 +149,7 @@ pub fn raft_entry(entry: log::Entry) -> io::Result<RaftEntry> {
     Ok(RaftEntry { log_id: raft_log_id(entry.id), payload })
 }
 
-pub fn log_entry(entry: RaftEntry) -> log::Entry {
+pub(crate) fn log_entry(entry: RaftEntry) -> log::Entry {
     let id = log_id(&entry.log_id);
     let (kind, payload) = match entry.payload {
         EntryPayload::Blank => (log::EntryKind::Blank, Bytes::new()),

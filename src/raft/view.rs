@@ -17,14 +17,14 @@ use quire_store::pages::{
     Catalog, DatabaseDescription, Incoming, PagesError, Scope, View, ViewedDatabase,
 };
 
-pub struct ViewSource {
+pub(crate) struct ViewSource {
     view: View,
     _log_behind: PurgeHold,
 }
 
 impl ViewSource {
     /// Creates a source that sends `view`. `log_behind` keeps the log entries after the view.
-    pub fn new(view: View, log_behind: PurgeHold) -> ViewSource {
+    pub(crate) fn new(view: View, log_behind: PurgeHold) -> ViewSource {
         ViewSource { view, _log_behind: log_behind }
     }
 
@@ -34,7 +34,7 @@ impl ViewSource {
     }
 }
 
-pub fn offer_of(described: &DatabaseDescription) -> DatabaseOffer {
+pub(crate) fn offer_of(described: &DatabaseDescription) -> DatabaseOffer {
     DatabaseOffer {
         id: described.id,
         // A page is at most 65,536 bytes long.
@@ -45,7 +45,7 @@ pub fn offer_of(described: &DatabaseDescription) -> DatabaseOffer {
 }
 
 /// Reads the description of an offered database. Fails if the page counts differ.
-pub fn described_of(offer: &DatabaseOffer) -> io::Result<DatabaseDescription> {
+pub(crate) fn described_of(offer: &DatabaseOffer) -> io::Result<DatabaseDescription> {
     let page_size = usize::try_from(offer.page_bytes).unwrap_or(0);
     let described =
         DatabaseDescription::decode_name_and_position(offer.id, page_size, &offer.about);
@@ -72,13 +72,13 @@ impl SnapshotSource for ViewSource {
 }
 
 /// Receives a whole snapshot for a catalog.
-pub struct IncomingSink {
+pub(crate) struct IncomingSink {
     catalog: Arc<Catalog>,
     incoming: Option<Incoming>,
 }
 
 impl IncomingSink {
-    pub fn new(catalog: Arc<Catalog>) -> IncomingSink {
+    pub(crate) fn new(catalog: Arc<Catalog>) -> IncomingSink {
         IncomingSink { catalog, incoming: None }
     }
 
@@ -89,7 +89,7 @@ impl IncomingSink {
 }
 
 /// Joins consecutive page numbers into ranges.
-pub fn ranges(pages: &[u32]) -> Vec<PageRange> {
+pub(crate) fn ranges(pages: &[u32]) -> Vec<PageRange> {
     let mut ranges: Vec<PageRange> = Vec::new();
     for page in pages {
         match ranges.last_mut() {

@@ -4,7 +4,7 @@
 //! *Invariant*: no thread stays bound to a core, or runs on one that the operator has excluded.
 
 #[cfg(target_os = "linux")]
-pub use linux::avoid_senders_core;
+pub(crate) use linux::avoid_senders_core;
 
 #[cfg(not(target_os = "linux"))]
 pub fn avoid_senders_core(_stream: &dyn std::any::Any) {}
@@ -28,7 +28,7 @@ mod linux {
     }
 
     /// Moves this thread to another core if the last packet of `stream` arrived on this core.
-    pub fn avoid_senders_core(stream: &dyn Any) {
+    pub(crate) fn avoid_senders_core(stream: &dyn Any) {
         let Some(socket) = stream.downcast_ref::<TcpStream>() else { return };
         let core = sched_getcpu();
         if socket_incoming_cpu(socket).is_ok_and(|sender| sender as usize == core)

@@ -201,7 +201,7 @@ fn frame_bytes(frame: &Frame) -> usize {
 }
 
 /// Serves one client until it leaves, breaks the protocol, or the node stops. Then drops `serving`.
-pub async fn serve(
+pub(crate) async fn serve(
     stream: WatchedStream,
     place: SocketPlace,
     handshake: Handshake,

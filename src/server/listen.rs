@@ -26,7 +26,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use crate::member::Member;
 use crate::raft::connection::{Identity, prepare_tcp};
 use crate::raft::frames::{Channel, PREAMBLE};
-use crate::raft::messages::Refusal;
+use crate::raft::messages::PeerRefusal;
 use crate::raft::peers::{self, PeerHandler};
 use quire_base::limits;
 use quire_client::wire::Handshake;
@@ -128,7 +128,7 @@ impl Listener {
     pub async fn lend_entries(
         &mut self,
         identity: &Identity,
-        read: impl Fn(Bytes) -> BoxFuture<'static, Result<Bytes, Refusal>>,
+        read: impl Fn(Bytes) -> BoxFuture<'static, Result<Bytes, PeerRefusal>>,
     ) -> Infallible {
         let serve = async |mut stream: Box<dyn Stream>| {
             let mut word = [0; Handshake::BYTES];

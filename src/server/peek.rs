@@ -25,7 +25,7 @@ use super::sockets::WatchedStream;
 const BYTES_MAX: usize = 512;
 
 #[derive(Default)]
-pub struct Peek {
+pub(crate) struct Peek {
     /// Set when the next read should only peek.
     pub is_wanted: bool,
     /// Bytes that the decoder has got, and that are still in the socket.
@@ -34,7 +34,7 @@ pub struct Peek {
 
 impl Peek {
     /// Adds the next bytes of `stream` to `decoder`. Returns 0 at the end. Can be cancelled.
-    pub async fn read(
+    pub(crate) async fn read(
         &mut self,
         stream: &mut WatchedStream,
         decoder: &mut FrameDecoder,
@@ -69,7 +69,7 @@ impl Peek {
     }
 
     /// Takes the peeked bytes from the socket.
-    pub fn take(&mut self, stream: &WatchedStream) -> io::Result<()> {
+    pub(crate) fn take(&mut self, stream: &WatchedStream) -> io::Result<()> {
         while self.bytes > 0 {
             let socket = tcp(stream).ok_or(ErrorKind::Unsupported)?;
             match recv(socket, &mut [0; BYTES_MAX][..self.bytes], RecvFlags::empty())? {

@@ -43,7 +43,7 @@ const HEARTBEAT_TIMEOUT_MS: u64 = 15_000;
 const DATABASE_ID: u64 = 0;
 
 /// Progress of an answer.
-pub enum Said {
+pub(crate) enum Said {
     All,
     /// A part is written, and [`Client::answer_more`] writes the next one.
     Part,
@@ -87,14 +87,14 @@ impl Open {
 
 /// Kind of the connection's other side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Origin {
+pub(crate) enum Origin {
     /// A client. It cannot open or dump a database while this node refuses clients.
     Client,
     /// A member that uses the client protocol. It is served even while clients are refused.
     Member,
 }
 
-pub struct Client {
+pub(crate) struct Client {
     member: Arc<Member>,
     schema: Option<Arc<SchemaReporter>>,
     sessions: Arc<SessionRecords>,
@@ -138,7 +138,7 @@ struct Once {
 }
 
 impl Client {
-    pub fn new(
+    pub(crate) fn new(
         context: &ConnectionContext,
         handshake: Handshake,
         origin: Origin,
@@ -171,27 +171,27 @@ impl Client {
         }
     }
 
-    pub fn has_database(&self) -> bool {
+    pub(crate) fn has_database(&self) -> bool {
         self.open.is_some()
     }
 
-    pub fn holds_write_slot(&self) -> bool {
+    pub(crate) fn holds_write_slot(&self) -> bool {
         self.open.as_ref().is_some_and(|open| open.session.holds_write_slot())
     }
 
     /// True when the client was refused because of a limit on clients or file descriptors.
-    pub fn is_refused(&self) -> bool {
+    pub(crate) fn is_refused(&self) -> bool {
         self.refused
     }
 
     /// Closes the database and gives the client's place back.
-    pub fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         self.open = None;
         self.place.give_client_back();
     }
 
     /// True for a query that only reads, from a client without Hello and without the write slot.
-    pub fn is_dqlite_read(&self, request: &Request) -> bool {
+    pub(crate) fn is_dqlite_read(&self, request: &Request) -> bool {
         let Some(open) = self.open.as_ref().filter(|_| !self.said_hello) else { return false };
         let only_reads = match request {
             Request::Query { statement, .. } => {
@@ -203,7 +203,7 @@ impl Client {
         only_reads && !open.session.holds_write_slot()
     }
 
-    pub async fn answer(
+    pub(crate) async fn answer(
         &mut self,
         request: Result<Request, WireError>,
         cancel: &Cancel,
@@ -216,6 +216,7 @@ impl Client {
                 return match error.answer() {
                     Answer::Close => Said::Close(error.to_string()),
                     Answer::Failure { code, text } => {
+                        self.request = None;
                         put(out, &failure(code, text));
                         Said::All
                     }
@@ -404,7 +405,7 @@ impl Client {
     }
 
     /// Writes the next part of an answer.
-    pub async fn answer_more(&mut self, cancel: &Cancel, out: &mut BytesMut) -> Said {
+    pub(crate) async fn answer_more(&mut self, cancel: &Cancel, out: &mut BytesMut) -> Said {
         let said = self.write_next(cancel, out).await;
         self.note_end(said)
     }
@@ -606,6 +607,12 @@ impl Client {
         Ok(open)
     }
 
+    /// Charges the decoded form of a large request, which can be larger than its frame.
+    fn hold_decoded(&self, bytes: usize) -> Result<Option<Held>, Refusal> {
+        let held = (bytes > limits::REQUEST_BYTES_FREE).then(|| self.account.hold(bytes as u64));
+        held.transpose().map_err(|why| Refusal::new(code::NOMEM, &why.to_string()))
+    }
+
     async fn exec(
         &mut self,
         sql: Result<impl AsRef<str>, Refusal>,
@@ -614,6 +621,7 @@ impl Client {
     ) -> Result<Response, Refusal> {
         // The statement uses up its request id, even if it fails.
         let request = self.request.take();
+        let _decoded = self.hold_decoded(params.len() * size_of::<Value>())?;
         let (sql, given) = (sql?, values(params)?);
         self.record.begin(sql.as_ref());
         let member = self.member.clone();
@@ -635,6 +643,10 @@ impl Client {
             }
         }
         open.waited = open.session.waited();
+        if matches!(ran, Err(Failure::NotLeader)) && sql::control(sql.as_ref()).is_some() {
+            // Statements that were sent ahead must not run without their BEGIN.
+            self.open = None;
+        }
         match ran {
             Ok(Ran { last_insert_rowid: last_insert_id, changes, .. }) => {
                 Ok(Response::Result { last_insert_id, rows_affected: affected(changes) })
@@ -652,6 +664,7 @@ impl Client {
     ) -> Result<Served, Refusal> {
         // The statement uses up its request id, even if it fails.
         let request = self.request.take();
+        let _decoded = self.hold_decoded(params.len() * size_of::<Value>())?;
         let (sql, values) = (sql?, values(params)?);
         self.record.begin(sql.as_ref());
         let sink = RowsSink::new(self.takes_nul, &self.account);

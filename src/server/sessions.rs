@@ -285,7 +285,7 @@ fn in_one_line(sql: &str) -> String {
 }
 
 /// Describes the origin of a connection.
-pub fn name_of(stream: &dyn Stream) -> String {
+pub(crate) fn name_of(stream: &dyn Stream) -> String {
     let stream: &dyn Any = stream;
     if let Some(tcp) = stream.downcast_ref::<TcpStream>() {
         tcp.peer_addr().map_or_else(|_| "gone".to_owned(), |address| address.to_string())

@@ -22,10 +22,12 @@ const STEP_BYTES: usize = 64 << 10;
 /// First size of the buffer, enough for a usual row.
 const FIRST_BYTES: usize = 256;
 
-pub struct RowsSink {
+pub(crate) struct RowsSink {
     /// Memory of the messages in `out`.
     held: Held,
     encoder: RowsEncoder,
+    /// Bytes of the column names. The encoder has them, and so has each message.
+    names_bytes: usize,
     declared: Vec<Declared>,
     out: BytesMut,
     /// Set while the last message in `out` is unfinished.
@@ -39,10 +41,11 @@ pub struct RowsSink {
 
 impl RowsSink {
     /// Creates an empty sink. Without `takes_nul`, each text ends at its first NUL.
-    pub fn new(takes_nul: bool, account: &Arc<Account>) -> RowsSink {
+    pub(crate) fn new(takes_nul: bool, account: &Arc<Account>) -> RowsSink {
         RowsSink {
             held: account.hold_nothing(),
             encoder: RowsEncoder::new([]),
+            names_bytes: 0,
             declared: Vec::new(),
             out: BytesMut::with_capacity(FIRST_BYTES),
             begun: false,
@@ -53,13 +56,13 @@ impl RowsSink {
     }
 
     /// Returns the messages since the previous call. More messages follow.
-    pub fn take_part(&mut self) -> BytesMut {
+    pub(crate) fn take_part(&mut self) -> BytesMut {
         self.full = false;
         self.out.split()
     }
 
     /// Ends the result. Returns all messages that were not taken yet, and their memory.
-    pub fn finish(mut self) -> Result<(BytesMut, Held), wire::WireError> {
+    pub(crate) fn finish(mut self) -> Result<(BytesMut, Held), wire::WireError> {
         self.begin_message();
         self.encoder.finish(&mut self.out, End::Done)?;
         Ok((self.out, self.held))
@@ -71,7 +74,7 @@ impl RowsSink {
             ValueRef::Text(bytes) | ValueRef::Blob(bytes) => bytes.len(),
             _ => 0,
         });
-        let bytes = self.out.len() + bytes.sum::<usize>();
+        let bytes = self.out.len() + 2 * self.names_bytes + bytes.sum::<usize>();
         if bytes as u64 <= self.held.bytes() {
             return Ok(());
         }
@@ -106,6 +109,8 @@ impl RowsSink {
 
 impl RowSink for RowsSink {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
+        self.names_bytes = columns.names().map(str::len).sum();
+        self.make_room(&[])?;
         self.encoder = RowsEncoder::new(columns.names().map(str::as_bytes));
         self.declared = columns.each(|column| Declared::of(column.declared)).collect();
         Ok(())

@@ -225,23 +225,23 @@ impl Drop for SocketPlace {
 }
 
 /// A socket that records its activity.
-pub struct WatchedStream {
+pub(crate) struct WatchedStream {
     stream: Box<dyn Stream>,
     state: Arc<SocketState>,
 }
 
 impl WatchedStream {
-    pub fn new(stream: Box<dyn Stream>, place: &SocketPlace) -> WatchedStream {
+    pub(crate) fn new(stream: Box<dyn Stream>, place: &SocketPlace) -> WatchedStream {
         WatchedStream { stream, state: place.state.clone() }
     }
 
-    pub fn stream(&self) -> &dyn Stream {
+    pub(crate) fn stream(&self) -> &dyn Stream {
         &*self.stream
     }
 
     /// Moves the socket to the current runtime. Otherwise its I/O would also wait for the runtime
     /// that accepted it.
-    pub fn move_here(self) -> io::Result<WatchedStream> {
+    pub(crate) fn move_here(self) -> io::Result<WatchedStream> {
         let WatchedStream { stream, state } = self;
         let stream: Box<dyn Stream> = match unbox::<TcpStream>(stream) {
             Ok(tcp) => Box::new(TcpStream::from_std(tcp.into_std()?)?),
@@ -256,7 +256,7 @@ impl WatchedStream {
 }
 
 /// Returns the content of the box if it is a `T`, or else the box.
-pub fn unbox<T: 'static>(stream: Box<dyn Stream>) -> Result<Box<T>, Box<dyn Stream>> {
+pub(crate) fn unbox<T: 'static>(stream: Box<dyn Stream>) -> Result<Box<T>, Box<dyn Stream>> {
     let content: &dyn Any = &*stream;
     if !content.is::<T>() {
         return Err(stream);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use quire_base::limits;
 use quire_base::memory::{Account, Held};
 
-pub struct Statements {
+pub(crate) struct Statements {
     texts: Vec<Option<Arc<str>>>,
     /// Total length of the texts.
     bytes: usize,
@@ -16,12 +16,12 @@ pub struct Statements {
 }
 
 impl Statements {
-    pub fn new(account: &Arc<Account>) -> Statements {
+    pub(crate) fn new(account: &Arc<Account>) -> Statements {
         Statements { texts: Vec::new(), bytes: 0, held: account.hold_nothing() }
     }
 
     /// Keeps a text and returns its id, or the reason why there is no room.
-    pub fn add(&mut self, sql: &str) -> Result<u32, String> {
+    pub(crate) fn add(&mut self, sql: &str) -> Result<u32, String> {
         let finalize = "finalize statements that are not used any more";
         let at = self.texts.iter().position(Option::is_none).unwrap_or(self.texts.len());
         if at >= limits::PREPARED_STATEMENTS_MAX {
@@ -43,13 +43,13 @@ impl Statements {
         Ok(u32::try_from(at).unwrap_or(u32::MAX))
     }
 
-    pub fn get(&self, statement: u32) -> Option<Arc<str>> {
+    pub(crate) fn get(&self, statement: u32) -> Option<Arc<str>> {
         let at = usize::try_from(statement).ok()?;
         self.texts.get(at)?.clone()
     }
 
     /// Drops a text. Returns false if there was none.
-    pub fn remove(&mut self, statement: u32) -> bool {
+    pub(crate) fn remove(&mut self, statement: u32) -> bool {
         let slot = usize::try_from(statement).ok().and_then(|at| self.texts.get_mut(at));
         let text = slot.and_then(Option::take);
         self.bytes -= text.as_ref().map_or(0, |text| text.len());

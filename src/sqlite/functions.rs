@@ -72,7 +72,7 @@ const OF_TWO: &OfTwo = &[
 const ROUNDING: &OfOne =
     &[("ceil", f64::ceil), ("ceiling", f64::ceil), ("floor", f64::floor), ("trunc", f64::trunc)];
 
-pub fn register(connection: &Connection) -> Result<()> {
+pub(crate) fn register(connection: &Connection) -> Result<()> {
     for (name, function) in OF_ONE {
         connection.create_scalar_function(*name, 1, FLAGS, move |context| {
             Ok(real(context, 0).map(function))

@@ -69,7 +69,7 @@ fn judge(action: &AuthAction<'_>, shared: bool) -> Verdict {
 }
 
 /// Prefix of the names of the node's own tables: see [`defines_reserved`].
-pub const RESERVED_PREFIX: &str = "_quire_";
+pub(crate) const RESERVED_PREFIX: &str = "_quire_";
 
 /// True when the table belongs to the node itself.
 pub fn is_reserved(name: &str) -> bool {
@@ -81,7 +81,7 @@ pub fn is_reserved(name: &str) -> bool {
 /// string literals count too. Such a statement could give a table a reserved name, or use a
 /// reserved table in a foreign key or trigger. A text search is enough, because SQL has no escape
 /// sequence that could hide the prefix.
-pub fn defines_reserved(sql: &str) -> bool {
+pub(crate) fn defines_reserved(sql: &str) -> bool {
     if !matches!(Verb::of(sql), Verb::Create | Verb::Alter) {
         return false;
     }
@@ -129,7 +129,7 @@ fn judge_function(name: &str) -> Verdict {
 }
 
 #[derive(Clone)]
-pub struct Guard {
+pub(crate) struct Guard {
     shared: bool,
     seen: Arc<SeenByAuthorizer>,
 }
@@ -143,30 +143,30 @@ struct SeenByAuthorizer {
 }
 
 impl Guard {
-    pub fn new(shared: bool) -> Guard {
+    pub(crate) fn new(shared: bool) -> Guard {
         Guard { shared, seen: Arc::default() }
     }
 
-    pub fn is_shared(&self) -> bool {
+    pub(crate) fn is_shared(&self) -> bool {
         self.shared
     }
 
     /// Clears the notes before a statement is prepared.
     #[inline]
-    pub fn begin(&self) {
+    pub(crate) fn begin(&self) {
         if self.has_notes() {
             self.note(|notes| *notes = Notes::default());
             self.seen.noted.store(false, Ordering::Relaxed);
         }
     }
 
-    pub fn notes(&self) -> Notes {
+    pub(crate) fn notes(&self) -> Notes {
         if self.has_notes() { self.seen.notes.lock().clone() } else { Notes::default() }
     }
 
     /// True when the prepared statement changes state that outlives the transaction.
     #[inline]
-    pub fn keeps_connection(&self) -> bool {
+    pub(crate) fn keeps_connection(&self) -> bool {
         self.has_notes() && self.notes().keeps_connection
     }
 
@@ -181,23 +181,23 @@ impl Guard {
     }
 
     /// Notes a statement that was refused by its text alone.
-    pub fn note_denied(&self, what: &str) {
+    pub(crate) fn note_denied(&self, what: &str) {
         self.note(|notes| {
             notes.denied.get_or_insert(what.to_owned());
         });
     }
 
-    pub fn note_busy_timeout(&self, timeout: Duration) {
+    pub(crate) fn note_busy_timeout(&self, timeout: Duration) {
         self.note(|notes| notes.busy_timeout = Some(timeout));
     }
 
     /// Allows everything while `internal` is set, for statements of the node itself.
-    pub fn set_internal(&self, internal: bool) {
+    pub(crate) fn set_internal(&self, internal: bool) {
         self.seen.internal.store(internal, Ordering::Relaxed);
     }
 
     /// Answers SQLite's authorizer callback.
-    pub fn authorize(&self, context: &AuthContext<'_>) -> Authorization {
+    pub(crate) fn authorize(&self, context: &AuthContext<'_>) -> Authorization {
         if self.seen.internal.load(Ordering::Relaxed) {
             return Authorization::Allow;
         }

@@ -48,7 +48,7 @@ struct Payer {
     refused: Option<Exhausted>,
 }
 
-pub struct Heap(NonNull<Usage>);
+pub(crate) struct Heap(NonNull<Usage>);
 
 // SAFETY: the counters are atomic or behind a lock.
 unsafe impl Send for Heap {}
@@ -69,7 +69,12 @@ struct Current {
 
 thread_local! {
     static CURRENT: Current = const {
-        Current { usage: Cell::new(ptr::null()), unlimited: Cell::new(false), failing: Cell::new(0), stack_top: Cell::new(0) }
+        Current {
+            usage: Cell::new(ptr::null()),
+            unlimited: Cell::new(false),
+            failing: Cell::new(0),
+            stack_top: Cell::new(0),
+        }
     };
 }
 
@@ -133,7 +138,7 @@ unsafe fn remove(usage: *const Usage, bytes: u64) {
 
 impl Heap {
     /// Creates counters for a connection that is about to be opened. They have no account yet.
-    pub fn new() -> Heap {
+    pub(crate) fn new() -> Heap {
         let (used, taken) = (AtomicU64::new(1), AtomicU64::new(UNCOUNTED));
         let usage = Box::new(Usage { used, taken, payer: Mutex::default() });
         Heap(NonNull::from(Box::leak(usage)))
@@ -146,7 +151,7 @@ impl Heap {
 
     /// Counts SQLite's allocations on this thread in this heap, from now on.
     #[inline]
-    pub fn enter(&self) {
+    pub(crate) fn enter(&self) {
         let own_usage = self.0.as_ptr().cast_const();
         // This fails on a thread that is ending. Such a thread has no heap.
         let _ = CURRENT.try_with(|current| {
@@ -159,7 +164,7 @@ impl Heap {
     }
 
     /// Makes `account` pay from now on, also for existing allocations. `None`: nothing is charged.
-    pub fn charge(&self, account: Option<&Arc<Account>>) {
+    pub(crate) fn charge(&self, account: Option<&Arc<Account>>) {
         let usage = self.usage();
         let mut payer = usage.payer.lock();
         let taken = usage.taken.load(Ordering::Relaxed);
@@ -181,12 +186,12 @@ impl Heap {
     }
 
     /// True when clients have taken much of the node's memory.
-    pub fn is_scarce(&self) -> bool {
+    pub(crate) fn is_scarce(&self) -> bool {
         self.usage().payer.lock().account.as_ref().is_some_and(|account| account.is_scarce())
     }
 
     /// Returns the reason of the last refused allocation since the previous call.
-    pub fn take_refused(&self) -> Option<Exhausted> {
+    pub(crate) fn take_refused(&self) -> Option<Exhausted> {
         self.usage().payer.lock().refused.take()
     }
 }
@@ -226,7 +231,7 @@ fn stack_address() -> usize {
 }
 
 /// True when SQLite uses more of this thread's stack than a statement may.
-pub fn is_stack_too_deep() -> bool {
+pub(crate) fn is_stack_too_deep() -> bool {
     CURRENT.try_with(Current::is_too_deep).unwrap_or(false)
 }
 
@@ -237,7 +242,7 @@ impl Drop for Current {
 }
 
 /// Runs `work` without a memory limit: a transaction must be able to end when memory is short.
-pub fn unlimited<T>(work: impl FnOnce() -> T) -> T {
+pub(crate) fn unlimited<T>(work: impl FnOnce() -> T) -> T {
     struct Before(bool);
     let set = |unlimited| CURRENT.try_with(|current| current.unlimited.replace(unlimited));
     impl Drop for Before {
@@ -377,7 +382,7 @@ unsafe extern "C" fn x_shutdown(_: *mut c_void) {}
 static INSTALLED: LazyLock<bool> = LazyLock::new(install);
 
 /// Installs the allocator once, before SQLite's first use. Returns false when that failed.
-pub fn ensure_installed() -> bool {
+pub(crate) fn ensure_installed() -> bool {
     *INSTALLED
 }
 

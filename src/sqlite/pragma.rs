@@ -177,7 +177,7 @@ fn split_name(sql: &str) -> Option<(&str, &str)> {
 
 /// Statement that is prepared in place of a client's PRAGMA.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Replaced {
+pub(crate) struct Replaced {
     pub sql: Cow<'static, str>,
     /// Timeout of `PRAGMA busy_timeout = N`: the session's wait for the write slot.
     pub busy_timeout: Option<Duration>,
@@ -185,7 +185,7 @@ pub struct Replaced {
 
 /// Replaces a PRAGMA that sets a value which the node decides. The new statement asks for the value
 /// in force. A request that expects no rows drops the answer.
-pub fn replace(sql: &str) -> Option<Replaced> {
+pub(crate) fn replace(sql: &str) -> Option<Replaced> {
     let (name, rest) = parse(sql)?;
     if name.eq_ignore_ascii_case("busy_timeout") {
         let argument = rest.trim_start().strip_prefix(['=', '('])?;
@@ -202,7 +202,7 @@ pub fn replace(sql: &str) -> Option<Replaced> {
 
 /// True when `sql` is a PRAGMA that needs the write slot although SQLite may call it read-only.
 /// `optimize` runs ANALYZE.
-pub fn writes(sql: &str) -> bool {
+pub(crate) fn writes(sql: &str) -> bool {
     parse(sql).is_some_and(|(name, _)| name.eq_ignore_ascii_case("optimize"))
 }
 

@@ -16,9 +16,9 @@ use quire_client::wire::{Value, ValueRef};
 use super::connection::{Column, SqlError};
 
 /// Values of a row, valid until the next step.
-pub type Row<'a> = SmallVec<[ValueRef<'a>; 16]>;
+pub(crate) type Row<'a> = SmallVec<[ValueRef<'a>; 16]>;
 
-pub struct Statement(*mut ffi::sqlite3_stmt);
+pub(crate) struct Statement(*mut ffi::sqlite3_stmt);
 
 // SAFETY: SQLite lets any thread use a statement, one at a time. The type is not Sync, so two
 // threads cannot share it.
@@ -48,7 +48,10 @@ unsafe fn text<'a>(text: *const c_char) -> Option<&'a str> {
 }
 
 impl Statement {
-    pub fn prepare(connection: &rusqlite::Connection, sql: &str) -> Result<Statement, SqlError> {
+    pub(crate) fn prepare(
+        connection: &rusqlite::Connection,
+        sql: &str,
+    ) -> Result<Statement, SqlError> {
         let too_big = |_| SqlError::new(ffi::SQLITE_TOOBIG, "string or blob too big");
         let len = c_int::try_from(sql.len()).map_err(too_big)?;
         let mut statement = std::ptr::null_mut();
@@ -64,17 +67,17 @@ impl Statement {
         if code == ffi::SQLITE_OK { Ok(Statement(statement)) } else { Err(error_of(db, code)) }
     }
 
-    pub fn parameters(&self) -> usize {
+    pub(crate) fn parameters(&self) -> usize {
         // SAFETY: the statement is open or null. SQLite returns 0 for null.
         usize::try_from(unsafe { ffi::sqlite3_bind_parameter_count(self.0) }).unwrap_or(0)
     }
 
-    pub fn is_readonly(&self) -> bool {
+    pub(crate) fn is_readonly(&self) -> bool {
         // SAFETY: the statement is open or null. SQLite treats null as read-only.
         unsafe { ffi::sqlite3_stmt_readonly(self.0) != 0 }
     }
 
-    pub fn is_explain(&self) -> bool {
+    pub(crate) fn is_explain(&self) -> bool {
         // SAFETY: the statement is open or null. SQLite returns 0 for null.
         unsafe { ffi::sqlite3_stmt_isexplain(self.0) != 0 }
     }
@@ -89,7 +92,7 @@ impl Statement {
     }
 
     /// Binds `params` without a copy, runs `work`, resets the statement. Missing values are NULL.
-    pub fn with_params<T>(
+    pub(crate) fn with_params<T>(
         &mut self,
         params: &[Value],
         work: impl FnOnce(&mut Statement) -> Result<T, SqlError>,
@@ -153,7 +156,7 @@ impl Statement {
     }
 
     /// Goes to the next row. Returns false when there is none.
-    pub fn step(&mut self) -> Result<bool, SqlError> {
+    pub(crate) fn step(&mut self) -> Result<bool, SqlError> {
         // SAFETY: the statement is open or null. SQLite answers null with an error.
         match unsafe { ffi::sqlite3_step(self.0) } {
             ffi::SQLITE_ROW => Ok(true),
@@ -162,19 +165,19 @@ impl Statement {
         }
     }
 
-    pub fn reset(&mut self) {
+    pub(crate) fn reset(&mut self) {
         // The result only repeats the error of the last step.
         // SAFETY: the statement is open, or null, which is ignored.
         let _ = unsafe { ffi::sqlite3_reset(self.0) };
     }
 
-    pub fn column_count(&self) -> usize {
+    pub(crate) fn column_count(&self) -> usize {
         // SAFETY: the statement is open, or null, which has no columns.
         usize::try_from(unsafe { ffi::sqlite3_column_count(self.0) }).unwrap_or(0)
     }
 
     /// Returns the columns. The first step may change them, if the schema has changed.
-    pub fn columns(&self) -> impl Iterator<Item = Column<'_>> {
+    pub(crate) fn columns(&self) -> impl Iterator<Item = Column<'_>> {
         self.column_numbers().map(|at| {
             // SAFETY: `at` is below the count. Names are valid until the next step.
             unsafe {
@@ -188,7 +191,7 @@ impl Statement {
         0..c_int::try_from(self.column_count()).unwrap_or(0)
     }
 
-    pub fn read_row<'a>(&'a self, row: &mut Row<'a>) -> Result<(), SqlError> {
+    pub(crate) fn read_row<'a>(&'a self, row: &mut Row<'a>) -> Result<(), SqlError> {
         for at in self.column_numbers() {
             row.push(self.value(at).ok_or_else(no_memory)?);
         }
@@ -236,26 +239,26 @@ impl Drop for Statement {
 }
 
 /// A statement that is read slice by slice, and its parameters.
-pub struct OpenQuery {
+pub(crate) struct OpenQuery {
     /// Declared before its parameters, so that it is dropped first.
     statement: Statement,
     _params: Vec<Value>,
 }
 
 impl OpenQuery {
-    pub fn new(statement: Statement, params: Vec<Value>) -> Result<OpenQuery, SqlError> {
+    pub(crate) fn new(statement: Statement, params: Vec<Value>) -> Result<OpenQuery, SqlError> {
         let query = OpenQuery { statement, _params: params };
         // SAFETY: the parameters do not change, and they outlive the statement.
         unsafe { query.statement.bind(&query._params) }?;
         Ok(query)
     }
 
-    pub fn statement(&mut self) -> &mut Statement {
+    pub(crate) fn statement(&mut self) -> &mut Statement {
         &mut self.statement
     }
 }
 
-pub struct Prepared {
+pub(crate) struct Prepared {
     sql: Box<str>,
     pub statement: Statement,
     /// Memory of the text and the statement.
@@ -265,13 +268,13 @@ pub struct Prepared {
 /// Prepared statements that a connection keeps for reuse, the last used one at the end. Their
 /// number and their bytes are bounded.
 #[derive(Default)]
-pub struct StatementCache {
+pub(crate) struct StatementCache {
     kept: Vec<Prepared>,
     bytes: usize,
 }
 
 impl StatementCache {
-    pub fn take(&mut self, sql: &str) -> Option<Prepared> {
+    pub(crate) fn take(&mut self, sql: &str) -> Option<Prepared> {
         let at = self.kept.iter().rposition(|prepared| &*prepared.sql == sql)?;
         let prepared = self.kept.remove(at);
         self.bytes -= prepared.bytes;
@@ -279,7 +282,7 @@ impl StatementCache {
     }
 
     /// Keeps a statement, and drops the oldest ones beyond the limits.
-    pub fn put(&mut self, prepared: Prepared) {
+    pub(crate) fn put(&mut self, prepared: Prepared) {
         if prepared.bytes > limits::CACHED_STATEMENTS_BYTES_MAX {
             return;
         }
@@ -292,13 +295,13 @@ impl StatementCache {
         }
     }
 
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         *self = StatementCache::default();
     }
 }
 
 impl Prepared {
-    pub fn new(connection: &rusqlite::Connection, sql: &str) -> Result<Prepared, SqlError> {
+    pub(crate) fn new(connection: &rusqlite::Connection, sql: &str) -> Result<Prepared, SqlError> {
         let statement = Statement::prepare(connection, sql)?;
         let bytes = statement.bytes() + sql.len();
         Ok(Prepared { sql: sql.into(), statement, bytes })

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use quire_base::Clock;
 
 /// Steps of SQLite's virtual machine between two checks.
-pub const STEPS_BETWEEN_CHECKS: i32 = 1000;
+pub(crate) const STEPS_BETWEEN_CHECKS: i32 = 1000;
 
 /// Budget of a quick statement, in checks. It lasts well below a millisecond.
 const QUICK_LOOKS_MAX: i64 = 8;
@@ -76,7 +76,7 @@ struct Watched {
 }
 
 /// State that a connection and its progress handler share. One thread at a time uses both.
-pub struct Stop {
+pub(crate) struct Stop {
     limit: Option<TimeLimit>,
     /// Remaining budget of a quick statement, in checks.
     checks_left: AtomicI64,
@@ -85,7 +85,7 @@ pub struct Stop {
 }
 
 impl Stop {
-    pub fn new(limit: Option<TimeLimit>) -> Arc<Stop> {
+    pub(crate) fn new(limit: Option<TimeLimit>) -> Arc<Stop> {
         Arc::new(Stop {
             limit,
             checks_left: AtomicI64::new(NOT_QUICK),
@@ -95,18 +95,23 @@ impl Stop {
     }
 
     /// Returns the deadline of a statement that begins now, on the limit's clock.
-    pub fn deadline(&self) -> Duration {
+    pub(crate) fn deadline(&self) -> Duration {
         let limit = self.limit.as_ref();
         limit.map_or(Duration::MAX, |limit| limit.clock.monotonic().saturating_add(limit.max))
     }
 
     /// Runs a statement that `cancel` or the time limit may stop.
-    pub fn watch<T>(&self, cancel: &Cancel, work: impl FnOnce() -> T) -> T {
+    pub(crate) fn watch<T>(&self, cancel: &Cancel, work: impl FnOnce() -> T) -> T {
         self.watch_until(self.deadline(), cancel, work)
     }
 
     /// Runs a part of a statement that already has a deadline.
-    pub fn watch_until<T>(&self, until: Duration, cancel: &Cancel, work: impl FnOnce() -> T) -> T {
+    pub(crate) fn watch_until<T>(
+        &self,
+        until: Duration,
+        cancel: &Cancel,
+        work: impl FnOnce() -> T,
+    ) -> T {
         *self.watched.lock() = Some(Watched { cancel: cancel.clone(), until });
         let result = work();
         *self.watched.lock() = None;
@@ -114,7 +119,7 @@ impl Stop {
     }
 
     /// Runs a statement that stops when its budget of steps is used up.
-    pub fn quickly<T>(&self, work: impl FnOnce() -> T) -> T {
+    pub(crate) fn quickly<T>(&self, work: impl FnOnce() -> T) -> T {
         self.checks_left.store(QUICK_LOOKS_MAX, Ordering::Relaxed);
         let result = work();
         self.checks_left.store(NOT_QUICK, Ordering::Relaxed);
@@ -122,7 +127,7 @@ impl Stop {
     }
 
     /// Answers SQLite's progress handler: true when the running statement must stop.
-    pub fn is_due(&self) -> bool {
+    pub(crate) fn is_due(&self) -> bool {
         let left = self.checks_left.load(Ordering::Relaxed);
         if left != NOT_QUICK {
             self.checks_left.store(left - 1, Ordering::Relaxed);
@@ -141,7 +146,7 @@ impl Stop {
     }
 
     /// Returns the time limit if the last statement was stopped by it. Resets that state.
-    pub fn take_timed_out(&self) -> Option<Duration> {
+    pub(crate) fn take_timed_out(&self) -> Option<Duration> {
         let timed_out = self.timed_out.swap(false, Ordering::Relaxed);
         self.limit.as_ref().filter(|_| timed_out).map(|limit| limit.max)
     }

@@ -134,18 +134,18 @@ fn too_large() -> SqlError {
 }
 
 /// Sink that passes rows on and also records them as bytes.
-pub struct Recorder<'a> {
+pub(crate) struct Recorder<'a> {
     sink: &'a mut dyn RowSink,
     rows: Vec<u8>,
 }
 
 impl<'a> Recorder<'a> {
-    pub fn new(sink: &'a mut dyn RowSink) -> Recorder<'a> {
+    pub(crate) fn new(sink: &'a mut dyn RowSink) -> Recorder<'a> {
         Recorder { sink, rows: Vec::new() }
     }
 
     /// Returns the recorded bytes. They are empty if there were no columns.
-    pub fn finish(mut self) -> Vec<u8> {
+    pub(crate) fn finish(mut self) -> Vec<u8> {
         if !self.rows.is_empty() {
             self.rows.push(END);
         }
@@ -214,7 +214,7 @@ impl RowSink for Recorder<'_> {
 }
 
 /// Gives recorded rows to `sink`. Returns the numbers of columns and rows.
-pub fn replay(rows: &[u8], sink: &mut dyn RowSink) -> Result<(usize, u64), SqlError> {
+pub(crate) fn replay(rows: &[u8], sink: &mut dyn RowSink) -> Result<(usize, u64), SqlError> {
     if rows.is_empty() {
         return Ok((0, 0));
     }
@@ -261,7 +261,7 @@ fn read_value(reader: &mut Reader<&[u8]>) -> Result<Value, SqlError> {
 }
 
 /// Converts a decoding error. It means corruption, because only the node writes stored results.
-pub fn from_malformed(malformed: Malformed) -> SqlError {
+pub(crate) fn from_malformed(malformed: Malformed) -> SqlError {
     let text = format!("the stored result of a request cannot be read: {malformed}");
     SqlError::new(ffi::SQLITE_CORRUPT, &text)
 }

@@ -67,7 +67,7 @@ impl TempSpace {
     }
 }
 
-pub struct TempFile {
+pub(crate) struct TempFile {
     space: Option<Arc<TempSpace>>,
     content: Content,
     size: u64,
@@ -82,18 +82,18 @@ enum Content {
 
 impl TempFile {
     /// Creates an empty file for the node that last called [`TempSpace::enter`] on this thread.
-    pub fn new(heap_bytes_max: usize) -> TempFile {
+    pub(crate) fn new(heap_bytes_max: usize) -> TempFile {
         let space = CURRENT.with_borrow(Weak::upgrade);
         let heap_bytes_max = heap_bytes_max as u64;
         TempFile { space, content: Content::Heap(Vec::new()), size: 0, heap_bytes_max }
     }
 
-    pub fn size(&self) -> i64 {
+    pub(crate) fn size(&self) -> i64 {
         i64::try_from(self.size).unwrap_or(i64::MAX)
     }
 
     /// Reads into `out`. If the file is too short, fills the rest with zeros and returns false.
-    pub fn read(&self, offset: i64, out: &mut [u8]) -> Result<bool, c_int> {
+    pub(crate) fn read(&self, offset: i64, out: &mut [u8]) -> Result<bool, c_int> {
         let offset = u64::try_from(offset).map_err(|_| ffi::SQLITE_IOERR_READ)?;
         let got = match &self.content {
             Content::Heap(bytes) => {
@@ -109,7 +109,7 @@ impl TempFile {
     }
 
     /// Writes `data`, and grows the file if needed.
-    pub fn write(&mut self, offset: i64, data: &[u8]) -> Result<(), c_int> {
+    pub(crate) fn write(&mut self, offset: i64, data: &[u8]) -> Result<(), c_int> {
         let offset = u64::try_from(offset).map_err(|_| ffi::SQLITE_IOERR_WRITE)?;
         let end = offset + data.len() as u64;
         if end > self.size {
@@ -155,7 +155,7 @@ impl TempFile {
         Ok(())
     }
 
-    pub fn truncate(&mut self, size: i64) -> Result<(), c_int> {
+    pub(crate) fn truncate(&mut self, size: i64) -> Result<(), c_int> {
         let size = u64::try_from(size).map_err(|_| ffi::SQLITE_IOERR_TRUNCATE)?;
         if size >= self.size {
             return Ok(());

@@ -31,7 +31,7 @@ use super::heap;
 use super::link::{Link, View};
 use super::temp::TempFile;
 
-pub const VFS_NAME: &str = "quire";
+pub(crate) const VFS_NAME: &str = "quire";
 
 /// Offset of the 16 bytes by which the pager checks its cache.
 const PROBE_OFFSET: i64 = 24;
@@ -57,7 +57,7 @@ thread_local! {
 static REGISTERED: LazyLock<bool> = LazyLock::new(register);
 
 /// Runs `open`. During that call, SQLite can open the database of `link` once, under any file name.
-pub fn with_link<T>(link: Arc<Link>, open: impl FnOnce() -> T) -> T {
+pub(crate) fn with_link<T>(link: Arc<Link>, open: impl FnOnce() -> T) -> T {
     OPENING.set(Some(link));
     let opened = open();
     OPENING.set(None);
@@ -65,12 +65,15 @@ pub fn with_link<T>(link: Arc<Link>, open: impl FnOnce() -> T) -> T {
 }
 
 /// Registers the VFS with SQLite, once in a process. Returns false when that failed.
-pub fn ensure_registered() -> bool {
+pub(crate) fn ensure_registered() -> bool {
     *REGISTERED
 }
 
 /// Returns the length of the first statement in `sql`. `None` if SQLite cannot compile it.
-pub fn first_statement_bytes(connection: &rusqlite::Connection, sql: &[u8]) -> Option<usize> {
+pub(crate) fn first_statement_bytes(
+    connection: &rusqlite::Connection,
+    sql: &[u8],
+) -> Option<usize> {
     let len = c_int::try_from(sql.len()).ok()?;
     let start: *const c_char = sql.as_ptr().cast();
     let mut statement = std::ptr::null_mut();
@@ -99,20 +102,20 @@ pub fn give_back_memory() {
     }
 }
 
-pub fn set_last_insert_rowid(connection: &rusqlite::Connection, rowid: i64) {
+pub(crate) fn set_last_insert_rowid(connection: &rusqlite::Connection, rowid: i64) {
     // SAFETY: the connection is open and borrowed by this thread.
     unsafe { ffi::sqlite3_set_last_insert_rowid(connection.handle(), rowid) }
 }
 
 /// Changes of a connection since it was opened.
-pub struct Counts {
+pub(crate) struct Counts {
     pub last_insert_rowid: i64,
     pub changes: i64,
     pub total_changes: i64,
 }
 
 /// Returns the counts of the connection that calls an SQL function.
-pub fn counts_of(context: &rusqlite::functions::Context<'_>) -> rusqlite::Result<Counts> {
+pub(crate) fn counts_of(context: &rusqlite::functions::Context<'_>) -> rusqlite::Result<Counts> {
     // SAFETY: only the counts of the connection are read. Nothing is prepared, run or closed.
     let connection = unsafe { context.get_connection()? };
     Ok(Counts {

@@ -90,6 +90,7 @@ struct Mob {
     /// Number of hostile requests that got an error.
     refused: AtomicU64,
     created: AtomicU64,
+    long_steps: AtomicU64,
 }
 
 impl Mob {
@@ -128,9 +129,10 @@ impl Mob {
     async fn step_long(self: Arc<Mob>, number: usize, sql: String) -> Result<()> {
         let mut raw = self.open(number, "shop").await?;
         while self.goes_on() {
-            if raw.query(&sql).await?.failure().is_some() {
-                self.refused.fetch_add(1, Ordering::Relaxed);
-            }
+            match raw.query(&sql).await?.failure() {
+                Some(_) => self.refused.fetch_add(1, Ordering::Relaxed),
+                None => self.long_steps.fetch_add(1, Ordering::Relaxed),
+            };
         }
         Ok(())
     }
@@ -320,6 +322,7 @@ pub async fn run(plan: Plan) -> Result<Counts> {
         stop: AtomicBool::new(false),
         refused: AtomicU64::new(0),
         created: AtomicU64::new(0),
+        long_steps: AtomicU64::new(0),
     });
     let mut all = JoinSet::new();
     for number in 0..plan.slow_readers {
@@ -341,6 +344,7 @@ pub async fn run(plan: Plan) -> Result<Counts> {
     counts.insert("p99 of writes beside hostile clients, us", writes);
     counts.insert("p99 of reads beside hostile clients, us", reads);
     counts.insert("resident bytes at most", most);
+    counts.insert("sessions at the end", client.sessions().await?.total);
     mob.stop.store(true, Ordering::Release);
     while let Some(done) = all.join_next().await {
         done?.with_context(|| {
@@ -357,6 +361,9 @@ pub async fn run(plan: Plan) -> Result<Counts> {
         status.leader,
         status.term
     );
+    let long_steps = mob.long_steps.load(Ordering::Relaxed);
+    ensure!(long_steps > 0, "no long step ran to its end");
+    counts.insert("long steps", long_steps);
     let failed = std::mem::take(&mut *ordinary.failed.lock());
     ensure!(failed.is_empty(), "{} calls of ordinary clients failed: {}", failed.len(), failed[0]);
     let rows: Vec<i64> = ordinary.database.query_as("SELECT count(*) FROM sold", vec![]).await?;
@@ -420,5 +427,7 @@ async fn released(cluster: &Cluster, id: usize, before: Footprint) -> Result<()>
             && now.resident_bytes <= before.resident_bytes + LEFT_BYTES_MAX;
         Ok(back.then_some(()))
     });
-    given_back.await.with_context(|| format!("node {id} before: {before:?}, now: {now:?}"))
+    let given_back = given_back.await;
+    println!("node {id} before: {before:?}, now: {now:?}");
+    given_back
 }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use cluster_tests::raw::{INTERRUPT, Raw, Said, add_rows, exec_sql, query_sql};
 use cluster_tests::{Cluster, Options, Shared, wait_for};
+use quire_client::wire::sessions::SESSION_NO_TIME_LIMIT;
 use quire_client::wire::{End, Params, Request, Response};
 use quire_client::{Begin, Database, DriverError, Value};
 use tokio::task::JoinSet;
@@ -237,6 +238,28 @@ async fn a_busy_transaction_reaches_its_time_limit() -> Result<()> {
     }
     writing.await??;
     assert_eq!(busy.exec("COMMIT").await?.failure(), failure(TRANSACTION_ENDED, IDLE));
+    Ok(())
+}
+
+/// A migration may take longer than the limits. The exemption ends with its transaction.
+#[tokio::test]
+async fn an_exempt_transaction_is_not_ended() -> Result<()> {
+    let cluster = HASTY.get().await?;
+    let (client, mut other) = (cluster.client()?, cluster.raw("exempt").await?);
+    other.run("CREATE TABLE t(a)").await?;
+    let mut migration = client.database("exempt").begin_with(Begin::Immediate).await?;
+    migration.exempt().await?;
+    other.send(&[exec_sql("INSERT INTO t VALUES(1)")]).await?;
+    wait_for("a wait beyond both limits", async || {
+        let mut sessions = client.sessions().await?.sessions.into_iter();
+        Ok(sessions.find(|it| it.flags & SESSION_NO_TIME_LIMIT != 0 && it.others_waited_ms > 2000))
+    })
+    .await?;
+    migration.commit().await?;
+    assert_eq!(other.answer().await?.failure(), None);
+    let next = client.database("exempt").begin_with(Begin::Immediate).await?;
+    other.run("INSERT INTO t VALUES(2)").await?;
+    ensure!(matches!(next.commit().await, Err(DriverError::TransactionLost { .. })));
     Ok(())
 }
 

@@ -365,3 +365,30 @@ async fn no_caller_gets_the_answer_of_an_abandoned_call() -> Result<()> {
     }
     Ok(())
 }
+
+/// Past bug: a script switched foreign keys off, and the leader changed. The session went on with a
+/// new connection, so its DROP TABLE deleted the rows of another table.
+#[tokio::test]
+async fn a_session_does_not_go_on_without_its_settings() -> Result<()> {
+    let mut cluster = Cluster::start(1).await?;
+    let shop = cluster.client()?.database("shop").timeout(PATIENCE);
+    shop.execute_batch(
+        "CREATE TABLE parent(id INTEGER PRIMARY KEY); INSERT INTO parent VALUES(1);
+         CREATE TABLE child(id REFERENCES parent ON DELETE CASCADE); INSERT INTO child VALUES(1)",
+    )
+    .await?;
+    let mut session = shop.session();
+    session.query("PRAGMA foreign_keys = OFF", ()).await?;
+    for kept in ["BEGIN", "COMMIT", "SELECT nothing", "BEGIN; ROLLBACK"] {
+        assert_eq!(session.execute(kept, ()).await.is_err(), kept == "SELECT nothing");
+        assert_eq!(session.query_as::<i64>("PRAGMA foreign_keys", ()).await?, [0], "{kept}");
+    }
+    cluster.kill(1)?;
+    cluster.restart(1)?;
+    session.query("SELECT 1", ()).await.err().context("the connection is lost")?;
+    let refused = session.execute("DROP TABLE parent", ()).await.err().context("refused")?;
+    ensure!(refused.to_string().contains("PRAGMAs and temporary tables"), "{refused}");
+    assert!(session.accept_lost_state() && !session.accept_lost_state());
+    assert_eq!(session.query_as::<i64>("SELECT count(*) FROM child", ()).await?, [1]);
+    Ok(())
+}

@@ -149,9 +149,12 @@ async fn members_tell_what_they_are_and_change_and_leadership_moves() -> Result<
 /// eight goroutines' INSERTs, 113 failed in 16 handovers, and 56 in 8 stops.
 #[tokio::test]
 async fn planned_handovers_and_stops_are_no_errors_of_the_application() -> Result<()> {
-    // Prevents other changes of leader, even on a busy machine.
-    let options = Options::new(3).set("timeouts.election_min", "1s");
-    let mut cluster = Cluster::start_with(options.set("timeouts.election_max", "1500ms")).await?;
+    let mut options = Options::new(3);
+    if std::env::var_os("QUIRE_LONG").is_none() {
+        // Prevents other changes of leader, even while other tests keep the machine busy.
+        options = options.set("timeouts.election_min", "1s").set("timeouts.election_max", "1500ms");
+    }
+    let mut cluster = Cluster::start_with(options).await?;
     let dir = tempfile::tempdir()?;
     run(&mut cluster, dir.path(), &["moves"]).await
 }

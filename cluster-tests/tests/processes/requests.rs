@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use cluster_tests::raw::{INTERRUPT, Raw, Said, add_rows, exec_sql, open, query_sql};
 use cluster_tests::{Cluster, Options, Shared};
-use quire_client::wire::{BatchStatement, End, Handshake, Params, Request, Response, Value};
+use quire_client::wire::{BatchItem, End, Handshake, Params, Request, Response, Value};
 
 static CLUSTER: Shared = Shared::new(|| Options::new(3));
 
@@ -441,7 +441,7 @@ async fn rows_in_parts_say_not_leader_when_leadership_is_lost() -> Result<()> {
 fn batch(statements: &[(&str, Option<u64>)]) -> Request {
     let statement = |(sql, changes): &(&str, Option<u64>)| {
         let params = Params::default().widened();
-        BatchStatement { sql: (*sql).into(), changes: *changes, params }
+        BatchItem { sql: (*sql).into(), changes: *changes, params }
     };
     Request::Batch { database: 0, statements: statements.iter().map(statement).collect() }
 }

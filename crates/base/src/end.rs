@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 
 /// Flag that the node has ended, with the reason of a failure. Clones share it.
 #[derive(Clone)]
@@ -41,6 +42,25 @@ impl NodeEnd {
         }
     }
 
+    /// Ends the node if `task` panics. Aborting the returned task aborts `task` too.
+    pub fn watch(&self, task: JoinHandle<()>) -> JoinHandle<()> {
+        struct AbortOnDrop(JoinHandle<()>);
+        impl Drop for AbortOnDrop {
+            fn drop(&mut self) {
+                self.0.abort();
+            }
+        }
+        let (end, mut task) = (self.clone(), AbortOnDrop(task));
+        tokio::spawn(async move {
+            let task = &mut task;
+            if let Err(error) = (&mut task.0).await
+                && error.is_panic()
+            {
+                end.fail(&format!("{error}: this is a bug"));
+            }
+        })
+    }
+
     /// Ends the node on purpose. Running statements stop.
     pub fn stop(&self) {
         self.ended.store(true, Ordering::Release);
@@ -57,5 +77,20 @@ impl NodeEnd {
         // `self` keeps the sender, so this does not fail.
         let failed = failure.wait_for(Option::is_some).await;
         failed.ok().and_then(|why| why.clone()).unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Past bug: after a panic in one of its tasks, a leader stayed leader and committed nothing.
+    #[tokio::test]
+    async fn a_panic_in_a_watched_task_ends_the_node() {
+        let end = NodeEnd::default();
+        end.watch(tokio::spawn(async {})).await.unwrap();
+        assert!(!end.has_ended());
+        end.watch(tokio::spawn(async { panic!("a planted mistake") }));
+        assert!(end.failure().await.contains("a planted mistake"));
     }
 }

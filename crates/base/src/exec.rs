@@ -73,7 +73,8 @@ impl Executor {
     }
 
     /// Runs `work`, which may block, in the blocking pool of the caller's runtime (see
-    /// [`threads`]). `None` only when the runtime is shutting down or `work` panicked.
+    /// [`threads`]). `None` when the runtime is shutting down, `work` panicked, or the system
+    /// starts no thread for it.
     pub async fn blocking<T: Send + 'static>(
         self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -81,11 +82,23 @@ impl Executor {
         match self {
             Executor::Inline => Some(work()),
             Executor::Threads => {
-                let work = move || {
+                let work = Arc::new(Mutex::new(Some(work)));
+                let queued = work.clone();
+                let run = move || {
                     threads::lower_priority();
-                    work()
+                    let work = queued.lock().take()?;
+                    Some(work())
                 };
-                tokio::task::spawn_blocking(work).await.ok()
+                // Without any thread, tokio panics and keeps `run` queued. But the work may hold a
+                // write slot, and must not run after its caller has given up.
+                let spawn = AssertUnwindSafe(|| tokio::task::spawn_blocking(run));
+                let Ok(running) = catch_unwind(spawn) else {
+                    tracing::error!("the system starts no more threads: raise its limit of tasks");
+                    drop(work.lock().take());
+                    return None;
+                };
+                drop(work);
+                running.await.ok().flatten()
             }
         }
     }
@@ -257,6 +270,18 @@ mod tests {
             lane.stop();
             assert_eq!(done.load(Ordering::SeqCst), 1000, "{executor:?}");
         }
+    }
+
+    /// Past bug: a write that got no thread kept its write slot, and ran long after its client left.
+    #[test]
+    fn work_without_a_thread_is_dropped() {
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        // No system grants a stack of this size.
+        let runtime = runtime.thread_stack_size(1 << 60).build().unwrap();
+        let slot = Arc::new(());
+        let held = slot.clone();
+        assert_eq!(runtime.block_on(Executor::Threads.blocking(move || drop(held))), None);
+        assert_eq!(Arc::strong_count(&slot), 1);
     }
 
     /// Past bug: a panic in a lane ended the process, even when an application embedded the node.

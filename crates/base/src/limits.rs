@@ -42,6 +42,9 @@ pub const CONNECTING_MAX: i32 = 4096;
 /// Interval at which a node saves what it remembers of the voters' promises.
 pub const PROMISES_EVERY: Duration = Duration::from_secs(10);
 
+/// Statements of one batch. A decoded statement needs up to ten times its bytes in the request.
+pub const BATCH_STATEMENTS_MAX: u64 = 100_000;
+
 /// Bytes of a connection's requests that do not count against `limits.memory`. So small requests
 /// get through when the clients' memory is used up.
 pub const REQUEST_BYTES_FREE: usize = 64 << 10;

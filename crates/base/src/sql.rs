@@ -278,6 +278,35 @@ pub fn is_read_only(statement: &str) -> bool {
     }
 }
 
+/// PRAGMAs that change what later statements of the connection do.
+const LASTING_PRAGMAS: &[&str] = &[
+    "case_sensitive_like",
+    "foreign_keys",
+    "ignore_check_constraints",
+    "legacy_alter_table",
+    "query_only",
+    "recursive_triggers",
+];
+
+/// True when a statement leaves state in its connection: a setting, a temporary object, or an
+/// attached database.
+pub fn leaves_state(statement: &str) -> bool {
+    match Verb::of(statement) {
+        Verb::Attach => true,
+        Verb::Pragma => {
+            statement.contains(['=', '('])
+                && words(statement).any(|word| is_any(word, LASTING_PRAGMAS))
+        }
+        Verb::Create => {
+            let is_temp = |word| is_any(word, &["TEMP", "TEMPORARY"]);
+            let name = statement.split('(').next().unwrap_or_default();
+            let schema = name.split_once('.').and_then(|(before, _)| words(before).last());
+            words(statement).nth(1).is_some_and(is_temp) || schema.is_some_and(is_temp)
+        }
+        _ => false,
+    }
+}
+
 pub fn may_yield_rows(statement: &str) -> bool {
     match Verb::of(statement) {
         Verb::Insert | Verb::Update | Verb::Delete | Verb::With => {
@@ -397,6 +426,21 @@ mod tests {
 
     fn cut(text: &str) -> Vec<(&str, usize, bool)> {
         pieces(text).map(|piece| (piece.text, piece.line, piece.complete)).collect()
+    }
+
+    #[test]
+    fn some_statements_leave_state_in_their_connection() {
+        for (statement, leaves) in [
+            ("pragma main.FOREIGN_KEYS(0)", true),
+            ("PRAGMA foreign_keys", false),
+            ("PRAGMA journal_mode = WAL", false),
+            ("CREATE TEMPORARY TRIGGER t", true),
+            ("CREATE TABLE IF NOT EXISTS temp.t(a)", true),
+            ("CREATE TABLE t(temp DEFAULT 1.5)", false),
+            ("ATTACH ':memory:' AS m", true),
+        ] {
+            assert_eq!(leaves_state(statement), leaves, "{statement}");
+        }
     }
 
     #[test]

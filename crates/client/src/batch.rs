@@ -14,13 +14,13 @@ use crate::wire::{self, EXTENSION_VERSION_BATCH, Request};
 
 /// A statement of a [`Database::batch`]: its text and its parameters.
 #[derive(Clone, Debug, PartialEq)]
-pub struct BatchStatement(Result<wire::BatchStatement, DriverError>);
+pub struct BatchStatement(Result<wire::BatchItem, DriverError>);
 
 impl<S: AsRef<str>, P: IntoParams> From<(S, P)> for BatchStatement {
     fn from((sql, params): (S, P)) -> BatchStatement {
         let sql = sql.as_ref();
         let params = encode(sql, params);
-        let statement = |params| wire::BatchStatement { sql: sql.into(), params, changes: None };
+        let statement = |params| wire::BatchItem { sql: sql.into(), params, changes: None };
         BatchStatement(params.map(statement))
     }
 }
@@ -59,9 +59,9 @@ fn check(number: usize, statement: &str, given: usize) -> Result<(), DriverError
 
 pub(super) fn check_all(
     statements: impl IntoIterator<Item = impl Into<BatchStatement>>,
-) -> Result<Vec<wire::BatchStatement>, DriverError> {
+) -> Result<Vec<wire::BatchItem>, DriverError> {
     let statements = statements.into_iter().map(|each| each.into().0);
-    let statements: Vec<wire::BatchStatement> = statements.collect::<Result<_, _>>()?;
+    let statements: Vec<wire::BatchItem> = statements.collect::<Result<_, _>>()?;
     let mut before = None;
     for (number, statement) in (1..).zip(&statements) {
         let now = Some((&statement.sql, statement.params.len()));
@@ -76,7 +76,7 @@ pub(super) fn check_all(
 }
 
 /// Makes the request of a batch. The database id of a connection is always 0.
-pub(super) fn op(statements: Vec<wire::BatchStatement>) -> Op {
+pub(super) fn op(statements: Vec<wire::BatchItem>) -> Op {
     Op::Batch(Request::Batch { database: 0, statements })
 }
 

@@ -99,7 +99,7 @@ fn classify_attempt_fault(
     classify_fault(effect, fault)
 }
 
-pub(super) enum Answer {
+pub(super) enum CallAnswer {
     /// The first message. After a message of rows, more may follow on the connection.
     First(Lent, Response),
     Rows(Rows),
@@ -113,16 +113,16 @@ impl Inner {
         op: &Op,
     ) -> Result<(Lent, Response), DriverError> {
         match self.run_until(call, op, None).await? {
-            Answer::First(lent, response) => Ok((lent, response)),
-            Answer::Rows(_) => Err(unexpected("rows")),
+            CallAnswer::First(lent, response) => Ok((lent, response)),
+            CallAnswer::Rows(_) => Err(unexpected("rows")),
         }
     }
 
     /// Runs a call and collects its rows, up to [`Options::result_bytes_max`](super::Options).
     pub(super) async fn collect(&self, call: Call<'_>, op: &Op) -> Result<Rows, DriverError> {
         match self.run_until(call, op, Some(self.options.result_bytes_max)).await? {
-            Answer::Rows(rows) => Ok(rows),
-            Answer::First(..) => Err(unexpected("an answer without rows")),
+            CallAnswer::Rows(rows) => Ok(rows),
+            CallAnswer::First(..) => Err(unexpected("an answer without rows")),
         }
     }
 
@@ -131,7 +131,7 @@ impl Inner {
         call: Call<'_>,
         op: &Op,
         collect: Option<usize>,
-    ) -> Result<Answer, DriverError> {
+    ) -> Result<CallAnswer, DriverError> {
         callers_runtime()?;
         op.check()?;
         self.counters.calls.add();
@@ -158,7 +158,7 @@ impl Inner {
         call: Call<'_>,
         op: &Op,
         collect: Option<usize>,
-    ) -> Result<Answer, DriverError> {
+    ) -> Result<CallAnswer, DriverError> {
         if let Some(answer) = self.read_from_any(call, op, collect).await? {
             return Ok(answer);
         }
@@ -228,13 +228,13 @@ impl Inner {
         call: Call<'_>,
         op: &Op,
         collect: Option<usize>,
-    ) -> Result<Answer, AttemptError> {
+    ) -> Result<CallAnswer, AttemptError> {
         let connected = self.connect(address, follower, call).await;
         let mut lent = connected.map_err(|failure| call.classify_unsent(failure))?;
         let result = self.exchange(&mut lent, call, op, collect).await;
         match result {
-            Ok(Exchanged::First(response)) => Ok(Answer::First(lent, response)),
-            Ok(Exchanged::Rows(rows)) => Ok(Answer::Rows(rows)),
+            Ok(Exchanged::First(response)) => Ok(CallAnswer::First(lent, response)),
+            Ok(Exchanged::Rows(rows)) => Ok(CallAnswer::Rows(rows)),
             Err(failure) => {
                 // The server may have lost the state of this connection, too.
                 let unknown =

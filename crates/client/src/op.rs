@@ -149,7 +149,7 @@ fn len_u64(len: usize) -> u64 {
     u64::try_from(len).unwrap_or(u64::MAX)
 }
 
-fn join(statements: &[wire::BatchStatement]) -> (String, Params) {
+fn join(statements: &[wire::BatchItem]) -> (String, Params) {
     let mut text = BEGIN.to_owned();
     for statement in statements {
         for piece in sql::pieces(statement.sql.as_str().unwrap_or_default()) {

@@ -7,6 +7,9 @@
 //! COMMIT without an answer is [`DriverError::OutcomeUnknown`]. So is a connection that is lost
 //! after a statement of the transaction has failed.
 //!
+//! After a statement that leaves state in its connection ([`sql::leaves_state`]), the session keeps
+//! that connection too. If it is lost, later statements are refused: they would mean something else.
+//!
 //! *Invariant*: a connection with an open transaction never returns to the pool. Dropping the
 //! connection closes it, and the server rolls back. After a transaction is lost, the session
 //! refuses all statements until the caller ends the transaction.
@@ -15,7 +18,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::attempt::{AttemptError, Effect, Fault, classify_failure, unexpected};
+use super::attempt::{AttemptError, Effect, Fault, classify_failure, classify_fault, unexpected};
 use super::batch;
 use super::database::{Database, Shape};
 use super::error::DriverError;
@@ -76,12 +79,29 @@ fn released(mut open: Vec<String>, sql: &str) -> OpenTransaction {
     if open.is_empty() { OpenTransaction::No } else { OpenTransaction::BySavepoint(open) }
 }
 
+fn leaves_state(text: &str) -> bool {
+    sql::pieces(text).any(|piece| sql::leaves_state(piece.text))
+}
+
+/// True for a statement that the session must know about. Such a statement has no rows.
+fn changes_session(statement: &str) -> bool {
+    sql::control(statement).is_some() || sql::leaves_state(statement)
+}
+
+fn lost_state() -> DriverError {
+    let text = "the session lost its connection, and with it its PRAGMAs and temporary tables; the \
+                statement was not executed: begin a new session";
+    DriverError::Invalid(text.to_owned())
+}
+
 /// Runs statements in order, BEGIN and COMMIT among them. Made by [`Database::session`].
 pub struct Session {
     database: Database,
     begun: OpenTransaction,
-    /// Connection of the transaction. `None` during a transaction means that it is lost.
+    /// Connection of the transaction, or of the state. `None` with either means that it is lost.
     open: Option<Lent>,
+    /// True after a statement that left state in the connection.
+    has_state: bool,
     /// True while the transaction is known to be open on the server. False after a statement has
     /// failed, because SQLite may then have ended the transaction.
     certain: bool,
@@ -104,6 +124,7 @@ impl Session {
             database,
             begun: OpenTransaction::No,
             open: None,
+            has_state: false,
             certain: true,
             cause: String::new(),
         }
@@ -136,6 +157,14 @@ impl Session {
         (self.begun, self.open) = (OpenTransaction::No, None);
     }
 
+    /// Lets statements run again after the connection was lost with its PRAGMAs and temporary
+    /// tables. Returns true if that had happened.
+    pub fn accept_lost_state(&mut self) -> bool {
+        let is_lost = self.has_state && self.open.is_none() && !self.in_transaction();
+        self.has_state &= !is_lost;
+        is_lost
+    }
+
     statement_methods!(self: &mut Self, (sql), sql, '_);
 
     pub(super) async fn run_execute(
@@ -147,12 +176,12 @@ impl Session {
         if self.is_lost() {
             return self.end_lost(sql);
         }
-        if let Some(lent) = self.open.take() {
-            return ExecResult::from_response(&self.within(lent, sql, &op).await?);
+        if self.has_state || self.in_transaction() {
+            return ExecResult::from_response(&self.on_own_connection(sql, &op).await?);
         }
         let shape = Shape::of(sql);
-        let response = match shape.controls {
-            true => self.begin(sql, shape.effect, &op).await?,
+        let response = match shape.controls || leaves_state(sql) {
+            true => self.begin(sql, &op).await?,
             false => {
                 let call = self.database.call(shape.effect, false);
                 self.database.client().inner.run(call, &op).await?.1
@@ -166,7 +195,7 @@ impl Session {
         sql: &str,
         params: Params,
     ) -> Result<Rows, DriverError> {
-        if !self.in_transaction() && sql::control(sql).is_none() {
+        if !self.in_transaction() && !self.has_state && !changes_session(sql) {
             return self.database.run_query(sql, params).await;
         }
         let bytes_max = self.database.client().inner.options.result_bytes_max;
@@ -178,37 +207,68 @@ impl Session {
         sql: &str,
         params: Params,
     ) -> Result<RowStream<'_>, DriverError> {
-        if self.is_lost() || sql::control(sql).is_some() {
+        if self.is_lost() || changes_session(sql) {
             self.run_execute(sql, params).await?;
             return Ok(RowStream::empty());
         }
-        let Some(lent) = self.open.take() else {
+        if !self.in_transaction() && !self.has_state {
             return self.database.run_stream(sql, params).await;
-        };
-        let op = Op::Query(sql.into(), params);
-        let first = self.within(lent, sql, &op).await?;
+        }
+        let first = self.on_own_connection(sql, &Op::Query(sql.into(), params)).await?;
         let timeout = self.database.call_timeout();
         let Some(lent) = &mut self.open else { return Err(unexpected("no connection")) };
         RowStream::new(Source::Pinned(lent), &first, Shape::of(sql).effect, timeout)
     }
 
-    async fn begin(&mut self, sql: &str, effect: Effect, op: &Op) -> Result<Response, DriverError> {
-        // BEGIN alone changes nothing, so it can be repeated like a read.
+    /// Runs the first text that needs a connection of the session's own.
+    async fn begin(&mut self, sql: &str, op: &Op) -> Result<Response, DriverError> {
+        // BEGIN or a setting changes no data, so it can be repeated like a read.
+        let effect = Shape::of(sql).effect;
         let effect = if effect == Effect::Write { Effect::Read } else { effect };
         let call = self.database.call(effect, true);
         let result = self.database.client().inner.run(call, op).await;
-        let (lent, response) = result.inspect_err(|error| {
-            // If a script failed after its BEGIN, the caller still has to end the transaction.
-            self.begun = match error {
-                DriverError::Sqlite { .. } if effect == Effect::Script => OpenTransaction::ByBegin,
-                DriverError::OutcomeUnknown { .. } => OpenTransaction::No.after(sql),
-                _ => OpenTransaction::No,
-            };
-            self.cause = error.to_string();
-        })?;
-        self.certain = true;
+        let (lent, response) = result.inspect_err(|error| self.note_failed_begin(sql, error))?;
+        (self.certain, self.has_state) = (true, leaves_state(sql));
         self.keep(lent, OpenTransaction::No.after(sql));
         Ok(response)
+    }
+
+    /// If a script failed after its BEGIN, the caller still has to end the transaction.
+    fn note_failed_begin(&mut self, sql: &str, error: &DriverError) {
+        let Shape { effect, controls } = Shape::of(sql);
+        self.begun = match error {
+            DriverError::Sqlite { .. } if effect == Effect::Script && controls => {
+                OpenTransaction::ByBegin
+            }
+            DriverError::OutcomeUnknown { .. } => OpenTransaction::No.after(sql),
+            _ => OpenTransaction::No,
+        };
+        self.cause = error.to_string();
+    }
+
+    /// Runs statements on the connection that the session keeps. Nothing is retried.
+    async fn on_own_connection(&mut self, sql: &str, op: &Op) -> Result<Response, DriverError> {
+        let Some(mut lent) = self.open.take() else { return Err(lost_state()) };
+        if self.in_transaction() {
+            self.has_state |= leaves_state(sql);
+            return self.within(lent, sql, op).await;
+        }
+        let Shape { effect, controls } = Shape::of(sql);
+        let failure = match self.exchange(&mut lent, op).await {
+            Ok(Response::Failure { code, message }) => classify_failure(effect, code, &message),
+            Ok(response) => {
+                self.certain = true;
+                self.keep(lent, OpenTransaction::No.after(sql));
+                return Ok(response);
+            }
+            Err(fault) => classify_fault(effect, &fault),
+        };
+        let AttemptError::Fail(error) = failure else { return Err(lost_state()) };
+        self.note_failed_begin(sql, &error);
+        if matches!(error, DriverError::Sqlite { .. }) && !(controls && effect == Effect::Script) {
+            self.open = Some(lent);
+        }
+        Err(error)
     }
 
     /// Begins a transaction with an id. Returns its saved outcome if it was committed before.
@@ -242,7 +302,7 @@ impl Session {
 
     pub(super) async fn batch(
         &mut self,
-        statements: Vec<wire::BatchStatement>,
+        statements: Vec<wire::BatchItem>,
     ) -> Result<ExecResult, DriverError> {
         let Some(mut lent) = self.open.take() else { return Err(unexpected("no connection")) };
         if lent.get().is_ok_and(|connection| !connection.supports_version(EXTENSION_VERSION_BATCH))
@@ -339,10 +399,10 @@ impl Session {
         op.perform(connection, None, deadline).await
     }
 
-    /// Keeps the connection while a transaction is open. Otherwise returns it to the pool.
+    /// Keeps a connection with an open transaction or with state. Returns any other to the pool.
     fn keep(&mut self, mut lent: Lent, begun: OpenTransaction) {
         self.begun = begun;
-        let open = self.in_transaction();
+        let open = self.in_transaction() || self.has_state;
         if let Ok(connection) = lent.get() {
             connection.set_in_transaction(open);
         }

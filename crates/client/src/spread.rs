@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::attempt::{AttemptError, Effect};
-use super::call::{Answer, Call, Inner, Target};
+use super::call::{Call, CallAnswer, Inner, Target};
 use super::error::DriverError;
 use super::op::Op;
 use super::options::ReadFrom;
@@ -37,7 +37,7 @@ impl Inner {
         call: Call<'_>,
         op: &Op,
         collect: Option<usize>,
-    ) -> Result<Option<Answer>, DriverError> {
+    ) -> Result<Option<CallAnswer>, DriverError> {
         let Target::Leader(leaders) = &self.target else { return Ok(None) };
         let spares = match call.level.level {
             ReadLevel::Local => true,

@@ -124,7 +124,7 @@ pub trait Notify: Send + Sync + 'static {
     fn upgraded<'a>(&'a self, peer: &'a NodeRow) -> BoxFuture<'a, Result<(), String>>;
 }
 
-/// What a node does when its level is lower than the level of another node.
+/// Action of a node when its level is lower than the level of another node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum WhenBehind {
     /// Fail, because the operator must upgrade the node.

@@ -9,32 +9,32 @@ use hdrhistogram::Histogram;
 /// Longest latency that the histogram can store, in nanoseconds: one minute.
 const LATENCY_NS_MAX: u64 = 60_000_000_000;
 
-pub struct Sample {
+pub(crate) struct Sample {
     operations: u64,
     latencies_ns: Histogram<u64>,
 }
 
 impl Sample {
-    pub fn new() -> anyhow::Result<Sample> {
+    pub(crate) fn new() -> anyhow::Result<Sample> {
         Ok(Sample {
             operations: 0,
             latencies_ns: Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3)?,
         })
     }
 
-    pub fn record(&mut self, latency: Duration) {
+    pub(crate) fn record(&mut self, latency: Duration) {
         self.operations += 1;
         let ns = u64::try_from(latency.as_nanos()).unwrap_or(LATENCY_NS_MAX);
         self.latencies_ns.saturating_record(ns);
     }
 
-    pub fn add(&mut self, other: &Sample) {
+    pub(crate) fn add(&mut self, other: &Sample) {
         self.operations += other.operations;
         // Both histograms have the same bounds, so there is no error.
         let _ = self.latencies_ns.add(&other.latencies_ns);
     }
 
-    pub fn figures(&self, elapsed: Duration) -> Figures {
+    pub(crate) fn figures(&self, elapsed: Duration) -> Figures {
         let us = |quantile| self.latencies_ns.value_at_quantile(quantile) as f64 / 1000.0;
         Figures {
             rate_per_s: self.operations as f64 / elapsed.as_secs_f64(),
@@ -46,7 +46,7 @@ impl Sample {
 
 /// Figures of one round, or medians of several rounds.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Figures {
+pub(crate) struct Figures {
     pub rate_per_s: f64,
     pub p50_us: f64,
     /// Latency in microseconds that 99 % of the operations do not exceed.
@@ -55,7 +55,7 @@ pub struct Figures {
 
 impl Figures {
     /// Returns the median of each figure, or `None` without rounds.
-    pub fn medians(rounds: &[Figures]) -> Option<Figures> {
+    pub(crate) fn medians(rounds: &[Figures]) -> Option<Figures> {
         let of = |figure: fn(&Figures) -> f64| median(rounds.iter().map(figure).collect());
         Some(Figures {
             rate_per_s: of(|f| f.rate_per_s)?,

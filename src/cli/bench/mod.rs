@@ -40,7 +40,7 @@ const START_MAX: Duration = Duration::from_secs(60);
 const SYNC_US_LEAST: f64 = 5.0;
 
 #[derive(Clone, Debug, Args)]
-pub struct BenchArgs {
+pub(crate) struct BenchArgs {
     /// Operations to measure [default: all; with --check those that have a minimum]
     #[arg(long, value_name = "WORKLOADS", value_delimiter = ',')]
     workload: Vec<Workload>,
@@ -90,7 +90,7 @@ fn seconds(text: &str) -> Result<f64, String> {
     }
 }
 
-pub fn run(args: &BenchArgs, log: &LogArgs) -> Result<(), CommandError> {
+pub(crate) fn run(args: &BenchArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
     local::check_settings(&args.set, log)?;
     let base = args.dir.clone().unwrap_or_else(std::env::temp_dir);

@@ -32,7 +32,7 @@ fn client(addresses: &[String], connections_max: usize) -> Result<Client> {
 }
 
 /// Creates a new table with the initial rows.
-pub async fn prepare(addresses: &[String]) -> Result<()> {
+pub(crate) async fn prepare(addresses: &[String]) -> Result<()> {
     let database = client(addresses, 1)?.database(DATABASE);
     let run = async |sql: String| database.execute_batch(&sql).await.map(drop);
     run("DROP TABLE IF EXISTS bench".to_owned()).await.context("preparing the table")?;
@@ -50,7 +50,7 @@ pub async fn prepare(addresses: &[String]) -> Result<()> {
 }
 
 /// Measures one round of one case. Returns its figures and the number of failed operations.
-pub async fn run(
+pub(crate) async fn run(
     addresses: &[String],
     case: Case,
     round: usize,

@@ -11,7 +11,7 @@ use super::measure::Figures;
 use super::workload::{Case, Workload};
 
 #[derive(Clone, Copy, Debug)]
-pub struct Measurement {
+pub(crate) struct Measurement {
     pub case: Case,
     pub cluster: Figures,
     /// Figures of the local file, if the case runs there.
@@ -40,7 +40,7 @@ struct ResultLine<'a> {
     errors: u64,
 }
 
-pub fn json(outcomes: &[Measurement], disk: Figures) -> anyhow::Result<Vec<String>> {
+pub(crate) fn json(outcomes: &[Measurement], disk: Figures) -> anyhow::Result<Vec<String>> {
     let disk = ResultLine {
         workload: "fdatasync",
         read: None,
@@ -71,7 +71,7 @@ fn tenth(value: f64) -> f64 {
     (value * 10.0).round() / 10.0
 }
 
-pub fn table(outcomes: &[Measurement], disk: Figures) -> String {
+pub(crate) fn table(outcomes: &[Measurement], disk: Figures) -> String {
     let mut table = Table::new();
     table.load_style(presets::UTF8_FULL_CONDENSED);
     let titles =
@@ -148,12 +148,12 @@ const BARS: [Bar; 3] = [
 const PING: Case = Case { workload: Workload::Ping, level: None, clients: 8 };
 
 /// Lists the cases that the minimum ratios need.
-pub fn cases_of_bars() -> Vec<Case> {
+pub(crate) fn cases_of_bars() -> Vec<Case> {
     BARS.iter().map(|bar| bar.case).chain([PING]).collect()
 }
 
 /// Compares the outcomes with the minimum ratios: a line for each, and true if all are reached.
-pub fn check(outcomes: &[Measurement]) -> (Vec<String>, bool) {
+pub(crate) fn check(outcomes: &[Measurement]) -> (Vec<String>, bool) {
     let mut lines = Vec::new();
     let mut passed = true;
     for Bar { case, against, least } in BARS {

@@ -7,24 +7,24 @@ use clap::ValueEnum;
 use quire_base::ReadLevel;
 use quire_base::{Randomness, SplitMix};
 
-pub const SCHEMA: [&str; 2] = [
+pub(crate) const SCHEMA: [&str; 2] = [
     "CREATE TABLE IF NOT EXISTS bench(id INTEGER PRIMARY KEY, v TEXT NOT NULL)",
     "CREATE INDEX IF NOT EXISTS bench_v ON bench(v)",
 ];
 
-pub const INSERT: &str = "INSERT INTO bench(v) VALUES(?1)";
+pub(crate) const INSERT: &str = "INSERT INTO bench(v) VALUES(?1)";
 
-pub const SELECT: &str = "SELECT v FROM bench WHERE id = ?1";
+pub(crate) const SELECT: &str = "SELECT v FROM bench WHERE id = ?1";
 
 /// Initial rows of the table. `select` reads one of them.
-pub const ROWS_BEFORE: i64 = 10_000;
+pub(crate) const ROWS_BEFORE: i64 = 10_000;
 
-pub const TRANSACTION_ROWS: usize = 100;
+pub(crate) const TRANSACTION_ROWS: usize = 100;
 
 const TEXT_BYTES: usize = 100;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Workload {
+pub(crate) enum Workload {
     /// Durable single-row INSERTs: integer key, 100-byte text, one index
     Insert,
     /// Transactions of 100 such rows
@@ -38,7 +38,7 @@ pub enum Workload {
 }
 
 impl Workload {
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Workload::Insert => "insert",
             Workload::Txn100 => "txn100",
@@ -50,7 +50,7 @@ impl Workload {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Case {
+pub(crate) struct Case {
     pub workload: Workload,
     /// Read level, for `select` only.
     pub level: Option<ReadLevel>,
@@ -58,14 +58,14 @@ pub struct Case {
 }
 
 /// Random data of one client. The same client and round always get the same data.
-pub struct Data(SplitMix);
+pub(crate) struct Data(SplitMix);
 
 impl Data {
-    pub fn new(client: usize, round: usize) -> Data {
+    pub(crate) fn new(client: usize, round: usize) -> Data {
         Data(SplitMix::new(((round as u64) << 32) | client as u64))
     }
 
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let mut text = String::with_capacity(TEXT_BYTES + 16);
         while text.len() < TEXT_BYTES {
             text.push_str(&format!("{:016x}", self.0.next_u64()));
@@ -75,7 +75,7 @@ impl Data {
     }
 
     /// Returns the key of an initial row.
-    pub fn key(&self) -> i64 {
+    pub(crate) fn key(&self) -> i64 {
         let rows = ROWS_BEFORE.unsigned_abs();
         i64::try_from(self.0.next_u64() % rows).unwrap_or_default() + 1
     }

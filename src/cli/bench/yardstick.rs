@@ -20,13 +20,13 @@ const SYNCS: u64 = 100;
 
 const SYNC_BYTES: usize = 4096;
 
-pub struct LocalFile {
+pub(crate) struct LocalFile {
     connection: Mutex<Connection>,
 }
 
 impl LocalFile {
     /// Creates the file with the initial rows.
-    pub fn create(path: &Path) -> Result<LocalFile> {
+    pub(crate) fn create(path: &Path) -> Result<LocalFile> {
         let at = || path.display().to_string();
         let connection = Connection::open(path).with_context(at)?;
         let mode: String = connection.query_row("PRAGMA journal_mode=WAL", [], |row| row.get(0))?;
@@ -43,7 +43,7 @@ impl LocalFile {
     }
 
     /// Measures one round. `threads` equals the number of the cluster's clients.
-    pub fn run(
+    pub(crate) fn run(
         &self,
         workload: Workload,
         threads: usize,
@@ -112,7 +112,7 @@ impl LocalFile {
 }
 
 /// Measures the time that the disk needs to sync 4 KiB at the end of a file.
-pub fn fdatasync(path: &Path) -> Result<Figures> {
+pub(crate) fn fdatasync(path: &Path) -> Result<Figures> {
     let at = || path.display().to_string();
     let file = File::create(path).with_context(at)?;
     let bytes = [0x5A_u8; SYNC_BYTES];

@@ -16,7 +16,7 @@ use reedline::{
 use quire_client::sql;
 
 /// Table, view and column names, shared with the shell.
-pub type Names = Arc<Mutex<Vec<String>>>;
+pub(crate) type Names = Arc<Mutex<Vec<String>>>;
 
 const HISTORY_LINES_MAX: usize = 10_000;
 const SUGGESTIONS_MAX: usize = 200;
@@ -35,7 +35,7 @@ const KEYWORDS: &str = "ABORT ADD ALL ALTER ANALYZE AND AS ASC AUTOINCREMENT BEG
 const DOT_COMMANDS: &str = ".exit .help .mode .quit .read .schema .tables .timer";
 
 /// Returns true if an input can run: a dot command, no text, or complete statements.
-pub fn is_ready(input: &str) -> bool {
+pub(crate) fn is_ready(input: &str) -> bool {
     let text = input.trim_start();
     text.is_empty() || text.starts_with('.') || sql::is_complete(text)
 }
@@ -113,7 +113,7 @@ fn history_path() -> Option<PathBuf> {
 }
 
 /// Creates the editor. Without a history file, the history lasts until the process ends.
-pub fn editor(names: Names) -> Reedline {
+pub(crate) fn editor(names: Names) -> Reedline {
     const MENU: &str = "completions";
     let mut keys = default_emacs_keybindings();
     let complete = vec![ReedlineEvent::Menu(MENU.to_owned()), ReedlineEvent::MenuNext];
@@ -134,7 +134,7 @@ pub fn editor(names: Names) -> Reedline {
 }
 
 /// Prompt: `shop> `, or `shop*> ` while a transaction is open.
-pub struct ShellPrompt {
+pub(crate) struct ShellPrompt {
     pub text: String,
 }
 

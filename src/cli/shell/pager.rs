@@ -6,12 +6,12 @@ use std::io::{self, Write};
 use std::process::{Child, Command, Stdio};
 
 /// Error of a write after the user has left the pager.
-pub const CLOSED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
+pub(crate) const CLOSED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 
 const DEFAULT_PAGER: &str = "if command -v less >/dev/null; then less -FSX; else cat; fi";
 
 #[derive(Default)]
-pub struct Pager {
+pub(crate) struct Pager {
     held: Vec<u8>,
     lines: usize,
     child: Option<Child>,

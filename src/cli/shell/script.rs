@@ -15,10 +15,10 @@ use crate::sqlite::is_reserved;
 use quire_client::sql::{self, Piece};
 
 /// Limit of the text of a batch, in bytes.
-pub const BATCH_BYTES: usize = 256 << 10;
+pub(crate) const BATCH_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step<'a> {
+pub(crate) enum Step<'a> {
     /// Line that begins with a dot.
     Dot { text: &'a str, line: usize },
     /// One statement, which may return rows.
@@ -27,7 +27,7 @@ pub enum Step<'a> {
     Batch(Vec<Piece<'a>>),
 }
 
-pub struct Script<'a> {
+pub(crate) struct Script<'a> {
     text: &'a str,
     at: usize,
     /// Line number of the byte at `at`.
@@ -38,11 +38,11 @@ pub struct Script<'a> {
 }
 
 impl<'a> Script<'a> {
-    pub fn new(text: &'a str) -> Script<'a> {
+    pub(crate) fn new(text: &'a str) -> Script<'a> {
         Script { text, at: 0, line: 1, held: None, left_out: 0 }
     }
 
-    pub fn left_out(&self) -> usize {
+    pub(crate) fn left_out(&self) -> usize {
         self.left_out
     }
 
@@ -128,7 +128,7 @@ fn restores_reserved(statement: &str) -> bool {
     is_reserved(name.trim_start_matches(['"', '\'', '`', '[']))
 }
 
-pub fn join(batch: &[Piece<'_>]) -> String {
+pub(crate) fn join(batch: &[Piece<'_>]) -> String {
     let mut text = String::new();
     for piece in batch {
         text.push_str(piece.text);

@@ -13,7 +13,7 @@ use super::super::Failure;
 use super::{Session, only_statement};
 
 #[derive(Debug, Default)]
-pub enum ClientTransaction {
+pub(crate) enum ClientTransaction {
     #[default]
     None,
     /// A transaction is open. `savepoint` is the savepoint that opened it, if any.
@@ -23,14 +23,14 @@ pub enum ClientTransaction {
 }
 
 impl ClientTransaction {
-    pub fn is_none(&self) -> bool {
+    pub(crate) fn is_none(&self) -> bool {
         matches!(self, ClientTransaction::None)
     }
 
     /// Returns true if the statement may run. After the node ended a transaction, the client must
     /// end it, too. ROLLBACK succeeds without running. COMMIT fails, and so does RELEASE of the
     /// savepoint that opened the transaction.
-    pub fn admit(&mut self, statement: &str) -> Result<bool, Failure> {
+    pub(crate) fn admit(&mut self, statement: &str) -> Result<bool, Failure> {
         let ClientTransaction::Ended { savepoint, why } = self else { return Ok(true) };
         let message = ended_because(why);
         let releases_opener = || {
@@ -56,7 +56,7 @@ impl ClientTransaction {
     }
 
     /// Updates the state after a statement. `open` is true if SQLite has an open transaction now.
-    pub fn follow(&mut self, statement: &str, open: bool, error: Option<&SqlError>) {
+    pub(crate) fn follow(&mut self, statement: &str, open: bool, error: Option<&SqlError>) {
         match self {
             ClientTransaction::None if open => {
                 let begun = sql::control(statement);
@@ -76,14 +76,14 @@ impl ClientTransaction {
         }
     }
 
-    pub fn end(&mut self, why: &str) {
+    pub(crate) fn end(&mut self, why: &str) {
         if let ClientTransaction::Open { savepoint } = self {
             *self = ClientTransaction::Ended { savepoint: savepoint.take(), why: why.to_owned() };
         }
     }
 
     /// Replaces the reason for the rollback. Returns true if the node had rolled back.
-    pub fn explain(&mut self, reason: &str) -> bool {
+    pub(crate) fn explain(&mut self, reason: &str) -> bool {
         let ClientTransaction::Ended { why, .. } = self else { return false };
         reason.clone_into(why);
         true
@@ -116,7 +116,7 @@ fn may_end_transaction(failure: &Failure) -> bool {
 ///
 /// A failed BEGIN begins no transaction. After a failed COMMIT the node ends the transaction, even
 /// if SQLite keeps it open. Go's `database/sql` assumes that the transaction has ended.
-pub fn leaves_none(sql: &str, outside: bool) -> bool {
+pub(crate) fn leaves_none(sql: &str, outside: bool) -> bool {
     outside && only_statement(sql).is_ok() || ends_transaction(sql)
 }
 

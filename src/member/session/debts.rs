@@ -15,7 +15,7 @@ use quire_store::pages::{Resolution, Store, Waiting};
 use super::super::{Failure, Member};
 
 #[derive(Default)]
-pub struct Debts {
+pub(crate) struct Debts {
     published: Vec<Published>,
     /// Last version seen in each epoch, in the order of the epochs.
     seen: Vec<Seen>,
@@ -27,14 +27,14 @@ pub struct Debts {
 
 impl Debts {
     /// Takes the versions that `connection` has published and seen since the last call.
-    pub fn of(connection: &Connection) -> Debts {
+    pub(crate) fn of(connection: &Connection) -> Debts {
         let seen = connection.take_seen().into_iter().collect();
         Debts { published: connection.take_published(), seen, ..Debts::default() }
     }
 
     /// Like [`Debts::of`], for a statement that was only prepared. SQLite describes it from a
     /// schema that the connection may have read long ago.
-    pub fn of_description(connection: &Connection) -> Debts {
+    pub(crate) fn of_description(connection: &Connection) -> Debts {
         let mut debts = Debts::of(connection);
         let link = connection.link();
         let is_applied = |held: &Seen| {
@@ -47,7 +47,7 @@ impl Debts {
         debts
     }
 
-    pub fn add(&mut self, later: Debts) {
+    pub(crate) fn add(&mut self, later: Debts) {
         self.published.extend(later.published);
         for seen in later.seen {
             // A version depends on all earlier versions of its epoch.
@@ -56,13 +56,13 @@ impl Debts {
         }
     }
 
-    pub fn any_published(&self) -> bool {
+    pub(crate) fn any_published(&self) -> bool {
         !self.published.is_empty()
     }
 
     /// Returns the failure for the client. `NotLeader` says that nothing was executed, so it is
     /// wrong once any statement of the request has been applied.
-    pub fn for_client(&self, failure: Failure) -> Failure {
+    pub(crate) fn for_client(&self, failure: Failure) -> Failure {
         match failure {
             Failure::NotLeader if self.has_applied => Failure::LeadershipLost,
             other => other,
@@ -70,7 +70,7 @@ impl Debts {
     }
 
     /// Checks the read level now, before the statement reads anything.
-    pub async fn check_level(
+    pub(crate) async fn check_level(
         &mut self,
         member: &Arc<Member>,
         level: Freshness,
@@ -80,7 +80,7 @@ impl Debts {
         Ok(())
     }
 
-    pub async fn settle(
+    pub(crate) async fn settle(
         &mut self,
         member: &Arc<Member>,
         store: &Arc<Store>,

@@ -26,7 +26,7 @@ const NO_TRANSACTION: &str = "no transaction with a request id is open";
 const OUTCOME_TOO_LARGE: &str = "the outcome of the transaction is too large to be remembered; it \
     was not committed";
 
-pub struct OnceTransaction {
+pub(crate) struct OnceTransaction {
     request: Request,
     /// Outcome to return if the client retries the transaction. `None` if it exceeded the limit.
     outcome: Option<Vec<u8>>,

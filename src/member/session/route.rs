@@ -7,7 +7,7 @@ use crate::sqlite::pragma;
 use quire_base::sql::{self, Verb};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// Needs a connection of the session's own.
     Own,
     /// ROLLBACK. Runs like `Own`, but is not refused if it has a request id.
@@ -18,7 +18,7 @@ pub enum Kind {
     ProbablyRead,
 }
 
-pub fn kind_of(sql: &str) -> Kind {
+pub(crate) fn kind_of(sql: &str) -> Kind {
     match Verb::of(sql) {
         Verb::Rollback => Kind::Rollback,
         Verb::Begin
@@ -35,7 +35,7 @@ pub fn kind_of(sql: &str) -> Kind {
 
 /// Returns true for BEGIN IMMEDIATE, BEGIN EXCLUSIVE, VACUUM and a PRAGMA that writes. They need the
 /// write slot from their start, but SQLite may report them as read-only.
-pub fn begins_writing(sql: &str) -> bool {
+pub(crate) fn begins_writing(sql: &str) -> bool {
     match Verb::of(sql) {
         Verb::Begin => {
             let second = sql::words(sql).nth(1).unwrap_or_default();

@@ -18,7 +18,7 @@ use super::route::{Kind, kind_of};
 const SMALL_BYTES_MAX: usize = 64 << 10;
 
 /// Statement or batch that is ready to run.
-pub struct Work<S> {
+pub(crate) struct Work<S> {
     /// The statement. For a batch, the last one that sets `changes()`, else the first one.
     pub sql: Arc<str>,
     pub verb: Verb,
@@ -36,7 +36,7 @@ pub struct Work<S> {
 
 /// Text and parameters of a query. Its rows are read in several steps: see [`read_slice`].
 #[derive(Clone)]
-pub struct Query {
+pub(crate) struct Query {
     sql: Arc<str>,
     params: Vec<Value>,
     surplus: Surplus,
@@ -44,13 +44,13 @@ pub struct Query {
 
 impl Query {
     /// Returns a hash of the text without literals, like [`Work::shape`].
-    pub fn shape(&self) -> u64 {
+    pub(crate) fn shape(&self) -> u64 {
         sql::fingerprint(&self.sql)
     }
 }
 
 /// Result of a statement that writes.
-pub struct Done {
+pub(crate) struct Done {
     pub result: Result<Ran, SqlError>,
     /// Counters afterwards, even if the statement failed.
     pub ran: Option<Ran>,
@@ -60,7 +60,7 @@ pub struct Done {
 }
 
 impl<S: RowSink> Work<S> {
-    pub fn new(
+    pub(crate) fn new(
         sql: &str,
         params: Vec<Value>,
         surplus: Surplus,
@@ -73,7 +73,7 @@ impl<S: RowSink> Work<S> {
     }
 
     /// Creates the work for several statements that run as one transaction.
-    pub fn batch(
+    pub(crate) fn batch(
         batch: Vec<BatchStatement>,
         request: Option<Request>,
         cancel: &Cancel,
@@ -86,12 +86,12 @@ impl<S: RowSink> Work<S> {
     }
 
     /// Returns a hash of the text without literals, and of the length of a batch.
-    pub fn shape(&self) -> u64 {
+    pub(crate) fn shape(&self) -> u64 {
         sql::fingerprint(&self.sql).wrapping_add(self.batch.len() as u64)
     }
 
     /// Returns true if the text and the parameters together fit into [`SMALL_BYTES_MAX`].
-    pub fn is_small(&self) -> bool {
+    pub(crate) fn is_small(&self) -> bool {
         let bytes = |params: &[Value]| -> usize {
             let bytes = params.iter().map(|value| match value {
                 Value::Text(text) | Value::Iso8601(text) => text.as_bytes().len(),
@@ -105,19 +105,22 @@ impl<S: RowSink> Work<S> {
     }
 
     /// Runs a reading statement. Returns `None` without effect if it is slow or fills the sink.
-    pub fn try_short_read(&mut self, connection: &Connection) -> Option<Result<Ran, SqlError>> {
+    pub(crate) fn try_short_read(
+        &mut self,
+        connection: &Connection,
+    ) -> Option<Result<Ran, SqlError>> {
         let Work { sql, params, surplus, cancel, sink, .. } = self;
         connection.try_short(sql, params, *surplus, cancel, sink)
     }
 
     /// Converts the work to a query after [`Work::try_short_read`] returned `None`.
-    pub fn into_query(self) -> (Query, Cancel, S) {
+    pub(crate) fn into_query(self) -> (Query, Cancel, S) {
         let Work { sql, params, surplus, cancel, sink, .. } = self;
         (Query { sql, params, surplus }, cancel, sink)
     }
 
     /// Runs a writing statement in autocommit mode. Returns `None` without effect if it is slow.
-    pub fn try_short_write(&mut self, connection: &Connection) -> Option<Done> {
+    pub(crate) fn try_short_write(&mut self, connection: &Connection) -> Option<Done> {
         let Work { sql, params, surplus, batch, request, cancel, sink, .. } = self;
         let result = match request {
             _ if !batch.is_empty() => {
@@ -131,7 +134,7 @@ impl<S: RowSink> Work<S> {
         Some(done(connection, result))
     }
 
-    pub fn write(&mut self, connection: &Connection) -> Done {
+    pub(crate) fn write(&mut self, connection: &Connection) -> Done {
         let Work { sql, params, surplus, batch, request, cancel, sink, .. } = self;
         sink.begin(Delivery::Hold);
         let result = match request {
@@ -157,7 +160,7 @@ fn done(connection: &Connection, result: Result<Ran, SqlError>) -> Done {
 }
 
 /// Reads until the sink is full. Returns `None` if more rows follow. `query` begins a new query.
-pub fn read_slice(
+pub(crate) fn read_slice(
     connection: &Connection,
     query: Option<Query>,
     cancel: &Cancel,

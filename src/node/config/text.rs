@@ -36,17 +36,17 @@ fn write_size(bytes: u64) -> String {
 macro_rules! as_text {
     ($(#[$doc:meta])* $name:ident, $type:ty, $parse:expr, $write:expr) => {
         $(#[$doc])*
-        pub mod $name {
+        pub(crate) mod $name {
             #[allow(unused_imports)]
             use super::*;
             use serde::{Deserialize, Deserializer, Serializer, de::Error};
 
-            pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<$type, D::Error> {
+            pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<$type, D::Error> {
                 let parse: fn(&str) -> Result<$type, String> = $parse;
                 parse(&String::deserialize(from)?).map_err(D::Error::custom)
             }
 
-            pub fn serialize<S: Serializer>(value: &$type, to: S) -> Result<S::Ok, S::Error> {
+            pub(crate) fn serialize<S: Serializer>(value: &$type, to: S) -> Result<S::Ok, S::Error> {
                 let write: fn(&$type) -> String = $write;
                 to.serialize_str(&write(value))
             }
@@ -84,14 +84,14 @@ as_text!(
 );
 
 /// A node's id; 0 means none.
-pub mod id {
+pub(crate) mod id {
     use serde::{Deserialize, Deserializer, Serializer};
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
         Ok(Some(u64::deserialize(from)?).filter(|id| *id != 0))
     }
 
-    pub fn serialize<S: Serializer>(value: &Option<u64>, to: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(value: &Option<u64>, to: S) -> Result<S::Ok, S::Error> {
         to.serialize_u64(value.unwrap_or(0))
     }
 }

@@ -23,7 +23,7 @@ use super::super::connection::{Identity, NodeDial, prepare_tcp};
 use super::super::frames::PREAMBLE;
 use super::super::lease::LeaseGuard;
 use super::super::log_store::LogStore;
-use super::super::messages::{Question, Refusal};
+use super::super::messages::{PeerRefusal, Question};
 use super::super::network::Network;
 use super::super::peers::{PeerHandler, PeerHooks, serve};
 use super::super::snapshot::SnapshotSink;
@@ -51,7 +51,12 @@ impl Dial for CountingDialer {
 struct Hooks(Log, Network);
 
 impl PeerHooks for Hooks {
-    fn call(&self, _: u64, kind: u8, body: Bytes) -> BoxFuture<'static, Result<Bytes, Refusal>> {
+    fn call(
+        &self,
+        _: u64,
+        kind: u8,
+        body: Bytes,
+    ) -> BoxFuture<'static, Result<Bytes, PeerRefusal>> {
         let term = own_term(&self.0, &self.1).filter(|_| kind == Question::Term as u8);
         let body = term.map_or(body, |term| Bytes::copy_from_slice(&term.to_le_bytes()));
         Box::pin(async { Ok(body) })

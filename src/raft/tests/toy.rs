@@ -17,7 +17,7 @@ use quire_base::DatabaseId;
 const PAGE_BYTES: usize = 512;
 
 #[derive(Default)]
-pub struct ToyState {
+pub(crate) struct ToyState {
     pub applied: Option<RaftLogId>,
     pub membership: StoredMembership,
     pub content: Vec<u8>,
@@ -27,7 +27,7 @@ pub struct ToyState {
 
 /// Clones share the state.
 #[derive(Clone, Default)]
-pub struct Toy(pub Arc<Mutex<ToyState>>);
+pub(crate) struct Toy(pub Arc<Mutex<ToyState>>);
 
 impl RaftSnapshotBuilder<TypeConfig> for Toy {
     type SnapshotData = SnapshotHandle;
@@ -146,7 +146,7 @@ impl SnapshotSource for ToySource {
 }
 
 #[derive(Default)]
-pub struct ToySink {
+pub(crate) struct ToySink {
     len: usize,
     pages: Vec<u8>,
 }

@@ -22,7 +22,7 @@ use super::super::config::RaftTimeouts;
 use super::super::connection::{Identity, PeerConnection, connect};
 use super::super::frames::{Channel, PREAMBLE};
 use super::super::lease::LeaseGuard;
-use super::super::messages::{PeerRequest, Refusal};
+use super::super::messages::{PeerRefusal, PeerRequest};
 use super::super::network::Network;
 use super::super::peers::{PeerHandler, PeerHooks, PeerRaft, Stopped, serve};
 use super::super::snapshot::*;
@@ -94,10 +94,15 @@ struct Hooks {
 }
 
 impl PeerHooks for Hooks {
-    fn call(&self, from: u64, kind: u8, body: Bytes) -> BoxFuture<'static, Result<Bytes, Refusal>> {
+    fn call(
+        &self,
+        from: u64,
+        kind: u8,
+        body: Bytes,
+    ) -> BoxFuture<'static, Result<Bytes, PeerRefusal>> {
         Box::pin(async move {
             match kind {
-                0 => Err(Refusal::new(format!("not for node {from}"))),
+                0 => Err(PeerRefusal::new(format!("not for node {from}"))),
                 ms => {
                     tokio::time::sleep(Duration::from_millis(ms.into())).await;
                     Ok(body)

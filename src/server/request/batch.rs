@@ -5,20 +5,27 @@ use bytes::BytesMut;
 use super::{Client, Refusal, Served, text, values};
 use crate::server::sink::RowsSink;
 use crate::sqlite::{self, Cancel};
-use quire_client::wire::BatchStatement;
+use quire_client::wire::{BatchItem, Value};
+
+/// Returns the memory that a statement of a batch needs beside the request's frame.
+fn decoded_bytes(item: &BatchItem) -> usize {
+    let fixed = size_of::<BatchItem>() + size_of::<sqlite::BatchStatement>();
+    fixed + item.sql.as_bytes().len() + item.params.len() * size_of::<Value>()
+}
 
 impl Client {
     pub(super) async fn batch(
         &mut self,
         database: u64,
-        statements: &[BatchStatement],
+        statements: &[BatchItem],
         cancel: &Cancel,
         out: &mut BytesMut,
     ) -> Result<Served, Refusal> {
         // The statements use up their request id, even if they fail.
         let request = self.request.take();
         self.check_open(database)?;
-        let statements = statements.iter().map(|BatchStatement { sql, changes, params }| {
+        let _decoded = self.hold_decoded(statements.iter().map(decoded_bytes).sum())?;
+        let statements = statements.iter().map(|BatchItem { sql, changes, params }| {
             let (sql, params) = (text(sql)?.to_owned(), values(params)?);
             Ok(sqlite::BatchStatement { sql, params, changes: *changes })
         });

@@ -12,19 +12,19 @@ const BY_OPERATOR: &str = "an operator ended it";
 
 impl Client {
     /// Waits until other sessions have waited too long for the open transaction.
-    pub async fn in_the_way(&mut self) {
+    pub(crate) async fn in_the_way(&mut self) {
         match &mut self.open {
             Some(open) => open.session.blocks_others_too_long(open.waited).await,
             None => std::future::pending().await,
         }
     }
 
-    pub fn is_overdue(&self) -> bool {
+    pub(crate) fn is_overdue(&self) -> bool {
         self.open.as_ref().is_some_and(|open| open.session.is_overdue())
     }
 
     /// Rolls back the open transaction, because other sessions have waited too long for it.
-    pub fn expire(&mut self) {
+    pub(crate) fn expire(&mut self) {
         if let Some(open) = &mut self.open {
             open.session.expire(WAITED_TOO_LONG);
             self.record.finish(false);
@@ -33,7 +33,7 @@ impl Client {
 
     /// Ends the session for an operator, between two requests. `interrupted`: the operator stopped
     /// the last request. After `Ended::Connection`, the caller must close the connection.
-    pub fn end(&mut self, interrupted: bool) -> Ended {
+    pub(crate) fn end(&mut self, interrupted: bool) -> Ended {
         let session = self.open.as_mut().map(|open| &mut open.session);
         let has_rolled_back = session.is_some_and(|session| {
             session.expire(BY_OPERATOR) || interrupted && session.explain_interrupt(BY_OPERATOR)

@@ -322,7 +322,7 @@ async fn a_leader_comes_and_goes() {
     let before = used();
 
     let random = SplitMix::new(11);
-    for round in 0..24 {
+    for round in 0..50 {
         let moment = Duration::from_millis(random.next_u64() % 60);
         if round % 4 == 3 {
             drop(timeout(moment, Node::start(config())).await);
@@ -349,7 +349,7 @@ async fn a_leader_comes_and_goes() {
 
     let node = Node::start(config()).await.unwrap();
     let rows = client().database("shop").query("SELECT x FROM t", vec![]).await.unwrap().rows;
-    let written = (0..24).filter(|round| round % 4 != 3).map(|round| vec![Value::Integer(round)]);
+    let written = (0..50).filter(|round| round % 4 != 3).map(|round| vec![Value::Integer(round)]);
     assert_eq!(rows, written.collect::<Vec<_>>());
     node.stop().await;
     assert_eq!(consensus_blocked(), 0, "consensus used SQLite, a file or a session's socket");

@@ -8,7 +8,7 @@ use cluster_tests::{Cluster, Options, wait_for};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use quire_base::limits::{READING_THREADS_MAX, SQL_THREADS_MAX};
-use quire_client::wire::Response;
+use quire_client::wire::{BatchItem, Params, Request, Response, ValueRef};
 
 use super::{HASTY, TRANSACTION_ENDED};
 
@@ -63,6 +63,25 @@ async fn endless_writes_leave_threads_to_other_clients() -> Result<()> {
     let (code, text) = answers.next().await.context("a writer")??.failure().context("an error")?;
     ensure!(code == 9 && text.contains("too many long statements"), "{code} {text}");
     other.run(&format!("INSERT INTO t {}", count_to(5_000))).await?;
+    Ok(())
+}
+
+/// Past bug: a request of 60 MB became 500 MB of statements or values, which no account paid for.
+#[tokio::test]
+async fn the_decoded_form_of_a_request_counts_as_memory() -> Result<()> {
+    let cluster = Cluster::start_with(Options::new(1).set("limits.memory", "32MiB")).await?;
+    let mut raw = cluster.raw("shop").await?;
+    let item = BatchItem { sql: "SELECT 1".into(), changes: None, params: Params::default() };
+    let batch = |count| Request::Batch { database: 0, statements: vec![item.clone(); count] };
+    let params = Params::new((0..500_000).map(ValueRef::Integer));
+    for (request, code) in [
+        (batch(100_001), 18),
+        (batch(100_000), 7),
+        (Request::ExecSql { database: 0, sql: "SELECT ?".into(), params }, 7),
+    ] {
+        assert_eq!(raw.ask(&request).await?.failure().map(|(code, _)| code), Some(code));
+    }
+    assert_eq!(raw.integer("SELECT 1").await?, 1);
     Ok(())
 }
 

@@ -107,3 +107,6 @@ pub const NO_SUCH_DATABASE: &str = "database does not exists";
 pub const INVALID_NAME: &str = "invalid database name";
 /// Text of [`TOOBIG`].
 pub const TOO_BIG_TEXT: &str = "string or blob too big";
+/// Text for a batch beyond `BATCH_STATEMENTS_MAX`.
+pub const BATCH_TOO_LONG: &str =
+    "a batch has at most 100,000 statements: send several batches in one transaction";

@@ -53,6 +53,9 @@ pub enum WireError {
         /// True when the type has two schemas; the Failure then has another code.
         two_schemas: bool,
     },
+    /// Batch with too many statements.
+    #[error("{}", code::BATCH_TOO_LONG)]
+    BatchTooLong,
     /// Response type that this build does not know.
     #[error("unknown response type {0}")]
     UnknownResponse(u8),
@@ -69,6 +72,9 @@ impl WireError {
                 code: if *two_schemas { code::ERROR } else { code::PARSE },
                 text: code::UNKNOWN_SCHEMA,
             },
+            WireError::BatchTooLong => {
+                Answer::Failure { code: code::TOOBIG, text: code::BATCH_TOO_LONG }
+            }
             WireError::TooLong { .. }
             | WireError::EmptyBody
             | WireError::Truncated(_)

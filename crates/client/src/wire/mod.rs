@@ -45,7 +45,7 @@ pub use crate::value::{Text, Value, ValueRef};
 pub use error::{Answer, WireError};
 pub use files::{FilesDecoder, FilesPiece};
 pub use frame::{Frame, FrameDecoder, Header};
-pub use request::{BatchStatement, Request};
+pub use request::{BatchItem, Request};
 pub use response::{Dialect, File, NodeInfo, Response, Status, StatusMember};
 pub use rows::{Batch, End, RowsDecoder, RowsEncoder, Step};
 pub use schema::{SchemaNode, SchemaStatus};

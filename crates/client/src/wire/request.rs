@@ -100,7 +100,7 @@ pub const DIGEST_DEEP: u64 = 1;
 
 /// Statement of a Batch.
 #[derive(Clone, Debug, PartialEq)]
-pub struct BatchStatement {
+pub struct BatchItem {
     /// SQL text.
     pub sql: Text,
     /// Number of rows that the statement must change; `None` allows any number.
@@ -109,7 +109,7 @@ pub struct BatchStatement {
     pub params: Params,
 }
 
-/// Encoding of `None` in [`BatchStatement::changes`].
+/// Encoding of `None` in [`BatchItem::changes`].
 const ANY_CHANGES: u64 = u64::MAX;
 
 /// Request of a client. Variants from [`Request::Hello`] on are Quire's own.
@@ -311,7 +311,7 @@ pub enum Request {
         /// Database id from Db.
         database: u64,
         /// Statements in order.
-        statements: Vec<BatchStatement>,
+        statements: Vec<BatchItem>,
     },
 }
 
@@ -563,7 +563,7 @@ impl Request {
             Request::Batch { database, statements } => {
                 out.put_u64_le(*database);
                 out.put_u64_le(len_u64(statements.len()));
-                for BatchStatement { sql, changes, params } in statements {
+                for BatchItem { sql, changes, params } in statements {
                     put_text(out, sql.as_bytes());
                     out.put_u64_le(changes.unwrap_or(ANY_CHANGES));
                     params.put_sized(out)?;
@@ -602,17 +602,17 @@ impl Request {
     }
 }
 
-fn read_statements(
-    body: &Bytes,
-    reader: &mut Fields<'_>,
-) -> Result<Vec<BatchStatement>, WireError> {
+fn read_statements(body: &Bytes, reader: &mut Fields<'_>) -> Result<Vec<BatchItem>, WireError> {
     let count = reader.u64("a count of statements")?;
+    if count > quire_base::limits::BATCH_STATEMENTS_MAX {
+        return Err(WireError::BatchTooLong);
+    }
     let mut statements = Vec::new();
     for _ in 0..count {
         let sql = reader.text("SQL")?.into();
         let changes = Some(reader.u64("a count of rows")?).filter(|rows| *rows != ANY_CHANGES);
         let params = Fields::new(reader.blob("parameters")?);
-        statements.push(BatchStatement { sql, changes, params: Params::get(body, params, true)? });
+        statements.push(BatchItem { sql, changes, params: Params::get(body, params, true)? });
     }
     Ok(statements)
 }

@@ -455,9 +455,9 @@ fn request() -> impl Strategy<Value = Request> {
     ]
 }
 
-fn batch_statement() -> impl Strategy<Value = BatchStatement> {
+fn batch_statement() -> impl Strategy<Value = BatchItem> {
     let changes = prop::option::of(0..u64::MAX);
-    (text(), changes, params()).prop_map(|(sql, changes, params)| BatchStatement {
+    (text(), changes, params()).prop_map(|(sql, changes, params)| BatchItem {
         sql,
         changes,
         params: params.widened(),

@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 
 use super::entry::{Done, Entry, LogId, LogState, Vote, index_of};
-use super::index::{Index, Place};
+use super::index::{Index, Location};
 use quire_disk::DiskFile;
 
 /// Memory of a cached entry in addition to its payload.
@@ -60,7 +60,7 @@ struct Cached {
 /// Entries of a read: positions of the older ones, then the newer ones from memory.
 #[derive(Default)]
 pub(super) struct Found {
-    pub places: Vec<(u64, Place, Arc<dyn DiskFile>)>,
+    pub places: Vec<(u64, Location, Arc<dyn DiskFile>)>,
     pub cached: Vec<Entry>,
 }
 

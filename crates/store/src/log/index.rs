@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct Location {
     pub segment: u64,
     pub offset: u64,
     pub bytes: u64,
@@ -23,7 +23,7 @@ struct IndexEntry {
 pub(super) enum Change {
     Entry {
         index: u64,
-        place: Place,
+        place: Location,
     },
     /// Drops the entries from this index on.
     TruncateFrom(u64),
@@ -51,7 +51,7 @@ impl Index {
         }
     }
 
-    fn push(&mut self, index: u64, place: Place) {
+    fn push(&mut self, index: u64, place: Location) {
         if self.slots.is_empty() {
             self.first = index;
         }
@@ -81,11 +81,11 @@ impl Index {
         self.first += gone as u64;
     }
 
-    pub(super) fn get(&self, index: u64) -> Option<Place> {
+    pub(super) fn get(&self, index: u64) -> Option<Location> {
         let i = usize::try_from(index.checked_sub(self.first)?).ok()?;
         let slot = self.slots.get(i)?;
         let end = self.slots.get(i + 1).map_or(self.bytes_end, |next| next.bytes_before);
-        Some(Place {
+        Some(Location {
             segment: slot.segment.into(),
             offset: slot.offset.into(),
             bytes: end - slot.bytes_before,
@@ -101,12 +101,12 @@ impl Index {
 
 #[cfg(test)]
 mod tests {
-    use super::{Change, Index, Place};
+    use super::{Change, Index, Location};
 
     #[test]
     fn places_and_sums_follow_the_changes() {
         let mut index = Index::default();
-        let place = |offset: u64, bytes: u64| Place { segment: 1, offset, bytes };
+        let place = |offset: u64, bytes: u64| Location { segment: 1, offset, bytes };
         for i in 0..10 {
             index.change(Change::Entry { index: 5 + i, place: place(100 * i, 10 + i) });
         }

@@ -37,7 +37,7 @@ pub(super) const COUNT_END: u64 = 1 << 63;
 const FORMAT: u32 = 1;
 const SEGMENT_MAGIC: [u8; 8] = *b"QUIRELOG";
 const RECORD_MAGIC: [u8; 2] = *b"QR";
-/// Place of the magic in a record's header.
+/// Position of the magic in a record's header.
 const MAGIC_AT: Range<usize> = 24..26;
 const LAST_OF_GROUP: u8 = 1;
 

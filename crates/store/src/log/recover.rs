@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::entry::{LogError, LogId, LogState, index_of};
-use super::index::{Change, Index, Place};
+use super::index::{Change, Index, Location};
 use super::record::{
     BadHeader, Decoded, Record, SEGMENT_HEADER_BYTES, SegmentHeader, chain_after, decode,
     find_later, may_be_torn, single_changes,
@@ -425,7 +425,7 @@ impl Replay {
                 if self.state.next_index().is_some_and(|next| next != id.index) {
                     return false;
                 }
-                let place = Place { segment, offset, bytes: decoded.bytes as u64 };
+                let place = Location { segment, offset, bytes: decoded.bytes as u64 };
                 self.index.change(Change::Entry { index: id.index, place });
             }
             Record::TruncateAfter(last_kept) => {

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use super::entry::{Done, Entry, LogError, LogId, LogState, Vote};
 use super::front::{Found, Front, Request};
-use super::index::Place;
+use super::index::Location;
 use super::record::{Record, decode};
 use super::writer::start;
 use quire_base::{Executor, Lane, limits};
@@ -200,9 +200,9 @@ impl Log {
 }
 
 /// Number of records at the start of `places` that are close enough for one read.
-fn adjacent_count(places: &[(u64, Place, Arc<dyn DiskFile>)]) -> Option<usize> {
+fn adjacent_count(places: &[(u64, Location, Arc<dyn DiskFile>)]) -> Option<usize> {
     places.first()?;
-    let near = |pair: &[(u64, Place, _)]| {
+    let near = |pair: &[(u64, Location, _)]| {
         let (before, after) = (pair[0].1, pair[1].1);
         let end = before.offset + before.bytes;
         before.segment == after.segment && (end..=end + READ_GAP_BYTES_MAX).contains(&after.offset)
@@ -210,7 +210,7 @@ fn adjacent_count(places: &[(u64, Place, Arc<dyn DiskFile>)]) -> Option<usize> {
     Some(1 + places.windows(2).take_while(|pair| near(pair)).count())
 }
 
-fn read_run(run: &[(u64, Place, Arc<dyn DiskFile>)], out: &mut Vec<Entry>) -> io::Result<()> {
+fn read_run(run: &[(u64, Location, Arc<dyn DiskFile>)], out: &mut Vec<Entry>) -> io::Result<()> {
     let (Some((_, first, file)), Some((_, last, _))) = (run.first(), run.last()) else {
         return Ok(());
     };

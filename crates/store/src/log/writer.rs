@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use super::end;
 use super::entry::{Done, Entry, LogError, LogId, LogState, index_of};
 use super::front::{Call, Ended, Front, Request};
-use super::index::{Change, Place};
+use super::index::{Change, Location};
 use super::record::{Record, SEGMENT_HEADER_BYTES, SegmentHeader, push, record_bytes, seal};
 use super::recover::{DIR, Recovered, recover, segment_path};
 use super::store::{LogMetrics, LogOptions};
@@ -238,7 +238,7 @@ impl Group {
     }
 
     fn entry(&mut self, entry: &Entry) {
-        let place = Place {
+        let place = Location {
             segment: 0,
             offset: self.bytes(),
             bytes: record_bytes(entry.payload.len()) as u64,

@@ -341,9 +341,9 @@ impl Store {
             changed.patch(&mut content).map_err(malformed)?;
             let hash = page_hash(page, &content);
             patch.digest ^= hash;
-            patch
-                .images
-                .push((page, Image { body: patch.spill.keep_or_use_memory(&content), hash }));
+            let in_memory = patch.spill.keep_in_memory(&content);
+            let body = in_memory.unwrap_or_else(|| self.moved.lock().keep(self.spill(), &content));
+            patch.images.push((page, Image { body, hash }));
         }
         Ok(())
     }

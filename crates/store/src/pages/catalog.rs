@@ -119,7 +119,7 @@ impl Catalog {
 
     /// Reads the checkpoint record of a data directory without opening the databases.
     pub fn recorded_on(disk: &dyn Disk) -> Result<(Applied, Vec<DatabaseDescription>), PagesError> {
-        let Record { applied, databases } = read_record(disk)?;
+        let CheckpointRecord { applied, databases } = read_record(disk)?;
         Ok((applied, databases))
     }
 
@@ -280,6 +280,7 @@ impl Catalog {
         if !planted(Bug::RecordAheadOfLog) {
             log_durable()?;
         }
+        let mut failed = None;
         for target in &targets {
             match target.fold() {
                 Ok(is_there) => behind |= !is_there,
@@ -288,14 +289,18 @@ impl Catalog {
                     target.note_blocked(&error);
                     behind = true;
                 }
-                Err(error) => return Err(error),
+                // The other databases are still folded, which frees their memory.
+                Err(error) => failed = failed.or(Some(error)),
             }
+        }
+        if let Some(error) = failed {
+            return Err(error);
         }
         // The new record covers `cut` only if no database stayed behind.
         let covered = if behind { self.recorded() } else { cut };
         // Only a checkpoint changes the version of a base, and only one checkpoint runs at a time.
         let databases = stores.iter().map(|store| store.described()).collect();
-        let record = Record { applied: covered.clone(), databases };
+        let record = CheckpointRecord { applied: covered.clone(), databases };
         write_record(&**self.disk(), &record)?;
         let covered = if planted(Bug::PurgePastRecord) { self.applied().clone() } else { covered };
         *self.recorded.lock() = covered.clone();
@@ -309,21 +314,21 @@ impl Catalog {
 }
 
 #[derive(Default, Debug, PartialEq, Eq)]
-pub(super) struct Record {
+pub(super) struct CheckpointRecord {
     pub(super) applied: Applied,
     pub(super) databases: Vec<DatabaseDescription>,
 }
 
 /// Reads the record and its copy, and returns the newer readable one. Returns an empty record if
 /// both are missing.
-fn read_record(disk: &dyn Disk) -> Result<Record, PagesError> {
+fn read_record(disk: &dyn Disk) -> Result<CheckpointRecord, PagesError> {
     let read = |path| match quire_disk::read_all(disk, path) {
         Ok(bytes) => decode_record(&bytes).map(Some),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error.into()),
     };
     let (record, copy) = (read(RECORD_PATH), read(COPY_PATH));
-    let age = |record: &Record| {
+    let age = |record: &CheckpointRecord| {
         let versions = record.databases.iter().map(|database| database.folded.point.version);
         (record.applied.last, versions.fold(0, u64::wrapping_add))
     };
@@ -340,13 +345,13 @@ fn read_record(disk: &dyn Disk) -> Result<Record, PagesError> {
 }
 
 /// Replaces the copy, then the record. After a crash, the newer readable file is correct.
-pub(super) fn write_record(disk: &dyn Disk, record: &Record) -> io::Result<()> {
+pub(super) fn write_record(disk: &dyn Disk, record: &CheckpointRecord) -> io::Result<()> {
     let bytes = encode_record(record);
     quire_disk::replace(disk, COPY_PATH, &bytes)?;
     quire_disk::replace(disk, RECORD_PATH, &bytes)
 }
 
-pub(super) fn encode_record(record: &Record) -> Vec<u8> {
+pub(super) fn encode_record(record: &CheckpointRecord) -> Vec<u8> {
     let mut out = MAGIC.to_vec();
     match record.applied.last {
         Some(last) => {
@@ -371,7 +376,7 @@ pub(super) fn encode_record(record: &Record) -> Vec<u8> {
     out
 }
 
-pub(super) fn decode_record(bytes: &[u8]) -> Result<Record, PagesError> {
+pub(super) fn decode_record(bytes: &[u8]) -> Result<CheckpointRecord, PagesError> {
     let damaged = |what: &str| PagesError::Directory(format!("the checkpoint record {what}"));
     let Some((body, crc)) = bytes.split_last_chunk::<4>() else {
         return Err(damaged("is too short"));
@@ -386,7 +391,7 @@ pub(super) fn decode_record(bytes: &[u8]) -> Result<Record, PagesError> {
         .map_err(|error| damaged(&format!("cannot be read: {error}")))
 }
 
-fn decode_record_body(body: &[u8]) -> Result<Record, Malformed> {
+fn decode_record_body(body: &[u8]) -> Result<CheckpointRecord, Malformed> {
     let mut reader = Reader::new(body);
     let present = reader.u8()? != 0;
     let id = LogId { term: reader.u64()?, index: reader.u64()? };
@@ -410,7 +415,7 @@ fn decode_record_body(body: &[u8]) -> Result<Record, Malformed> {
         });
     }
     reader.finish()?;
-    Ok(Record { applied: Applied { last: present.then_some(id), membership }, databases })
+    Ok(CheckpointRecord { applied: Applied { last: present.then_some(id), membership }, databases })
 }
 
 #[cfg(test)]
@@ -430,7 +435,7 @@ mod tests {
         let folded = Folded { point, place: Place { index: 11, ordinal: 7 } };
         let name = DatabaseName::new("shop").unwrap();
         let last = Some(LogId { term: 1, index: 11 });
-        let record = Record {
+        let record = CheckpointRecord {
             applied: Applied { last, membership: vec![0xee; 3] },
             databases: vec![DatabaseDescription { id: 8, name, page_size: 4096, folded }],
         };
@@ -464,8 +469,11 @@ mod tests {
         assert_eq!(encode_record(&record), expected);
         assert_eq!(decode_record(&expected).unwrap(), record);
 
-        let empty = encode_record(&Record::default());
+        let empty = encode_record(&CheckpointRecord::default());
         assert_eq!(empty[..33], [&b"QUIRECP1"[..], &[0; 25]].concat());
-        assert_eq!((empty.len(), decode_record(&empty).unwrap()), (37, Record::default()));
+        assert_eq!(
+            (empty.len(), decode_record(&empty).unwrap()),
+            (37, CheckpointRecord::default())
+        );
     }
 }

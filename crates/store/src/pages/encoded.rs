@@ -71,8 +71,8 @@ impl Parts {
     }
 }
 
-/// Collects the changed pages of a delta. [`Ended::stamp`] adds the header at the end.
-pub(crate) struct Writer {
+/// Collects the changed pages of a delta. [`WrittenPages::stamp`] adds the header at the end.
+pub(crate) struct PagesWriter {
     space: Arc<SpillSpace>,
     /// Space for the header, then all pages. Once `file` is set: only the unfinished part.
     pending: Vec<u8>,
@@ -83,13 +83,13 @@ pub(crate) struct Writer {
     file: Option<Arc<SpillFile>>,
 }
 
-impl Writer {
-    pub(crate) fn new(space: &Arc<SpillSpace>) -> Writer {
+impl PagesWriter {
+    pub(crate) fn new(space: &Arc<SpillSpace>) -> PagesWriter {
         let pending = vec![0; DeltaHeader::BYTES];
-        Writer { space: space.clone(), pending, ends: Vec::new(), ended: 0, file: None }
+        PagesWriter { space: space.clone(), pending, ends: Vec::new(), ended: 0, file: None }
     }
 
-    /// Returns the buffer for the next changed page. [`Writer::page_done`] must follow.
+    /// Returns the buffer for the next changed page. [`PagesWriter::page_done`] must follow.
     pub(crate) fn page(&mut self) -> &mut Vec<u8> {
         &mut self.pending
     }
@@ -121,26 +121,26 @@ impl Writer {
     }
 
     /// Writes the remaining pages. After that only the header is missing.
-    pub(crate) fn end(mut self) -> io::Result<Ended> {
+    pub(crate) fn end(mut self) -> io::Result<WrittenPages> {
         if self.file.is_none() && self.pending.len() > limits::ENTRY_BYTES_MAX {
             let file = SpillFile::new(&self.space)?;
             file.append(&self.pending[DeltaHeader::BYTES..])?;
             self.pending.clear();
             self.file = Some(file);
         }
-        let Some(file) = self.file else { return Ok(Ended::Whole(self.pending)) };
+        let Some(file) = self.file else { return Ok(WrittenPages::Whole(self.pending)) };
         if !self.pending.is_empty() {
             file.append(&self.pending)?;
         }
         if self.ends.last() != Some(&file.bytes()) {
             self.ends.push(file.bytes());
         }
-        Ok(Ended::Parts { file, ends: self.ends })
+        Ok(WrittenPages::Parts { file, ends: self.ends })
     }
 }
 
 /// The pages of a delta, still without a header.
-pub(crate) enum Ended {
+pub(crate) enum WrittenPages {
     /// Begins with empty space for the header.
     Whole(Vec<u8>),
     Parts {
@@ -150,17 +150,17 @@ pub(crate) enum Ended {
     },
 }
 
-impl Ended {
+impl WrittenPages {
     /// Puts the header before the pages.
     pub(crate) fn stamp(self, header: &DeltaHeader) -> Encoded {
         let mut encoded = Vec::with_capacity(DeltaHeader::BYTES);
         header.encode(&mut encoded);
         match self {
-            Ended::Whole(mut bytes) => {
+            WrittenPages::Whole(mut bytes) => {
                 bytes[..DeltaHeader::BYTES].copy_from_slice(&encoded);
                 Encoded::Whole(bytes.into())
             }
-            Ended::Parts { file, ends } => {
+            WrittenPages::Parts { file, ends } => {
                 Encoded::Parts(Arc::new(Parts { header: encoded, file, ends }))
             }
         }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use quire_base::{DeltaId, limits};
 
 use super::delta::{self, DeltaHeader};
-use super::encoded::{Encoded, Ended, Writer};
+use super::encoded::{Encoded, PagesWriter, WrittenPages};
 use super::error::PagesError;
 use super::overlay::PageMap;
 use super::page::{Body, Image, PageNo, page_hash};
@@ -109,7 +109,7 @@ impl Freeze {
 struct Built {
     page_count: u32,
     digest: u128,
-    pages: Ended,
+    pages: WrittenPages,
     images: Vec<(PageNo, Image)>,
 }
 
@@ -126,7 +126,7 @@ impl Store {
         let stands: StillValid<'_> = &|| snapshot.check();
         let page_count = write.page_count;
         let numbers = write.page_numbers(before.page_count);
-        let mut out = Writer::new(self.spill());
+        let mut out = PagesWriter::new(self.spill());
         let mut images = Vec::with_capacity(numbers.len());
         let mut digest = before.digest;
         let mut buffers = (vec![0; self.page_size()], Vec::new());
@@ -176,7 +176,7 @@ impl Store {
             return Ok(None);
         }
         let pages = out.end()?;
-        if matches!(pages, Ended::Parts { .. }) {
+        if matches!(pages, WrittenPages::Parts { .. }) {
             self.move_to_file(&mut images);
         }
         self.stamp(snapshot, Built { page_count, digest, pages, images }).map(Some)

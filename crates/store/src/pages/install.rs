@@ -27,7 +27,7 @@ use quire_base::{DatabaseId, DatabaseName};
 use quire_disk::{self, Disk};
 
 use super::base_file::{pages_path, sums_path};
-use super::catalog::{Catalog, Record, decode_record, encode_record, write_record};
+use super::catalog::{Catalog, CheckpointRecord, decode_record, encode_record, write_record};
 use super::error::PagesError;
 use super::fold::ckpt_path;
 use super::incoming::{DIR, Ready, Scope, staged_path, take_back_staged};
@@ -47,7 +47,7 @@ pub(super) struct Plan {
     whole: bool,
     moved: Vec<DatabaseId>,
     dropped: Vec<DatabaseName>,
-    record: Record,
+    record: CheckpointRecord,
 }
 
 impl Plan {
@@ -243,7 +243,7 @@ impl Catalog {
                 let names = stores.iter().map(|store| store.name().clone());
                 let dropped = names.filter(|name| !stays(name)).collect();
                 let databases = ready.databases.clone();
-                let record = Record { applied: applied.clone(), databases };
+                let record = CheckpointRecord { applied: applied.clone(), databases };
                 Plan { whole: true, moved, dropped, record }
             }
             Scope::Part => {
@@ -252,7 +252,7 @@ impl Catalog {
                     replaced(store.id()).cloned().unwrap_or_else(|| store.described())
                 };
                 let databases = stores.iter().map(entry).collect();
-                let record = Record { applied: self.recorded(), databases };
+                let record = CheckpointRecord { applied: self.recorded(), databases };
                 Plan { whole: false, moved, dropped: Vec::new(), record }
             }
         }
@@ -330,7 +330,8 @@ mod tests {
     #[test]
     fn the_bytes_are_the_drawn_ones() {
         let dropped = vec![DatabaseName::new("old").unwrap()];
-        let plan = Plan { whole: true, moved: vec![8, 9], dropped, record: Record::default() };
+        let plan =
+            Plan { whole: true, moved: vec![8, 9], dropped, record: CheckpointRecord::default() };
         let record = encode_record(&plan.record);
         let mut expected = [
             &b"QUIREIN1\x01"[..],
@@ -353,7 +354,7 @@ mod tests {
         let folded =
             super::super::position::Folded { point: Default::default(), place: Default::default() };
         let entry = DatabaseDescription { id: 7, name: name("shop"), page_size: 4096, folded };
-        let record = Record { applied, databases: vec![entry] };
+        let record = CheckpointRecord { applied, databases: vec![entry] };
         let plan = Plan { whole: true, moved: vec![7], dropped: vec![name("old")], record };
         let bytes = plan.encode();
         assert_eq!(Plan::decode(&bytes).unwrap(), plan);

@@ -209,11 +209,19 @@ impl Spill {
         Spill { bounded: false, ..Spill::new(space, heap_bytes) }
     }
 
-    pub(crate) fn keep(&mut self, content: &[u8]) -> io::Result<Body> {
+    /// Stores a page in memory, unless the transaction or the node has too many there.
+    pub(crate) fn keep_in_memory(&mut self, content: &[u8]) -> Option<Body> {
         let heap_bytes = self.space.heap_bytes().saturating_add(content.len());
-        if self.heap_left >= content.len() && heap_bytes <= limits::PAGES_HEAP_BYTES_MAX {
-            self.heap_left -= content.len();
-            return Ok(Body::Heap(HeapPage::new(&self.space, content)));
+        if self.heap_left < content.len() || heap_bytes > limits::PAGES_HEAP_BYTES_MAX {
+            return None;
+        }
+        self.heap_left -= content.len();
+        Some(Body::Heap(HeapPage::new(&self.space, content)))
+    }
+
+    pub(crate) fn keep(&mut self, content: &[u8]) -> io::Result<Body> {
+        if let Some(body) = self.keep_in_memory(content) {
+            return Ok(body);
         }
         let file = match &self.file {
             Some(file) => file.clone(),
@@ -228,7 +236,7 @@ impl Spill {
     }
 
     /// Stores a page, and falls back to memory if the file fails. Committed pages must be applied.
-    pub(crate) fn keep_or_use_memory(&mut self, content: &[u8]) -> Body {
+    fn keep_or_use_memory(&mut self, content: &[u8]) -> Body {
         let kept = self.keep(content);
         kept.unwrap_or_else(|_| Body::Heap(HeapPage::new(&self.space, content)))
     }

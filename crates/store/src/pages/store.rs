@@ -256,7 +256,7 @@ pub struct Store {
     pub(super) folding: Mutex<()>,
     /// Old images that folds have kept for readers.
     pub(super) preserved: Mutex<SharedSpill>,
-    /// Images of the large deltas that this node has made.
+    /// Images of large deltas.
     pub(super) moved: Mutex<SharedSpill>,
     /// Locked before the publish permit.
     pub(super) stage: Mutex<Option<Stage>>,

@@ -96,9 +96,9 @@ fn requests() -> Vec<(&'static str, Request)> {
         ("> Replace", Request::Replace { old: 3, new: 258 }),
         ("> Outcome", Request::Outcome { database: 1, outcome: Bytes::from_static(b"order 7") }),
     ];
-    let update = BatchStatement { sql: "UPDATE".into(), changes: Some(1), params: one().widened() };
+    let update = BatchItem { sql: "UPDATE".into(), changes: Some(1), params: one().widened() };
     let delete = Params::default().widened();
-    let delete = BatchStatement { sql: "DELETE".into(), changes: None, params: delete };
+    let delete = BatchItem { sql: "DELETE".into(), changes: None, params: delete };
     all.push(("> Batch", Request::Batch { database: 1, statements: vec![update, delete] }));
     all.extend(statements());
     all
