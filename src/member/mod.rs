@@ -49,7 +49,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use tokio::sync::{Notify, watch};
-use tokio::task::JoinHandle;
+use tokio::task::AbortHandle;
 
 use crate::raft::lease::LeaseGuard;
 use crate::raft::network::Network;
@@ -126,7 +126,7 @@ pub struct Member {
     lease: Arc<LeaseGuard>,
     /// Set when the leader says that this node is not a member any more.
     removed: AtomicBool,
-    tasks: Mutex<Vec<JoinHandle<()>>>,
+    tasks: Mutex<Vec<AbortHandle>>,
     /// Free places for short statements on the threads that serve clients.
     places: Places,
     sql_threads: SqlThreads,

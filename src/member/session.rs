@@ -556,7 +556,7 @@ impl Session {
                 return Box::pin(self.read_own(own, Some(query), &cancel, sink)).await;
             };
             self.own = Some(own);
-            self.after_own(&work.sql, None, ran.as_ref().err(), debts);
+            self.after_own(&work.sql, ran.as_ref().err(), debts);
             return Ok(Answer::Done(ran?, work.sink));
         }
         work.request = work.request.filter(|_| writes && !begins);
@@ -581,8 +581,9 @@ impl Session {
         self.is_long |= !was_quick;
         self.database.note_quick(shape, was_quick && done.result.is_ok());
         debts.add(done.debts);
+        self.count(&work.sql, done.ran);
         self.after_once(work.request.is_some(), commits);
-        self.after_own(&work.sql, done.ran, done.result.as_ref().err(), debts);
+        self.after_own(&work.sql, done.result.as_ref().err(), debts);
         if writes && self.own.as_ref().is_some_and(|own| !own.borrowed.connection.is_writing()) {
             // The statement changed only a temp table, or failed early.
             self.give_back_slot();
@@ -590,14 +591,8 @@ impl Session {
         Ok(Answer::Done(done.result?, work.sink))
     }
 
-    /// Updates settings, debts, counters and transaction after a statement on the own connection.
-    fn after_own(
-        &mut self,
-        sql: &str,
-        ran: Option<Ran>,
-        error: Option<&SqlError>,
-        debts: &mut Debts,
-    ) {
+    /// Updates settings, debts and transaction after a statement on the own connection.
+    fn after_own(&mut self, sql: &str, error: Option<&SqlError>, debts: &mut Debts) {
         let Some(own) = &self.own else { return };
         let connection = &own.borrowed.connection;
         let notes = connection.notes();
@@ -607,7 +602,6 @@ impl Session {
         if debts.any_published() {
             self.database.wake_proposer();
         }
-        self.count(sql, ran);
         let overtaken = error.is_some_and(|error| error.code == ffi::SQLITE_BUSY_SNAPSHOT);
         self.begins_with_slot |= overtaken;
         self.believed.follow(sql, self.in_transaction(), error);

@@ -90,7 +90,7 @@ impl Member {
         let others = [repair::spawn(&member), keeper::spawn(&member), diagnosis::spawn(&member)];
         let watch = |task| member.catalog.node_end().watch(task);
         member.tasks.lock().extend(tasks.into_iter().chain(others).map(watch));
-        member.tasks.lock().push(lead::spawn_ender(&member));
+        member.tasks.lock().push(lead::spawn_ender(&member).abort_handle());
         member
     }
 }

@@ -34,7 +34,7 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
-use tokio::task::JoinHandle;
+use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::Instant;
 
 use crate::member::roles::Targets;
@@ -96,7 +96,7 @@ pub struct Node {
     in_process: InProcess,
     stopping: watch::Sender<bool>,
     serving: JoinHandle<()>,
-    tasks: Vec<JoinHandle<()>>,
+    tasks: Vec<AbortHandle>,
     running: Running,
 }
 
@@ -330,8 +330,9 @@ impl Node {
             let _clients = clients.as_ref().map(Handle::enter);
             tasks.extend(gate.iter().flat_map(NodeGate::spawn));
         }
-        let watch = |task| member.catalog().node_end().watch(task);
-        let (serving, tasks) = (watch(serving), tasks.into_iter().map(watch).collect());
+        let end = member.catalog().node_end();
+        let serving = tokio::spawn(end.clone().join(serving));
+        let tasks = tasks.into_iter().map(|task| end.watch(task)).collect();
         Ok(Node { address, member, disk, gate, in_process, stopping, serving, tasks, running })
     }
 

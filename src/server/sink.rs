@@ -19,6 +19,9 @@ const HELD_BYTES_MAX: usize = 64 << 20;
 /// Step in which memory for rows is charged to the client's account.
 const STEP_BYTES: usize = 64 << 10;
 
+/// Bytes of column names that are not charged. So a tiny result needs no memory from the account.
+const NAMES_BYTES_FREE: usize = 4 << 10;
+
 /// First size of the buffer, enough for a usual row.
 const FIRST_BYTES: usize = 256;
 
@@ -26,7 +29,7 @@ pub(crate) struct RowsSink {
     /// Memory of the messages in `out`.
     held: Held,
     encoder: RowsEncoder,
-    /// Bytes of the column names. The encoder has them, and so has each message.
+    /// Charged bytes of the column names. The encoder has them, and so has each message.
     names_bytes: usize,
     declared: Vec<Declared>,
     out: BytesMut,
@@ -109,7 +112,8 @@ impl RowsSink {
 
 impl RowSink for RowsSink {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
-        self.names_bytes = columns.names().map(str::len).sum();
+        let names_bytes: usize = columns.names().map(str::len).sum();
+        self.names_bytes = names_bytes.saturating_sub(NAMES_BYTES_FREE);
         self.make_room(&[])?;
         self.encoder = RowsEncoder::new(columns.names().map(str::as_bytes));
         self.declared = columns.each(|column| Declared::of(column.declared)).collect();

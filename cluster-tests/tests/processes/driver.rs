@@ -383,6 +383,8 @@ async fn a_session_does_not_go_on_without_its_settings() -> Result<()> {
         assert_eq!(session.execute(kept, ()).await.is_err(), kept == "SELECT nothing");
         assert_eq!(session.query_as::<i64>("PRAGMA foreign_keys", ()).await?, [0], "{kept}");
     }
+    // Past bug: on a session's own connection, a NUL cut off the rest of the statement.
+    session.execute("DELETE FROM child\0 WHERE id = 2", ()).await.err().context("a NUL")?;
     cluster.kill(1)?;
     cluster.restart(1)?;
     session.query("SELECT 1", ()).await.err().context("the connection is lost")?;

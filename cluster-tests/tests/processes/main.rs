@@ -20,6 +20,7 @@ mod log_damage;
 mod membership;
 mod nemeses;
 mod once;
+mod own_clients;
 mod planted;
 mod python;
 mod real_input;

@@ -70,6 +70,8 @@ async fn statements_with_ids() -> Result<()> {
     }
     let last = exec_sql("INSERT INTO t(b) VALUES(last_insert_rowid())");
     let told = once(&mut raw, 4, last.clone()).await?;
+    // Past bug: on a session's own connection, the counters were one statement behind.
+    assert_eq!(raw.integer("SELECT last_insert_rowid()").await?, 102);
     assert_eq!(once(&mut other, 4, last).await?, told);
     assert_eq!(raw.integer("SELECT b FROM t WHERE a = 102").await?, 101);
     // A read stores no result under its id. The id does not pass on to the next statement.

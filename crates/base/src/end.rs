@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use tokio::task::{AbortHandle, JoinHandle};
 
 /// Flag that the node has ended, with the reason of a failure. Clones share it.
 #[derive(Clone)]
@@ -42,23 +42,20 @@ impl NodeEnd {
         }
     }
 
-    /// Ends the node if `task` panics. Aborting the returned task aborts `task` too.
-    pub fn watch(&self, task: JoinHandle<()>) -> JoinHandle<()> {
-        struct AbortOnDrop(JoinHandle<()>);
-        impl Drop for AbortOnDrop {
-            fn drop(&mut self) {
-                self.0.abort();
-            }
+    /// Waits for the end of `task`. Ends the node if the task has panicked.
+    pub async fn join(self, task: JoinHandle<()>) {
+        if let Err(error) = task.await
+            && error.is_panic()
+        {
+            self.fail(&format!("{error}: this is a bug"));
         }
-        let (end, mut task) = (self.clone(), AbortOnDrop(task));
-        tokio::spawn(async move {
-            let task = &mut task;
-            if let Err(error) = (&mut task.0).await
-                && error.is_panic()
-            {
-                end.fail(&format!("{error}: this is a bug"));
-            }
-        })
+    }
+
+    /// Runs [`NodeEnd::join`] in the background. Returns the handle that aborts `task`.
+    pub fn watch(&self, task: JoinHandle<()>) -> AbortHandle {
+        let abort = task.abort_handle();
+        tokio::spawn(self.clone().join(task));
+        abort
     }
 
     /// Ends the node on purpose. Running statements stop.
@@ -88,7 +85,7 @@ mod tests {
     #[tokio::test]
     async fn a_panic_in_a_watched_task_ends_the_node() {
         let end = NodeEnd::default();
-        end.watch(tokio::spawn(async {})).await.unwrap();
+        end.clone().join(tokio::spawn(async {})).await;
         assert!(!end.has_ended());
         end.watch(tokio::spawn(async { panic!("a planted mistake") }));
         assert!(end.failure().await.contains("a planted mistake"));

@@ -293,15 +293,19 @@ const LASTING_PRAGMAS: &[&str] = &[
 pub fn leaves_state(statement: &str) -> bool {
     match Verb::of(statement) {
         Verb::Attach => true,
-        Verb::Pragma => {
-            statement.contains(['=', '('])
-                && words(statement).any(|word| is_any(word, LASTING_PRAGMAS))
-        }
+        // Names may be in quotes, so these two arms look at the text and not only at its words.
+        Verb::Pragma => skip_blank(statement).split_once(['=', '(']).is_some_and(|(name, _)| {
+            let name = name.to_ascii_lowercase();
+            LASTING_PRAGMAS.iter().any(|lasting| name.contains(lasting))
+        }),
         Verb::Create => {
-            let is_temp = |word| is_any(word, &["TEMP", "TEMPORARY"]);
-            let name = statement.split('(').next().unwrap_or_default();
-            let schema = name.split_once('.').and_then(|(before, _)| words(before).last());
-            words(statement).nth(1).is_some_and(is_temp) || schema.is_some_and(is_temp)
+            let head = skip_blank(statement).split('(').next().unwrap_or_default();
+            let in_temp = head.split_once('.').is_some_and(|(before, _)| {
+                let mut parts = before.rsplit(|c: char| !c.is_alphanumeric() && c != '_');
+                parts.find(|part| !part.is_empty()).is_some_and(|last| is_any(last, &["TEMP"]))
+                    && !words(before).any(|word| is_any(word, &["AS"]))
+            });
+            in_temp || words(statement).nth(1).is_some_and(|it| is_any(it, &["TEMP", "TEMPORARY"]))
         }
         _ => false,
     }
@@ -437,6 +441,8 @@ mod tests {
             ("CREATE TEMPORARY TRIGGER t", true),
             ("CREATE TABLE IF NOT EXISTS temp.t(a)", true),
             ("CREATE TABLE t(temp DEFAULT 1.5)", false),
+            ("CREATE TABLE \"temp\".t(a)", true),
+            ("CREATE TABLE t AS SELECT temp.a FROM temp", false),
             ("ATTACH ':memory:' AS m", true),
         ] {
             assert_eq!(leaves_state(statement), leaves, "{statement}");

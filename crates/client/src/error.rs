@@ -118,7 +118,8 @@ pub enum DriverError {
         /// The reason.
         cause: String,
     },
-    /// The member chosen with [`super::Client::at`] cannot serve the call. Nothing was executed.
+    /// The member chosen with [`super::Client::at`], or by a session with settings, cannot serve the
+    /// call. Nothing was executed.
     #[error("{attempt}")]
     Member {
         /// The member and its result.

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use super::attempt::{AttemptError, Effect, Fault, classify_failure, classify_fault, unexpected};
 use super::batch;
 use super::database::{Database, Shape};
-use super::error::DriverError;
+use super::error::{Attempt, DriverError};
 use super::op::Op;
 use super::pool::Lent;
 use super::request_id::RequestId;
@@ -223,8 +223,12 @@ impl Session {
     /// Runs the first text that needs a connection of the session's own.
     async fn begin(&mut self, sql: &str, op: &Op) -> Result<Response, DriverError> {
         // BEGIN or a setting changes no data, so it can be repeated like a read.
-        let effect = Shape::of(sql).effect;
-        let effect = if effect == Effect::Write { Effect::Read } else { effect };
+        let effect = match Shape::of(sql).effect {
+            Effect::Write if sql::Verb::of(sql) != sql::Verb::Create => Effect::Read,
+            effect => effect,
+        };
+        // A script may fail after its settings. They are then lost with the connection.
+        self.has_state = effect == Effect::Script && leaves_state(sql);
         let call = self.database.call(effect, true);
         let result = self.database.client().inner.run(call, op).await;
         let (lent, response) = result.inspect_err(|error| self.note_failed_begin(sql, error))?;
@@ -248,6 +252,7 @@ impl Session {
 
     /// Runs statements on the connection that the session keeps. Nothing is retried.
     async fn on_own_connection(&mut self, sql: &str, op: &Op) -> Result<Response, DriverError> {
+        op.check()?;
         let Some(mut lent) = self.open.take() else { return Err(lost_state()) };
         if self.in_transaction() {
             self.has_state |= leaves_state(sql);
@@ -263,7 +268,13 @@ impl Session {
             }
             Err(fault) => classify_fault(effect, &fault),
         };
-        let AttemptError::Fail(error) = failure else { return Err(lost_state()) };
+        let error = match failure {
+            AttemptError::Fail(error) => error,
+            AttemptError::Again(outcome) => {
+                let address = lent.get().map(|it| it.address().to_string()).unwrap_or_default();
+                DriverError::Member { attempt: Attempt { address, outcome } }
+            }
+        };
         self.note_failed_begin(sql, &error);
         if matches!(error, DriverError::Sqlite { .. }) && !(controls && effect == Effect::Script) {
             self.open = Some(lent);

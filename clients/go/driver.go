@@ -1,0 +1,127 @@
+// Package quire is the database/sql driver for Quire, a replicated SQLite.
+//
+//	shop, err := sql.Open("quire", "quire://a:9001,b:9001,c:9001/shop?timeout=5s")
+//
+// The driver finds the leader and follows it. A write carries a request id, and the cluster
+// executes each id once. So the driver can repeat a write whose answer was lost.
+//
+// Invariant: the driver never returns driver.ErrBadConn. After that error database/sql would
+// repeat the statement, and the repeat would have a new id.
+package quire
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// Time limit of a call with all its retries, unless the context has a deadline.
+	defaultTimeout = 15 * time.Second
+	// Time limit for one address to accept a connection and name the leader.
+	probeTimeout = 3 * time.Second
+	// Time limit for the end of an interrupted query, if closing its socket loses nothing.
+	interruptTimeout = time.Second
+	// A call that waits for its answer looks for a new leader at this interval.
+	leaderCheckInterval = time.Second
+	// The node adds a socket's idle time to the age of a request id. After this idle time the
+	// driver sends a small request first. Otherwise a new id could seem too old.
+	idleBeforeWriteMax = time.Second
+	// Limits of the pause between two attempts.
+	pauseMin, pauseMax = 5 * time.Millisecond, 200 * time.Millisecond
+	// Largest frame in either direction, with its header.
+	frameBytesMax = 64 << 20
+	// Largest part of a result that the driver reads ahead of the caller.
+	bufferBytesMax = 64 << 20
+	// SQLite's largest number of a parameter.
+	parametersMax = 32766
+)
+
+func init() {
+	sql.Register("quire", Driver{})
+}
+
+// Driver is registered with database/sql under the name "quire".
+type Driver struct{}
+
+// Open returns one connection. Programs use sql.Open, which shares the search for the leader.
+func (d Driver) Open(dsn string) (driver.Conn, error) {
+	connector, err := d.OpenConnector(dsn)
+	if err != nil {
+		return nil, err
+	}
+	return connector.Connect(context.Background())
+}
+
+// OpenConnector checks the connection string. It does not connect.
+func (Driver) OpenConnector(dsn string) (driver.Connector, error) {
+	location, settings, _ := strings.Cut(strings.TrimPrefix(dsn, "quire://"), "?")
+	// An address may be the path of a socket, so the name follows the last slash.
+	slash := strings.LastIndexByte(location, '/')
+	if !strings.HasPrefix(dsn, "quire://") || slash < 0 || slash == len(location)-1 {
+		return nil, fmt.Errorf("quire: %q is invalid: write quire://host:port,host:port/database", dsn)
+	}
+	c := &connector{
+		addresses: strings.Split(location[:slash], ","),
+		database:  location[slash+1:],
+		timeout:   defaultTimeout,
+	}
+	for _, address := range c.addresses {
+		if _, port, _ := net.SplitHostPort(address); port == "" && networkOf(address) == "tcp" {
+			return nil, fmt.Errorf("quire: the address %q has no port: write host:port", address)
+		}
+	}
+	for _, setting := range strings.Split(settings, "&") {
+		if setting != "" && !c.applySetting(setting) {
+			return nil, fmt.Errorf("quire: the setting %q is invalid: use read (linearizable, "+
+				"lease, local) or timeout (5s, 500ms)", setting)
+		}
+	}
+	return c, nil
+}
+
+// connector is the state that all connections of one sql.DB share.
+type connector struct {
+	addresses []string
+	database  string
+	timeout   time.Duration
+	readLevel uint64
+
+	mutex      sync.Mutex
+	leader     string    // Address of the last known leader, or empty.
+	leaderNode uint64    // Id of the leader that the last search found.
+	foundAt    time.Time // Time at which that search ended.
+	checkedAt  time.Time // Time of the last search by hasOtherLeader.
+}
+
+// applySetting returns false if the key or the value is invalid.
+func (c *connector) applySetting(setting string) (valid bool) {
+	switch key, value, _ := strings.Cut(setting, "="); key {
+	case "read":
+		c.readLevel, valid = map[string]uint64{"linearizable": 0, "lease": 1, "local": 2}[value]
+	case "timeout":
+		timeout, err := time.ParseDuration(value)
+		c.timeout, valid = timeout, err == nil && timeout > 0
+	}
+	return valid
+}
+
+func (c *connector) Driver() driver.Driver { return Driver{} }
+
+// Connect opens no socket. The first statement does that, within its own time limit.
+func (c *connector) Connect(context.Context) (driver.Conn, error) {
+	return &conn{connector: c, pragmas: map[string]string{}}, nil
+}
+
+// limitTime adds the timeout to a context that has no deadline.
+func (c *connector) limitTime(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, limited := ctx.Deadline(); limited {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, c.timeout)
+}

@@ -1,0 +1,129 @@
+package quire
+
+import (
+	"context"
+	"errors"
+	"fmt"
+)
+
+var (
+	// ErrOutcomeUnknown means that a write or a commit may have been executed or not.
+	// Check the data before you run it again. Test for this error with errors.Is.
+	ErrOutcomeUnknown = errors.New("quire: the outcome is unknown")
+	// ErrTransactionLost means that the transaction was rolled back, and nothing of it is kept.
+	// Call Rollback, and run the transaction again. Test for this error with errors.Is.
+	ErrTransactionLost = errors.New("quire: the transaction was rolled back")
+	// ErrSessionLost means that a sql.Conn has lost its temporary tables or attached databases.
+	// The statement was not executed. Close the sql.Conn, and begin again on a new one.
+	ErrSessionLost = errors.New("quire: the connection broke and lost its temporary tables: " +
+		"use a new connection")
+
+	errTooLarge = errors.New("the answer is too large")
+)
+
+// Codes of Failure answers. See docs/clients.md.
+const (
+	codeBusy             = 5
+	codeNoMemory         = 7
+	codeReadOnly         = 8
+	codeInterrupt        = 9
+	codeIO               = 10
+	codeCorrupt          = 11
+	codeNotFound         = 12
+	codeFull             = 13
+	codeConstraint       = 19
+	codeRequestForgotten = 1101
+	codeNotLeader        = 10250
+	codeLeadershipLostV1 = 10506 // Earlier builds send this for codeLeadershipLost.
+	codeTransactionEnded = 10753
+	codeLeadershipLost   = 10762
+)
+
+// Error is a refusal by SQLite or by the node.
+type Error struct {
+	// Code is SQLite's extended result code. Its low eight bits are the primary code.
+	Code int
+	// Message is the text from SQLite or the node.
+	Message string
+}
+
+func (e *Error) Error() string { return fmt.Sprintf("quire: %s (code %d)", e.Message, e.Code) }
+
+// IsUniqueViolation reports whether a row with this primary key or unique value exists already.
+func IsUniqueViolation(err error) bool {
+	code := codeOf(err)
+	return code == 1555 || code == 2067 || code == 2579 // PRIMARYKEY, UNIQUE, ROWID
+}
+
+// IsConstraint reports whether the statement broke a constraint of any kind.
+func IsConstraint(err error) bool { return codeOf(err)&0xff == codeConstraint }
+
+// IsBusy reports whether another writer blocked the statement. Nothing was executed.
+func IsBusy(err error) bool { return codeOf(err)&0xff == codeBusy }
+
+// codeOf returns -1 if the error is not an answer of the node.
+func codeOf(err error) int {
+	var refusal *Error
+	if errors.As(err, &refusal) {
+		return refusal.Code
+	}
+	return -1
+}
+
+// isUnanswered reports whether a sent request may have been executed despite the error.
+func isUnanswered(err error) bool {
+	code := codeOf(err)
+	return code == -1 || code == codeLeadershipLost || code == codeLeadershipLostV1
+}
+
+// needsNewSocket reports whether the socket is broken, or its node has closed the database.
+func needsNewSocket(err error) bool {
+	var refusal *Error
+	return isUnanswered(err) || errors.As(err, &refusal) && (refusal.Code == codeNotLeader ||
+		refusal.Code == codeNotFound && refusal.Message == "no database opened")
+}
+
+// mayPrecedeLookup reports whether the node can send this error before it looks up the request
+// id. Such an error says nothing about earlier attempts.
+func mayPrecedeLookup(err error) bool {
+	switch codeOf(err) & 0xff {
+	case codeBusy, codeNoMemory, codeInterrupt, codeIO, codeCorrupt, codeFull:
+		return true
+	}
+	return false
+}
+
+// outcomeError is ErrOutcomeUnknown or ErrTransactionLost with its cause. It does not wrap an
+// *Error. Otherwise IsBusy could tell the caller to repeat a write that was executed.
+type outcomeError struct {
+	outcome    error
+	cause      string
+	contextErr error // Set if the context had ended.
+}
+
+func newOutcomeError(ctx context.Context, outcome, cause error) error {
+	return &outcomeError{outcome, describeCause(cause), ctx.Err()}
+}
+
+func (e *outcomeError) Error() string        { return e.outcome.Error() + ": " + e.cause }
+func (e *outcomeError) Is(target error) bool { return target == e.outcome }
+func (e *outcomeError) Unwrap() error        { return e.contextErr }
+
+// explainError returns a refusal unchanged. Other errors get the context's error, if it has one.
+func explainError(ctx context.Context, err error) error {
+	if !needsNewSocket(err) {
+		return err
+	}
+	if ctx.Err() != nil {
+		return fmt.Errorf("quire: %w: %s", ctx.Err(), describeCause(err))
+	}
+	return fmt.Errorf("quire: %s", describeCause(err))
+}
+
+func describeCause(err error) string {
+	var refusal *Error
+	if errors.As(err, &refusal) {
+		return refusal.Message
+	}
+	return err.Error()
+}

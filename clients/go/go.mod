@@ -1,0 +1,3 @@
+module quire.invalid/quire
+
+go 1.19

@@ -1,0 +1,254 @@
+package quire
+
+// This file reads and writes frames, and finds the leader.
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"sort"
+	"strings"
+	"time"
+)
+
+var leaderFrame = newFrame(requestLeader).putWord(0).finish()
+
+// socket is a connection to one node.
+type socket struct {
+	net.Conn
+	reader     *bufio.Reader
+	address    string
+	node       uint64
+	answeredAt time.Time
+}
+
+// receive reads a frame of one of these kinds. It returns a Failure as an *Error.
+func (s *socket) receive(kinds ...byte) (*frame, error) {
+	var header [wordBytes]byte
+	if _, err := io.ReadFull(s.reader, header[:]); err != nil {
+		return nil, s.describeBreak(err)
+	}
+	length := uint64(binary.LittleEndian.Uint32(header[:])) * wordBytes
+	if length == 0 {
+		return nil, errMalformed
+	}
+	if length > frameBytesMax-wordBytes {
+		return nil, fmt.Errorf("%w: %s announced a frame of %d bytes", errTooLarge, s.address, length)
+	}
+	answer := &frame{kind: header[4], body: make([]byte, length)}
+	if _, err := io.ReadFull(s.reader, answer.body); err != nil {
+		return nil, s.describeBreak(err)
+	}
+	s.answeredAt = time.Now()
+	if answer.kind == answerFailure {
+		refusal := &Error{Code: int(answer.takeWord()), Message: answer.takeText()}
+		if answer.err == nil {
+			return nil, refusal
+		}
+		return nil, errMalformed
+	}
+	for _, kind := range kinds {
+		if answer.kind == kind {
+			return answer, nil
+		}
+	}
+	return nil, errMalformed
+}
+
+// call sends a request and reads the first frame of its answer.
+func (s *socket) call(request []byte, kinds ...byte) (*frame, error) {
+	if _, err := s.Write(request); err != nil {
+		return nil, s.describeBreak(err)
+	}
+	return s.receive(kinds...)
+}
+
+// receiveRest appends the remaining frames of a result to frames, which must not be empty.
+func (s *socket) receiveRest(frames []*frame) ([]*frame, error) {
+	for total := 0; frames[len(frames)-1].hasSuccessor(); {
+		next, err := s.receive(answerRows)
+		if err != nil {
+			return nil, err
+		}
+		if total += len(next.body); total > bufferBytesMax {
+			return nil, fmt.Errorf("the unread rows have more than %d bytes", bufferBytesMax)
+		}
+		frames = append(frames, next)
+	}
+	return frames, nil
+}
+
+// describeBreak does not wrap the error, because io.EOF would look like the end of the rows.
+func (s *socket) describeBreak(err error) error {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return fmt.Errorf("%s did not answer", s.address)
+	}
+	return fmt.Errorf("the connection to %s broke (%v)", s.address, err)
+}
+
+// watch makes reads and writes fail when the context ends, until the caller calls stop.
+// With a connector they also fail when another node leads: a frozen node never closes the socket.
+func (s *socket) watch(ctx context.Context, c *connector) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	stopped, began := make(chan struct{}), time.Now()
+	go func() {
+		defer close(stopped)
+		for sleep(ctx, leaderCheckInterval) {
+			if c != nil && c.hasOtherLeader(ctx, s.node, began) {
+				break
+			}
+		}
+		s.SetDeadline(time.Unix(1, 0))
+	}()
+	return func() {
+		cancel()
+		<-stopped
+		s.SetDeadline(time.Time{})
+	}
+}
+
+// sleep returns false if the context ends first.
+func sleep(ctx context.Context, duration time.Duration) bool {
+	timer := time.NewTimer(duration)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	}
+	return ctx.Err() == nil
+}
+
+func networkOf(address string) string {
+	if strings.HasPrefix(address, "/") || strings.HasPrefix(address, "@") {
+		return "unix"
+	}
+	return "tcp"
+}
+
+// probe returns a socket if the node at the address leads. Otherwise it asks the leader that
+// the node names, if follow is set.
+func probe(parent context.Context, address string, follow bool) (*socket, error) {
+	ctx, cancel := context.WithTimeout(parent, probeTimeout)
+	defer cancel()
+	connection, err := new(net.Dialer).DialContext(ctx, networkOf(address), address)
+	if err != nil {
+		return nil, err
+	}
+	s := &socket{Conn: connection, reader: bufio.NewReader(connection), address: address}
+	leader, leaderAddress, err := s.askLeader(ctx)
+	if err == nil && leader == s.node {
+		return s, nil
+	}
+	s.Close()
+	switch {
+	case err != nil:
+		return nil, err
+	case leaderAddress == "":
+		return nil, fmt.Errorf("%s knows no leader", address)
+	case follow:
+		return probe(parent, leaderAddress, false)
+	}
+	return nil, fmt.Errorf("%s does not lead", address)
+}
+
+// askLeader begins the protocol and notes the node's id. It returns the leader's id and address.
+func (s *socket) askLeader(ctx context.Context) (uint64, string, error) {
+	defer s.watch(ctx, nil)()
+	hello := newFrame(requestHello).putWord(extensionVersion).putWord(0).finish()
+	requests := append(append(encoder{}.putWord(protocolVersion), hello...), leaderFrame...)
+	answer, err := s.call(requests, answerHello)
+	if err != nil && isUnanswered(err) {
+		return 0, "", err
+	}
+	if err != nil || answer.takeWord() < extensionVersion {
+		return 0, "", fmt.Errorf("%s is not a Quire node with request ids", s.address)
+	}
+	if s.node = answer.takeWord(); answer.err != nil {
+		return 0, "", answer.err
+	}
+	if answer, err = s.receive(answerNode); err != nil {
+		return 0, "", err
+	}
+	leader, address := answer.takeWord(), answer.takeText()
+	return leader, address, answer.err
+}
+
+// searchLeader asks all addresses at the same time, and returns the first socket to a leader.
+func (c *connector) searchLeader(ctx context.Context) (*socket, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type probed struct {
+		socket *socket
+		err    error
+	}
+	results := make(chan probed)
+	for _, address := range c.addresses {
+		go func(address string) {
+			s, err := probe(ctx, address, true)
+			results <- probed{s, err}
+		}(address)
+	}
+	var leader *socket
+	var reasons []string
+	for range c.addresses {
+		if result := <-results; result.err != nil {
+			reasons = append(reasons, result.err.Error())
+		} else if leader != nil {
+			result.socket.Close()
+		} else {
+			leader = result.socket
+			cancel()
+		}
+	}
+	if leader == nil {
+		sort.Strings(reasons)
+		return nil, fmt.Errorf("no leader was found: %s", strings.Join(reasons, "; "))
+	}
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	c.leader, c.leaderNode, c.foundAt = leader.address, leader.node, time.Now()
+	return leader, nil
+}
+
+// dialLeader tries the last known leader first.
+func (c *connector) dialLeader(ctx context.Context) (*socket, error) {
+	c.mutex.Lock()
+	address := c.leader
+	c.mutex.Unlock()
+	if address != "" {
+		if s, err := probe(ctx, address, false); err == nil {
+			return s, nil
+		}
+		c.forgetLeader(address)
+	}
+	return c.searchLeader(ctx)
+}
+
+func (c *connector) forgetLeader(address string) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if c.leader == address {
+		c.leader = ""
+	}
+}
+
+// hasOtherLeader searches once per interval at most, however many calls wait.
+// It ignores a search from before the call began: the node may have become the leader since then.
+func (c *connector) hasOtherLeader(ctx context.Context, node uint64, began time.Time) bool {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if time.Since(c.checkedAt) >= leaderCheckInterval {
+		c.checkedAt = time.Now()
+		c.mutex.Unlock()
+		if s, err := c.searchLeader(ctx); err == nil {
+			s.Close()
+		}
+		c.mutex.Lock()
+	}
+	return c.leaderNode != node && c.foundAt.After(began)
+}

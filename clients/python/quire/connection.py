@@ -1,0 +1,390 @@
+"""Connections and cursors with the behaviour of the standard module `sqlite3`.
+
+Invariant: each use of a session holds the lock of its connection.
+"""
+
+import collections
+import contextlib
+import functools
+import itertools
+import os
+import sqlite3
+import threading
+import weakref
+from collections.abc import Callable, Iterable
+from sqlite3 import NotSupportedError, ProgrammingError
+
+from . import sql, wire
+from .link import Cluster
+from .session import Session
+from .sql import Kind, Statement
+from .transaction import LastRowid
+
+LEGACY_TRANSACTION_CONTROL = -1
+
+_connections = weakref.WeakSet()
+
+
+def _reset_after_fork() -> None:
+    """Stops the child process from using the sockets and the locks of its parent."""
+    for connection in _connections:
+        connection._lock = threading.RLock()
+        if connection._session is not None:
+            connection._session.reset_after_fork()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_reset_after_fork)
+
+
+class Connection:
+    """Connection to one database of a cluster. `url` is `quire://host:port,host:port/database`.
+
+    The arguments are those of `sqlite3.connect`, and:
+
+    - `failover_timeout`: seconds for which a call is repeated after its first failure.
+    - `foreign_keys`: enforces foreign keys. They are off by default, as in `sqlite3`.
+    """
+
+    def __init__(
+        self,
+        url: str,
+        timeout: float = 5.0,
+        *,
+        detect_types: int = 0,
+        isolation_level: str | None = "",
+        check_same_thread: bool = False,
+        cached_statements: int = 128,
+        autocommit: bool | int = LEGACY_TRANSACTION_CONTROL,
+        failover_timeout: float = 30.0,
+        foreign_keys: bool = False,
+    ):
+        addresses, _, database = url.removeprefix("quire://").rpartition("/")
+        is_name = database and "?" not in database and "\0" not in database
+        if not url.startswith("quire://") or not addresses or not is_name:
+            raise ProgrammingError(f"{url!r} is not valid: write quire://host:port,host:port/name")
+        if detect_types & sqlite3.PARSE_DECLTYPES:
+            raise NotSupportedError("the node sends no declared types: use PARSE_COLNAMES")
+        self.row_factory = None
+        self.text_factory = str
+        self._parses_names = bool(detect_types & sqlite3.PARSE_COLNAMES)
+        self._isolation_level = _check_isolation_level(isolation_level)
+        self._autocommit = _check_autocommit(autocommit)
+        self._thread = threading.get_ident() if check_same_thread else None
+        self._lock = threading.RLock()
+        settings = [f"PRAGMA busy_timeout = {int(timeout * 1000)}"]
+        if not foreign_keys:
+            settings.append("PRAGMA foreign_keys = OFF")
+        cluster = Cluster([address.strip() for address in addresses.split(",")], failover_timeout)
+        self._session: Session | None = Session(cluster, database, settings)
+        _connections.add(self)
+
+    @property
+    def in_transaction(self) -> bool:
+        with self._lock:
+            return self._get_session().in_transaction or self._autocommit is False
+
+    @property
+    def total_changes(self) -> int:
+        """Number of rows changed since the connection to the present leader began."""
+        return self._run(sql.parse("SELECT total_changes()"), [])[0].rows[0][0]
+
+    @property
+    def isolation_level(self) -> str | None:
+        return self._isolation_level
+
+    @isolation_level.setter
+    def isolation_level(self, level: str | None) -> None:
+        with self._lock:
+            self._isolation_level = _check_isolation_level(level)
+            if level is None and self.in_transaction:
+                self.commit()
+
+    @property
+    def autocommit(self) -> bool | int:
+        return self._autocommit
+
+    @autocommit.setter
+    def autocommit(self, mode: bool | int) -> None:
+        with self._lock:
+            session = self._get_session()
+            self._autocommit = _check_autocommit(mode)
+            if mode is True and session.in_transaction:
+                self._use(Session.commit)
+
+    def cursor(self, factory=None) -> "Cursor":
+        self._get_session()
+        cursor = (factory or Cursor)(self)
+        cursor.row_factory = self.row_factory
+        return cursor
+
+    def execute(self, text: str, parameters=(), /) -> "Cursor":
+        return self.cursor().execute(text, parameters)
+
+    def executemany(self, text: str, parameters: Iterable, /) -> "Cursor":
+        return self.cursor().executemany(text, parameters)
+
+    def executescript(self, script: str, /) -> "Cursor":
+        return self.cursor().executescript(script)
+
+    def commit(self) -> None:
+        self._get_session()
+        if self._autocommit is not True:
+            self._use(Session.commit)
+
+    def rollback(self) -> None:
+        self._get_session()
+        if self._autocommit is not True:
+            self._use(Session.rollback)
+
+    def close(self) -> None:
+        with self._lock:
+            if self._session is not None:
+                # ROLLBACK frees the write slot before `close` returns.
+                self._use(Session.rollback)
+                self._session.close()
+                self._session = None
+
+    def __enter__(self) -> "Connection":
+        self._get_session()
+        return self
+
+    def __exit__(self, error_type, error, traceback) -> None:
+        with self._lock:
+            try:
+                if error_type is None:
+                    self.commit()
+            finally:
+                self.rollback()
+
+    def _refuse_callback(self, *arguments, **keywords):
+        raise NotSupportedError("SQL runs on the node, so it cannot call Python functions")
+
+    create_function = create_aggregate = create_window_function = _refuse_callback
+    create_collation = set_authorizer = set_progress_handler = _refuse_callback
+
+    def _get_session(self) -> Session:
+        if self._thread not in (None, threading.get_ident()):
+            raise ProgrammingError(
+                "SQLite objects created in a thread can only be used in that same thread."
+            )
+        if self._session is None:
+            raise ProgrammingError("Cannot operate on a closed database.")
+        return self._session
+
+    def _use(self, operation: Callable[[Session], object]):
+        with self._lock:
+            return self._get_session().guard(operation)
+
+    def _run(
+        self, statement: Statement, values: list, may_begin: bool = True
+    ) -> tuple[wire.Answer, LastRowid]:
+        request = wire.encode_statement(statement.text, values, statement.has_rows)
+
+        def run(session: Session) -> tuple[wire.Answer, LastRowid]:
+            has_begun = self._begin_implicitly(session, statement.is_dml and may_begin)
+            try:
+                return session.run(statement, request)
+            except sqlite3.OperationalError as error:
+                # `sqlite3` begins no transaction for a statement that does not compile.
+                if has_begun and error.sqlite_errorcode == sqlite3.SQLITE_ERROR:
+                    session.rollback()
+                raise
+
+        return self._use(run)
+
+    def _begin_implicitly(self, session: Session, is_dml: bool) -> bool:
+        """Begins a transaction if `sqlite3` would. Returns true if it has begun one."""
+        if session.in_transaction or self._autocommit is True:
+            return False
+        if self._autocommit is False:
+            session.begin_later()
+        elif not is_dml or self._isolation_level is None:
+            return False
+        elif self._isolation_level in ("", "DEFERRED"):
+            session.begin_later()
+        else:
+            session.begin(f"BEGIN {self._isolation_level}")
+        return True
+
+
+class Cursor:
+    """Cursor of a `Connection`. `execute` reads all rows of the result into memory."""
+
+    def __init__(self, connection: Connection):
+        self.connection = connection
+        self.arraysize = 1
+        self.row_factory = None
+        self.description = None
+        self.rowcount = -1
+        self._last_rowid: LastRowid | None = None
+        self._rows = collections.deque()
+        self._converters = []
+        self._is_closed = False
+
+    @property
+    def lastrowid(self) -> int | None:
+        if self._last_rowid is None:
+            return None
+        with self.connection._lock:
+            self._last_rowid.was_read = True
+            return self._last_rowid.value
+
+    def execute(self, text: str, parameters=(), /) -> "Cursor":
+        statement = self._start(text)
+        answer, last_rowid = self.connection._run(statement, _bind(statement, parameters))
+        if statement.text:
+            self._last_rowid = last_rowid
+        if statement.is_dml:
+            self.rowcount = answer.changes
+        self._set_columns(answer.columns)
+        self._rows = collections.deque(answer.rows)
+        return self
+
+    def executemany(self, text: str, parameters: Iterable, /) -> "Cursor":
+        statement = self._start(text)
+        if statement.kind is not Kind.WRITE:
+            raise ProgrammingError("executemany() can only execute DML statements.")
+        changes = 0
+        with self.connection._lock:
+            for row in parameters:
+                answer, _ = self.connection._run(statement, _bind(statement, row))
+                changes += answer.changes or 0
+        if statement.is_dml:
+            self.rowcount = changes
+        return self
+
+    def executescript(self, script: str, /) -> "Cursor":
+        self._check_open()
+        with self.connection._lock:
+            is_legacy = self.connection.autocommit == LEGACY_TRANSACTION_CONTROL
+            if is_legacy and self.connection.in_transaction:
+                self.connection.commit()
+            for text in sql.split(script):
+                statement = sql.parse(text)
+                self.connection._run(statement, [None] * len(statement.parameters), may_begin=False)
+        return self
+
+    def fetchone(self):
+        return next(self, None)
+
+    def fetchmany(self, size: int | None = None) -> list:
+        size = self.arraysize if size is None else size
+        return list(itertools.islice(self, size if size >= 0 else None))
+
+    def fetchall(self) -> list:
+        return list(self)
+
+    def __iter__(self) -> "Cursor":
+        return self
+
+    def __next__(self):
+        self._check_open()
+        if not self._rows:
+            raise StopIteration
+        row = tuple(map(self._convert, self._rows.popleft(), self._converters))
+        if self.row_factory is sqlite3.Row:
+            return sqlite3.Row(_make_standard_cursor(self.description), row)
+        return row if self.row_factory is None else self.row_factory(self, row)
+
+    def close(self) -> None:
+        self._is_closed = True
+        self._rows.clear()
+
+    def setinputsizes(self, sizes, /) -> None:
+        pass
+
+    def setoutputsize(self, size, column=None, /) -> None:
+        pass
+
+    def _check_open(self) -> None:
+        if self._is_closed:
+            raise ProgrammingError("Cannot operate on a closed cursor.")
+        self.connection._get_session()
+
+    def _start(self, text: str) -> Statement:
+        """Clears the previous result, and parses the next statement."""
+        self._check_open()
+        if not isinstance(text, str):
+            raise TypeError(f"the statement must be str, not {type(text).__name__}")
+        self.description, self.rowcount = None, -1
+        self._rows.clear()
+        return sql.parse(text)
+
+    def _set_columns(self, names: tuple[str, ...]) -> None:
+        self._converters = [None] * len(names)
+        if self.connection._parses_names:
+            # A column is named "name [type]".
+            parts = [name.partition("[") for name in names]
+            types = [rest.partition("]")[0].upper() for _, _, rest in parts]
+            self._converters = [sqlite3.converters.get(name) for name in types]
+            names = [name.removesuffix(" ") if bracket else name for name, bracket, _ in parts]
+        self.description = tuple((name, *[None] * 6) for name in names) or None
+
+    def _convert(self, value, converter):
+        if converter is not None and value is not None:
+            data = bytes(value) if isinstance(value, bytes | bytearray) else str(value).encode()
+            return converter(data) if data else None
+        if type(value) is not bytearray:
+            return value
+        if self.connection.text_factory is not str:
+            return self.connection.text_factory(bytes(value))
+        try:
+            return value.decode()
+        except UnicodeDecodeError as error:
+            raise sqlite3.OperationalError(f"Could not decode to UTF-8: {error}") from None
+
+
+@functools.lru_cache(maxsize=128)
+def _make_standard_cursor(description: tuple) -> sqlite3.Cursor:
+    """Returns a cursor of `sqlite3` with these columns. `sqlite3.Row` accepts no other cursor."""
+    names = (column[0].replace('"', '""') for column in description)
+    columns = ", ".join(f'0 AS "{name}"' for name in names)
+    with contextlib.closing(sqlite3.connect(":memory:")) as memory:
+        return memory.execute(f"SELECT {columns} LIMIT 0")
+
+
+def _bind(statement: Statement, parameters) -> list:
+    """Returns the values in the order of the statement's parameters, after their adapters."""
+    if isinstance(parameters, dict):
+        values = [_look_up(parameters, name, n) for n, name in enumerate(statement.parameters, 1)]
+    elif hasattr(parameters, "__getitem__") and hasattr(parameters, "__len__"):
+        if len(parameters) != len(statement.parameters):
+            raise ProgrammingError(
+                "Incorrect number of bindings supplied. The current statement uses "
+                f"{len(statement.parameters)}, and there are {len(parameters)} supplied."
+            )
+        values = [parameters[n] for n in range(len(parameters))]
+    else:
+        raise ProgrammingError("parameters are of unsupported type")
+    return [sqlite3.adapt(value, sqlite3.PrepareProtocol, value) for value in values]
+
+
+def _look_up(parameters: dict, name: str | None, position: int):
+    if name is None:
+        raise ProgrammingError(
+            f"Binding {position} has no name, but you supplied a dictionary (which has only names)."
+        )
+    try:
+        return parameters[name[1:]]
+    except LookupError:
+        message = f"You did not supply a value for binding parameter :{name[1:]}."
+        raise ProgrammingError(message) from None
+
+
+def _check_isolation_level(level: str | None) -> str | None:
+    if level is None:
+        return None
+    if not isinstance(level, str):
+        raise TypeError("isolation_level must be str or None")
+    if level.upper() not in ("", "DEFERRED", "IMMEDIATE", "EXCLUSIVE"):
+        raise ValueError(
+            "isolation_level string must be '', 'DEFERRED', 'IMMEDIATE', or 'EXCLUSIVE'"
+        )
+    return level.upper()
+
+
+def _check_autocommit(mode: bool | int) -> bool | int:
+    if not isinstance(mode, bool) and mode != LEGACY_TRANSACTION_CONTROL:
+        raise ValueError("autocommit must be True, False, or sqlite3.LEGACY_TRANSACTION_CONTROL")
+    return mode

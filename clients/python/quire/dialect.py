@@ -1,0 +1,88 @@
+"""SQLAlchemy dialect `sqlite+quire://a,b,c/shop`.
+
+Invariant: the dialect's name stays "sqlite". Alembic and others choose their SQL by this name.
+"""
+
+from sqlalchemy import exc, pool, util
+from sqlalchemy.dialects import registry
+from sqlalchemy.dialects.sqlite.pysqlite import SQLiteDialect_pysqlite
+
+import quire
+
+from .link import DEFAULT_PORT, parse_address
+
+_URL_OPTIONS = {
+    "timeout": float,
+    "failover_timeout": float,
+    "foreign_keys": util.asbool,
+    "isolation_level": str,
+    "detect_types": int,
+    "check_same_thread": util.asbool,
+}
+
+
+class QuireDialect(SQLiteDialect_pysqlite):
+    driver = "quire"
+    supports_statement_cache = True
+
+    @classmethod
+    def import_dbapi(cls):
+        return quire
+
+    @classmethod
+    def get_pool_class(cls, url):
+        return pool.QueuePool
+
+    def create_connect_args(self, url):
+        if not url.host or not url.database or url.username or url.password:
+            raise exc.ArgumentError(
+                f"{url} is not valid: write sqlite+quire://a,b,c/name, "
+                "or sqlite+quire://[a:9001,b:9002]/name"
+            )
+        options = {}
+        for key, value in url.query.items():
+            if key not in _URL_OPTIONS:
+                raise exc.ArgumentError(f"{key} is not an option: use {', '.join(_URL_OPTIONS)}")
+            options[key] = _URL_OPTIONS[key](value)
+        addresses = [_add_port(host, url.port or DEFAULT_PORT) for host in url.host.split(",")]
+        return [f"quire://{','.join(addresses)}/{url.database}"], options
+
+    def on_connect(self):
+        """Registers no functions. The node has `regexp` and `floor`."""
+        return None
+
+    def _get_server_version_info(self, connection):
+        version = connection.exec_driver_sql("SELECT sqlite_version()").scalar()
+        return tuple(map(int, version.split(".")))
+
+    def get_table_names(self, connection, schema=None, sqlite_include_internal=False, **keywords):
+        names = super().get_table_names(
+            connection, schema, sqlite_include_internal=sqlite_include_internal, **keywords
+        )
+        return [name for name in names if sqlite_include_internal or not name.startswith("_quire_")]
+
+    def do_commit(self, dbapi_connection):
+        """Clears the error of a failed commit, so that the pool's next user does not get it."""
+        try:
+            dbapi_connection.commit()
+        except quire.Error:
+            dbapi_connection.rollback()
+            raise
+
+    def is_disconnect(self, error, connection, cursor):
+        """Marks failures of the cluster. Programs retry on `connection_invalidated`."""
+        lost = quire.NoLeader, quire.TransactionRolledBack, quire.OutcomeUnknown, quire.SessionLost
+        return isinstance(error, lost) or super().is_disconnect(error, connection, cursor)
+
+
+def _add_port(address: str, port: int) -> str:
+    target = parse_address(address, port)
+    return address if isinstance(target, str) else _format_address(*target)
+
+
+def _format_address(host: str, port: int) -> str:
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+# An installed package has an entry point. Otherwise `import quire.dialect` registers the dialect.
+registry.register("sqlite.quire", __name__, "QuireDialect")

@@ -1,0 +1,71 @@
+"""Exceptions. They are the classes of `sqlite3`, and four subclasses for failures of a cluster.
+
+Invariant: only `OutcomeUnknown` means that a write may have been executed or not.
+"""
+
+import sqlite3
+
+# Quire's own codes: see crates/client/src/wire/code.rs.
+REQUEST_FORGOTTEN = 1101
+NOT_LEADER = 10250
+LEADERSHIP_LOST = 10506
+TRANSACTION_ENDED = 10753
+OUTCOME_UNKNOWN = 10762
+
+
+class NoLeader(sqlite3.OperationalError):
+    """No leader answered within `failover_timeout`. The statement changed nothing."""
+
+    sqlite_errorcode = NOT_LEADER
+    sqlite_errorname = "QUIRE_NOT_LEADER"
+
+
+class TransactionRolledBack(sqlite3.OperationalError):
+    """Nothing of the transaction was kept. Call `rollback()`, and run the transaction again."""
+
+    sqlite_errorcode = TRANSACTION_ENDED
+    sqlite_errorname = "QUIRE_TRANSACTION_ENDED"
+
+
+class OutcomeUnknown(sqlite3.OperationalError):
+    """The write or the commit may have been executed. Check the data before you repeat it."""
+
+    sqlite_errorcode = OUTCOME_UNKNOWN
+    sqlite_errorname = "QUIRE_OUTCOME_UNKNOWN"
+
+
+class SessionLost(sqlite3.OperationalError):
+    """State of a lost connection is gone, such as a temporary table. The statement did not run."""
+
+    sqlite_errorcode = sqlite3.SQLITE_ABORT
+    sqlite_errorname = "SQLITE_ABORT"
+
+
+_PRIMARY_NAMES = {
+    sqlite3.OperationalError: "ERROR PERM ABORT BUSY LOCKED NOMEM READONLY INTERRUPT IOERR FULL "
+    "CANTOPEN PROTOCOL EMPTY SCHEMA",
+    sqlite3.InternalError: "INTERNAL NOTFOUND",
+    sqlite3.DataError: "TOOBIG",
+    sqlite3.IntegrityError: "CONSTRAINT MISMATCH",
+    sqlite3.InterfaceError: "MISUSE RANGE",
+    sqlite3.DatabaseError: "CORRUPT NOLFS AUTH FORMAT NOTADB",
+}
+_CLASSES = {
+    f"SQLITE_{name}": kind for kind, names in _PRIMARY_NAMES.items() for name in names.split()
+}
+_KNOWN_CODES = {
+    code: (kind, name)
+    for name, code in vars(sqlite3).items()
+    if (kind := _CLASSES.get("_".join(name.split("_")[:2])))
+}
+
+
+def make_error(code: int, message: str) -> sqlite3.Error:
+    """Returns the exception that `sqlite3` raises for this extended code."""
+    if code == TRANSACTION_ENDED:
+        return TransactionRolledBack(message)
+    unknown = (sqlite3.DatabaseError, "unknown")
+    kind, name = _KNOWN_CODES.get(code) or _KNOWN_CODES.get(code & 0xFF, unknown)
+    error = kind(message)
+    error.sqlite_errorcode, error.sqlite_errorname = code, name
+    return error

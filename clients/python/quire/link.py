@@ -1,0 +1,260 @@
+"""Sockets to nodes, and the search for the leader.
+
+A statement may run for any time. While the leader is silent, the client asks the cluster for its
+leader. So the client notices a leader that was paused or cut off.
+
+A link is one socket to one node. A `Connection` uses one link after another.
+
+Invariant: this module repeats no statement. After `LinkLost` the caller must close the link.
+"""
+
+import contextlib
+import socket
+import sqlite3
+import time
+from collections.abc import Callable
+
+from . import errors, wire
+
+DEFAULT_PORT = 9001
+# Time limit for one address to accept a connection, and for each step of its first answers.
+_PROBE_SECONDS = 2.0
+# Silence after which the client checks that its node still leads.
+_SILENCE_SECONDS = 1.0
+# The system closes a socket whose other machine is gone after about 15 s.
+_KEEPALIVE = {"TCP_KEEPIDLE": 5, "TCP_KEEPINTVL": 2, "TCP_KEEPCNT": 5}
+_RECEIVE_BYTES = 64 << 10
+
+
+class LinkLost(Exception):
+    """The link is of no further use. Another link may succeed."""
+
+    def __init__(self, reason: str, maybe_executed: bool, silent_seconds: float = 0.0):
+        super().__init__(reason)
+        self.maybe_executed = maybe_executed
+        self.silent_seconds = silent_seconds
+
+
+def parse_address(address: str, default_port: int = DEFAULT_PORT) -> str | tuple[str, int]:
+    """Returns the path of a Unix socket, or host and port."""
+    if address.startswith(("/", "@")):
+        return "\0" + address[1:] if address[0] == "@" else address
+    host, port = address, str(default_port)
+    if address.count(":") == 1 or "]:" in address:
+        host, port = address.rsplit(":", 1)
+    if not host or not port.isdecimal() or not 0 < int(port) < 65536:
+        raise sqlite3.ProgrammingError(f"{address!r} is not an address: write host:port")
+    return host.strip("[]"), int(port)
+
+
+def _dial(address: str) -> socket.socket:
+    target = parse_address(address)
+    if isinstance(target, tuple):
+        sock = socket.create_connection(target, _PROBE_SECONDS)
+    else:
+        sock = socket.socket(socket.AF_UNIX)
+    try:
+        if isinstance(target, tuple):
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            for name, value in _KEEPALIVE.items():
+                if hasattr(socket, name):
+                    sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+        else:
+            sock.settimeout(_PROBE_SECONDS)
+            sock.connect(target)
+    except BaseException:
+        sock.close()
+        raise
+    return sock
+
+
+class Link:
+    """Socket to one node."""
+
+    def __init__(self, address: str):
+        self.address = address
+        self.node_id = 0
+        # Last known `last_insert_rowid()` and `changes()` of the node's session.
+        self.rowid = 0
+        self.changes = 0
+        self._socket = _dial(address)
+        self._received = bytearray()
+        # Set while the link has an open database.
+        self._cluster: Cluster | None = None
+
+    def close(self) -> None:
+        self._socket.close()
+
+    def greet(self) -> tuple[int, str]:
+        """Sends the first requests. Returns id and address of the leader that the node knows."""
+        self._send(wire.HANDSHAKE_AND_HELLO + wire.ASK_LEADER)
+        kind, hello = self._read_frame()
+        if kind != wire.HELLO_OK or hello.read_u64() < wire.VERSION:
+            raise wire.Malformed("the server is not Quire, or its version is too old")
+        self.node_id = hello.read_u64()
+        kind, leader = self._read_frame()
+        if kind != wire.NODE:
+            raise wire.Malformed("the node did not name a leader")
+        return leader.read_u64(), leader.read_text()
+
+    def open(self, cluster: "Cluster", database: str) -> None:
+        """Opens the database, and tells `cluster` the addresses of all members."""
+        self._cluster = cluster
+        self._socket.settimeout(_SILENCE_SECONDS)
+        with self._translate_failures():
+            self._send(wire.ASK_MEMBERS)
+            kind, nodes = self._read_frame()
+            if kind == wire.NODES:
+                members = [(nodes.read_u64(), nodes.read_text()) for _ in range(nodes.read_u64())]
+                cluster.set_members([address for _, address in members])
+        self.call(wire.encode_open(database))
+
+    def call(self, request: bytes, id_frame: bytes = b"", counts: bool = False) -> wire.Answer:
+        """Sends a request and returns its answer. `counts` also asks for rowid and row count."""
+        with self._translate_failures():
+            self._send(id_frame + request + (wire.ASK_COUNTERS if counts else b""))
+            if id_frame and isinstance(refusal := self._read_answer(), sqlite3.Error):
+                raise wire.Malformed(f"the node refused a request id: {refusal}")
+            answer = counters = self._read_answer()
+            if counts:
+                try:
+                    counters = self._read_answer()
+                except LinkLost as lost:
+                    # "Not leader" is about the second request only.
+                    lost.maybe_executed = True
+                    raise
+        if isinstance(answer, sqlite3.Error):
+            raise answer
+        if isinstance(counters, sqlite3.Error):
+            raise LinkLost(f"{self.address}: {counters}", maybe_executed=True)
+        answer.rowid, answer.changes = counters.rowid, counters.changes
+        return answer
+
+    @contextlib.contextmanager
+    def _translate_failures(self):
+        try:
+            yield
+        # Only a signal handler raises `sqlite3.Error` here. It must not pass as the node's answer.
+        except (OSError, wire.Malformed, sqlite3.Error) as error:
+            raise LinkLost(f"{self.address}: {error}", maybe_executed=True) from error
+
+    def _read_answer(self) -> wire.Answer | sqlite3.Error:
+        kind, reader = self._read_frame()
+        rows = wire.RowsDecoder()
+        while kind == wire.ROWS:
+            if not rows.add_message(reader):
+                return rows.answer
+            kind, reader = self._read_frame()
+        if kind == wire.FAILURE:
+            code, message = reader.read_u64(), reader.read_text()
+            self._check_still_usable(code, message)
+            return errors.make_error(code, message)
+        if kind == wire.RESULT:
+            return wire.Answer(rowid=reader.read_i64(), changes=reader.read_u64())
+        return wire.Answer(already_committed=kind == wire.ALREADY_EXECUTED)
+
+    def _check_still_usable(self, code: int, message: str) -> None:
+        """Raises `LinkLost` if a Failure means that the node stops or no longer leads."""
+        if (
+            code == errors.NOT_LEADER
+            or (code == sqlite3.SQLITE_NOTFOUND and message.startswith("no database opened"))
+            or (code == errors.TRANSACTION_ENDED and "because the leadership changed" in message)
+        ):
+            raise LinkLost(f"{self.address}: {message}", maybe_executed=False)
+        if code in (errors.OUTCOME_UNKNOWN, errors.LEADERSHIP_LOST, sqlite3.SQLITE_IOERR):
+            raise LinkLost(f"{self.address}: {message}", maybe_executed=True)
+
+    def _read_frame(self) -> tuple[int, wire.Reader]:
+        words, kind, _, _ = wire.HEADER.unpack(self._read(wire.WORD))
+        if not 0 < words * wire.WORD <= wire.FRAME_BYTES_MAX:
+            raise wire.Malformed("an answer has an impossible length")
+        return kind, wire.Reader(self._read(words * wire.WORD))
+
+    def _read(self, length: int) -> bytearray:
+        while len(self._received) < length:
+            part = self._wait_for(self._socket.recv, _RECEIVE_BYTES)
+            if not part:
+                raise ConnectionError("the node closed the connection")
+            self._received += part
+        data = self._received[:length]
+        del self._received[:length]
+        return data
+
+    def _send(self, data: bytes) -> None:
+        rest = memoryview(data)
+        while rest:
+            rest = rest[self._wait_for(self._socket.send, rest) :]
+
+    def _wait_for(self, operation: Callable, argument: object):
+        """Runs a socket operation, and waits for it as long as this node leads."""
+        confirmed_at = time.monotonic()
+        while True:
+            try:
+                return operation(argument)
+            except TimeoutError as error:
+                # With an error number, the system has closed the socket.
+                if self._cluster is None or error.errno is not None:
+                    raise
+            leader_id = self._cluster.find_leader_id(ask_last=self.address)
+            if leader_id == self.node_id:
+                confirmed_at = time.monotonic()
+                continue
+            silent_seconds = time.monotonic() - confirmed_at
+            if leader_id is not None or silent_seconds >= self._cluster.failover_timeout:
+                raise LinkLost(f"{self.address} does not answer", True, silent_seconds)
+
+
+class Cluster:
+    """Addresses of a cluster: the given ones, and the members that the leader named last."""
+
+    def __init__(self, addresses: list[str], failover_timeout: float):
+        for address in addresses:
+            parse_address(address)
+        self.failover_timeout = failover_timeout
+        self._given = addresses
+        # The last leader is first. Addresses that failed are last.
+        self._order = list(addresses)
+
+    def set_members(self, members: list[str]) -> None:
+        known = self._given + members
+        kept = [address for address in self._order if address in known]
+        self._order = list(dict.fromkeys(kept + known))
+
+    def connect_to_leader(self) -> Link:
+        """Asks each address at most once. Raises `LinkLost` if no node says that it leads."""
+        waiting, results = list(self._order), {}
+        while waiting:
+            address = waiting.pop(0)
+            if address in results:
+                continue
+            try:
+                with contextlib.ExitStack() as cleanup:
+                    link = cleanup.enter_context(contextlib.closing(Link(address)))
+                    leader_id, leader = link.greet()
+                    if leader_id == link.node_id != 0:
+                        cleanup.pop_all()
+                        self._move(address, to_front=True)
+                        return link
+            except (OSError, UnicodeError, wire.Malformed, sqlite3.ProgrammingError) as error:
+                results[address] = f"failed ({error})"
+                self._move(address, to_front=False)
+                continue
+            results[address] = f"named {leader}" if leader else "knows no leader"
+            if leader:
+                waiting.insert(0, leader)
+        report = "; ".join(f"{address} {result}" for address, result in results.items())
+        raise LinkLost(report, maybe_executed=False)
+
+    def find_leader_id(self, ask_last: str) -> int | None:
+        self._move(ask_last, to_front=False)
+        try:
+            with contextlib.closing(self.connect_to_leader()) as link:
+                return link.node_id
+        except LinkLost:
+            return None
+
+    def _move(self, address: str, to_front: bool) -> None:
+        if address in self._order:
+            self._order.remove(address)
+            self._order.insert(0 if to_front else len(self._order), address)

@@ -1,0 +1,457 @@
+"""One session with a database, which continues when the leader changes.
+
+After a lost link, the session connects to the leader and sends its settings again. Then:
+
+- A read is repeated.
+- A write outside a transaction is repeated with its request id. The node executes it once.
+- An open transaction is replayed. It continues only if all results equal the first ones.
+- After an unanswered COMMIT, the session sends BEGIN IMMEDIATE with the transaction's id. The node
+  answers that the transaction is committed, or begins it again for a replay.
+
+Invariant: a statement of a transaction never runs outside that transaction.
+"""
+
+import contextlib
+import random
+import sqlite3
+import threading
+import time
+from collections.abc import Callable
+
+from . import errors, sql, wire
+from .errors import NoLeader, OutcomeUnknown, SessionLost, TransactionRolledBack
+from .link import Cluster, Link, LinkLost
+from .sql import Kind, Statement
+from .transaction import RECORD_BYTES_MAX, LastRowid, RequestId, Step, Transaction
+
+_PAUSE_SECONDS_MIN, _PAUSE_SECONDS_MAX = 0.01, 0.2
+# The application may have seeded the shared generator, so retries must not draw from it.
+_JITTER = random.SystemRandom()
+_COMMIT = wire.encode_statement("COMMIT", [], has_rows=False)
+_ROLLBACK = wire.encode_statement("ROLLBACK", [], has_rows=False)
+# The node can send these errors before it looks up a request id.
+_EARLY_ERRORS = (
+    sqlite3.SQLITE_BUSY,
+    sqlite3.SQLITE_NOMEM,
+    sqlite3.SQLITE_FULL,
+    sqlite3.SQLITE_INTERRUPT,
+    sqlite3.SQLITE_CORRUPT,
+    sqlite3.SQLITE_IOERR,
+)
+
+
+class _RetryHere(Exception):
+    """The attempt failed, and the next one can use the same link."""
+
+
+class Session:
+    """Session for one thread at a time. Each call that changes it must go through `guard`."""
+
+    def __init__(self, cluster: Cluster, database: str, settings: list[str]):
+        self._cluster = cluster
+        self._database = database
+        self._link: Link | None = None
+        self._transaction: Transaction | None = None
+        self._settings = {
+            sql.parse(text).name: wire.encode_statement(text, [], has_rows=True)
+            for text in settings
+        }
+        self._has_temporary = False
+        # `last_insert_rowid()` and `changes()` as a connection that never broke would have them.
+        self._rowid = 0
+        self._changes = 0
+        # Error of the last commit, until the next statement or rollback.
+        self._commit_error: tuple[type, str] | None = None
+        self._call_lock = threading.Lock()
+        # Stays set after an interrupt. So the next call cleans up even after a second interrupt.
+        self._is_unfinished = False
+        self._repeat(self._connect)
+
+    @property
+    def in_transaction(self) -> bool:
+        return self._transaction is not None
+
+    def close(self) -> None:
+        """Closes the link. The node then rolls the open transaction back."""
+        if self._link is not None:
+            self._link.close()
+            self._link = None
+        if self._transaction is not None:
+            self._transaction.is_on_link = False
+
+    def guard(self, operation: Callable[["Session"], object]):
+        """Runs one call. Closes the link after a foreign exception, such as `KeyboardInterrupt`."""
+        if self._call_lock.locked():
+            raise RuntimeError("the connection is in a call: give a signal handler its own one")
+        with self._call_lock:
+            if self._is_unfinished:
+                self._abandon("a call was interrupted")
+            self._is_unfinished = True
+            try:
+                result = operation(self)
+            except sqlite3.Error:
+                self._is_unfinished = False
+                raise
+            except BaseException:
+                # An answer may be unread, or missing in the record of the transaction.
+                self._abandon("a call was interrupted")
+                raise
+            self._is_unfinished = False
+            return result
+
+    def reset_after_fork(self) -> None:
+        """Leaves the link and its transaction to the parent process. Sends nothing."""
+        self._call_lock = threading.Lock()
+        self._abandon("this process is a fork, and only its parent can continue the transaction")
+
+    def _abandon(self, reason: str) -> None:
+        self.close()
+        if self._transaction is None:
+            return
+        if self._commit_error is not None or self._transaction.is_internal:
+            self._end_transaction()
+        else:
+            self._transaction.failure = self._transaction.failure or _rolled_back(reason)
+
+    def run(self, statement: Statement, request: bytes) -> tuple[wire.Answer, LastRowid]:
+        """Runs any one statement."""
+        kind, transaction = statement.kind, self._transaction
+        answer, self._commit_error = wire.Answer(), None
+        if not statement.text:
+            pass
+        elif transaction is None and kind is Kind.BEGIN:
+            self.begin(statement.text)
+        elif transaction is None and kind is Kind.SAVEPOINT:
+            return self._begin_by_savepoint(statement, request)
+        elif transaction is None and kind is Kind.WRITE:
+            answer = self._write_once(statement, request)
+        elif transaction is None:
+            answer = self._repeat(lambda: self._try_without_id(statement, request))
+        elif kind is Kind.ROLLBACK:
+            self.rollback()
+        elif transaction.ends_with(statement):
+            self.commit()
+        else:
+            return self._run_in_transaction(transaction, statement, request)
+        return answer, LastRowid(self._rowid)
+
+    def begin_later(self) -> None:
+        """Begins a deferred transaction. BEGIN is sent before its first statement."""
+        self._transaction = Transaction("BEGIN", (self._rowid, self._changes))
+
+    def begin(self, text: str, is_internal: bool = False) -> None:
+        transaction = Transaction(text, (self._rowid, self._changes), is_internal=is_internal)
+        self._repeat(lambda: self._resume(transaction))
+        self._transaction = transaction
+
+    def commit(self) -> None:
+        """Commits the open transaction, if there is one. An error ends the transaction, too."""
+        if self._transaction is None:
+            # Programs for `sqlite3` retry a failed commit. The retry must not report success.
+            if self._commit_error is not None:
+                kind, message = self._commit_error
+                raise kind(message)
+            return
+        self._commit_error = OutcomeUnknown, "the commit was interrupted, so check the data"
+        try:
+            self._commit_once(self._transaction)
+        except OutcomeUnknown as error:
+            self._commit_error = OutcomeUnknown, str(error)
+            self._end_transaction()
+            raise
+        except sqlite3.Error as error:
+            self._commit_error = TransactionRolledBack, f"the commit has failed already: {error}"
+            self._end_transaction()
+            raise
+        self._end_transaction()
+        self._commit_error = None
+
+    def rollback(self) -> None:
+        """Ends the open transaction, if there is one. Needs no leader."""
+        self._end_transaction()
+        self._commit_error = None
+
+    def _end_transaction(self) -> None:
+        transaction = self._transaction
+        if transaction is None:
+            return
+        if transaction.is_on_link:
+            try:
+                self._link.call(_ROLLBACK)
+            except (LinkLost, sqlite3.Error):
+                self.close()
+        self._settings |= transaction.settings
+        self._transaction = None
+
+    # ---- links
+
+    def _connect(self) -> Link:
+        if self._link is not None:
+            return self._link
+        if self._has_temporary:
+            # The error stays. A later statement could change a permanent table of the same name.
+            raise SessionLost(
+                "the connection to the leader was lost, and its temporary tables, views and "
+                "triggers with it: open a new connection"
+            )
+        with contextlib.ExitStack() as cleanup:
+            link = cleanup.enter_context(contextlib.closing(self._cluster.connect_to_leader()))
+            link.open(self._cluster, self._database)
+            for request in self._settings.values():
+                link.call(request)
+            cleanup.pop_all()
+        self._link = link
+        return link
+
+    def _repeat(self, attempt: Callable):
+        """Repeats an attempt. Raises `NoLeader` at `failover_timeout` after the first failure."""
+        timeout, deadline, pause = self._cluster.failover_timeout, None, _PAUSE_SECONDS_MIN
+        while True:
+            try:
+                return attempt()
+            except LinkLost as lost:
+                self.close()
+                reason, waited = lost, lost.silent_seconds
+            except _RetryHere as retry:
+                reason, waited = retry, 0.0
+            now = time.monotonic()
+            if deadline is None:
+                deadline = now - waited + timeout
+            if now >= deadline:
+                raise NoLeader(f"no leader served the request within {timeout:g} s: {reason}")
+            time.sleep(min(_JITTER.uniform(pause / 2, pause), deadline - now))
+            pause = min(pause * 2, _PAUSE_SECONDS_MAX)
+
+    # ---- statements
+
+    def _call(
+        self, link: Link, statement: Statement, request: bytes, id_frame: bytes = b""
+    ) -> wire.Answer:
+        """Sends a statement once, and follows the counters of the node's session."""
+        answer = link.call(request, id_frame, statement.has_rows and statement.changes_rows)
+        # An insert may leave the rowid unchanged, and a new link begins with the rowid 0.
+        if statement.inserts and answer.changes and answer.rowid != link.rowid:
+            self._rowid = link.rowid = answer.rowid
+        if statement.changes_rows:
+            self._changes = link.changes = answer.changes
+        self._has_temporary |= statement.creates_temporary
+        return answer
+
+    def _check_counters(self, link: Link, statement: Statement) -> None:
+        """Refuses a statement that would read a counter which the new link does not have."""
+        if (statement.reads_rowid and link.rowid != self._rowid) or (
+            statement.reads_changes and link.changes != self._changes
+        ):
+            raise SessionLost(
+                "the connection to the leader was lost, and last_insert_rowid() and changes() "
+                "with it: use the cursor's lastrowid and rowcount"
+            )
+
+    def _try_without_id(self, statement: Statement, request: bytes) -> wire.Answer:
+        link = self._connect()
+        self._check_counters(link, statement)
+        answer = self._call(link, statement, request)
+        if statement.kind is Kind.SETTING:
+            self._settings[statement.name] = request
+        return answer
+
+    def _write_once(self, statement: Statement, request: bytes) -> wire.Answer:
+        request_id = RequestId()
+
+        def attempt() -> wire.Answer:
+            link = self._connect()
+            self._check_counters(link, statement)
+            try:
+                with _judge_refusal(request_id):
+                    return self._call(link, statement, request, request_id.encode())
+            except LinkLost as lost:
+                request_id.in_doubt |= lost.maybe_executed
+                raise
+
+        try:
+            with _report_doubt(request_id, "the statement"):
+                return self._repeat(attempt)
+        except sqlite3.DataError as error:
+            if "request with an id" not in str(error):
+                raise
+        # The rows of RETURNING are too large for a request id. A transaction stores no rows.
+        self.begin("BEGIN IMMEDIATE", is_internal=True)
+        try:
+            answer, _ = self._run_in_transaction(self._transaction, statement, request)
+            self.commit()
+        except sqlite3.Error:
+            self.rollback()
+            raise
+        return answer
+
+    # ---- transactions
+
+    def _begin_by_savepoint(
+        self, statement: Statement, request: bytes
+    ) -> tuple[wire.Answer, LastRowid]:
+        """Sends BEGIN before the SAVEPOINT, because only BEGIN can carry a request id."""
+        self.begin_later()
+        self._transaction.began_by_savepoint = True
+        try:
+            return self._run_in_transaction(self._transaction, statement, request)
+        except sqlite3.Error:
+            self.rollback()
+            raise
+
+    def _run_in_transaction(
+        self, transaction: Transaction, statement: Statement, request: bytes
+    ) -> tuple[wire.Answer, LastRowid]:
+        if transaction.failure is not None:
+            raise TransactionRolledBack(transaction.failure)
+
+        def attempt() -> wire.Answer:
+            self._resume(transaction)
+            self._check_counters(self._link, statement)
+            try:
+                return self._call(self._link, statement, request)
+            except sqlite3.Error as error:
+                # A busy statement did nothing, and its error says nothing about the data.
+                if _primary_code(error) != sqlite3.SQLITE_BUSY:
+                    transaction.record(Step(statement, request, _describe_error(error), None))
+                raise
+
+        try:
+            answer = self._repeat(attempt)
+        except TransactionRolledBack as error:
+            transaction.failure = str(error)
+            raise
+        except (NoLeader, SessionLost) as error:
+            if not transaction.has_begun:
+                raise
+            self.close()
+            transaction.failure = _rolled_back(error)
+            raise TransactionRolledBack(transaction.failure) from error
+        last_rowid = LastRowid(self._rowid)
+        transaction.record(Step(statement, request, _describe(statement, answer), last_rowid))
+        transaction.follow_savepoints(statement)
+        # SQLite ignores `PRAGMA foreign_keys` in a transaction.
+        if statement.kind is Kind.SETTING and statement.name != "foreign_keys":
+            transaction.settings[statement.name] = request
+        return answer, last_rowid
+
+    def _commit_once(self, transaction: Transaction) -> None:
+        if transaction.failure is not None:
+            raise TransactionRolledBack(transaction.failure)
+        try:
+            with _report_doubt(transaction.request_id, "the commit"):
+                self._repeat(lambda: self._try_commit(transaction))
+        except (NoLeader, SessionLost) as error:
+            raise TransactionRolledBack(_rolled_back(error)) from error
+
+    def _try_commit(self, transaction: Transaction) -> None:
+        if not transaction.is_on_link and not transaction.may_have_written:
+            return
+        if not self._resume(transaction):
+            return
+        # The node ends the transaction even if COMMIT fails.
+        transaction.is_on_link = False
+        try:
+            self._link.call(_COMMIT)
+        except LinkLost as lost:
+            transaction.request_id.in_doubt = lost.maybe_executed and transaction.may_have_written
+            raise
+
+    def _resume(self, transaction: Transaction) -> bool:
+        """Opens the transaction on the current link. Returns false if it is committed already."""
+        if transaction.is_on_link:
+            return True
+        request_id = transaction.request_id
+        # BEGIN IMMEDIATE waits until the earlier attempt has committed or rolled back. After a
+        # plain BEGIN, a delayed COMMIT could still succeed, and the replay would see its changes.
+        text = "BEGIN IMMEDIATE" if transaction.may_have_written else transaction.begin_text
+        try:
+            link = self._connect()
+            with _judge_refusal(request_id, is_final=False):
+                answer = link.call(wire.encode_statement(text, [], False), request_id.encode())
+        except sqlite3.Error as error:
+            if not transaction.has_begun or request_id.in_doubt:
+                raise
+            if _primary_code(error) == sqlite3.SQLITE_BUSY:
+                raise _RetryHere(error) from error
+            raise TransactionRolledBack(_rolled_back(error)) from error
+        request_id.in_doubt = False
+        if answer.already_committed:
+            if transaction.settings:
+                # The next link gets the new settings.
+                self.close()
+            return False
+        transaction.has_begun = transaction.is_on_link = True
+        try:
+            self._replay(link, transaction)
+        except sqlite3.Error as error:
+            self.close()
+            raise TransactionRolledBack(_rolled_back(error)) from error
+        return True
+
+    def _replay(self, link: Link, transaction: Transaction) -> None:
+        lost = "the connection to the leader was lost"
+        if transaction.steps is None:
+            limit = f"{RECORD_BYTES_MAX >> 20} MiB"
+            raise SessionLost(f"{lost}, and a transaction above {limit} is not replayed")
+        self._rowid, self._changes = transaction.counters
+        for step in transaction.steps:
+            self._check_counters(link, step.statement)
+            try:
+                outcome = _describe(step.statement, self._call(link, step.statement, step.request))
+            except sqlite3.Error as error:
+                outcome = _describe_error(error)
+            rowid = step.last_rowid or LastRowid(self._rowid)
+            if outcome != step.outcome or (rowid.was_read and rowid.value != self._rowid):
+                text = step.statement.text[:60]
+                raise SessionLost(f"{lost}, and the replay of {text!r} gave another result")
+            rowid.value = self._rowid
+
+
+@contextlib.contextmanager
+def _judge_refusal(request_id: RequestId, is_final: bool = True):
+    """Handles an error that the node sent for a request with an id.
+
+    `is_final`: an ordinary error shows that the node looked up the id and found no earlier attempt.
+    """
+    try:
+        yield
+    except sqlite3.Error as error:
+        if error.sqlite_errorcode == errors.REQUEST_FORGOTTEN:
+            if request_id.in_doubt:
+                raise
+            # The node counts the idle time of the link as age of the id.
+            request_id.renew()
+            raise _RetryHere(error) from error
+        if request_id.in_doubt and _primary_code(error) in _EARLY_ERRORS:
+            raise _RetryHere(error) from error
+        if is_final:
+            request_id.in_doubt = False
+        raise
+
+
+@contextlib.contextmanager
+def _report_doubt(request_id: RequestId, subject: str):
+    """Turns an error into `OutcomeUnknown` if an earlier attempt may have been committed."""
+    try:
+        yield
+    except sqlite3.Error as error:
+        if not request_id.in_doubt:
+            raise
+        message = f"{subject} may have been executed, so check the data before a retry: {error}"
+        raise OutcomeUnknown(message) from error
+
+
+def _describe(statement: Statement, answer: wire.Answer) -> tuple:
+    return answer.columns, answer.digest, answer.changes if statement.changes_rows else None
+
+
+def _describe_error(error: sqlite3.Error) -> tuple:
+    return error.sqlite_errorcode, str(error)
+
+
+def _primary_code(error: sqlite3.Error) -> int:
+    return error.sqlite_errorcode & 0xFF
+
+
+def _rolled_back(reason: object) -> str:
+    return f"the transaction was rolled back, so run it again: {reason}"

@@ -1,0 +1,207 @@
+"""Facts about an SQL text: its statements, their kinds and their parameters.
+
+Invariant: the functions are pure. They do not check the syntax; the node does.
+"""
+
+import enum
+import functools
+import re
+import sqlite3
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from .errors import make_error
+
+_NAME = r"[\w$\x80-\U0010ffff]"
+_TOKEN = re.compile(
+    rf"""(?P<blank> [ \t\n\f\r\ufeff]+ | --[^\n]* | /\*.*?(?:\*/|\Z) )
+    | (?:'[^']*')+ | (?:"[^"]*")+ | (?:`[^`]*`)+ | \[[^\]]*\]
+    | \?[0-9]* | [:@$\#] (?:::)* {_NAME} (?:{_NAME}|::)* (?:\([^\s)]*\))?
+    | {_NAME}+ | .""",
+    re.VERBOSE | re.DOTALL,
+)
+_PARAMETERS_MAX = 32766
+# Longer texts are not cached, so that the cache stays small.
+_CACHED_CHARACTERS_MAX = 4096
+
+_ROW_VERBS = ("insert", "update", "delete", "replace")
+_SESSION_PRAGMAS = (
+    "busy_timeout",
+    "cache_size",
+    "case_sensitive_like",
+    "foreign_keys",
+    "ignore_check_constraints",
+    "legacy_alter_table",
+    "query_only",
+    "recursive_triggers",
+)
+
+
+class Kind(enum.Enum):
+    # Stores nothing in the database.
+    READ = enum.auto()
+    # Must run once, so it needs a request id.
+    WRITE = enum.auto()
+    # May write, but a second run does no harm: VACUUM, CREATE TEMP and unknown statements.
+    MAINTENANCE = enum.auto()
+    # PRAGMA that changes a setting of the connection.
+    SETTING = enum.auto()
+    BEGIN = enum.auto()
+    COMMIT = enum.auto()
+    ROLLBACK = enum.auto()
+    SAVEPOINT = enum.auto()
+    RELEASE = enum.auto()
+    ROLLBACK_TO = enum.auto()
+
+
+@dataclass(frozen=True)
+class Statement:
+    text: str
+    kind: Kind
+    # Name of the savepoint or the setting.
+    name: str
+    # Name of each parameter, with its first character. `None` for a plain `?`.
+    parameters: tuple[str | None, ...]
+    has_rows: bool
+    # Set for INSERT, UPDATE, DELETE and REPLACE, also after WITH.
+    changes_rows: bool
+    # Set if the statement begins with one of these four words. `sqlite3` calls this DML.
+    is_dml: bool
+    inserts: bool
+    creates_temporary: bool
+    reads_rowid: bool
+    reads_changes: bool
+
+
+def split(script: str) -> Iterator[str]:
+    """Yields the statements of a script, without the empty ones."""
+    if "\0" in script:
+        raise sqlite3.ProgrammingError("the query contains a null character")
+    start = None
+    for token in _TOKEN.finditer(script):
+        if token.group() != ";":
+            if start is None and not token.lastgroup:
+                start = token.start()
+        elif start is not None and sqlite3.complete_statement(script[start : token.end()]):
+            yield script[start : token.start()]
+            start = None
+    if start is not None:
+        yield script[start:]
+
+
+def parse(text: str) -> Statement:
+    """Describes the only statement of `text`."""
+    return _parse_cached(text) if len(text) <= _CACHED_CHARACTERS_MAX else _parse(text)
+
+
+def _parse(text: str) -> Statement:
+    text, *others = list(split(text)) or [""]
+    if others:
+        raise sqlite3.ProgrammingError("You can only execute one statement at a time.")
+    tokens = [token.group() for token in _TOKEN.finditer(text) if not token.lastgroup]
+    # SQLite ignores the case of ASCII letters only.
+    words = [token.encode().lower().decode() for token in tokens] or [""]
+    verb = _find_verb(words)
+    kind, name = _classify(verb, words)
+    triples = set(zip(words, words[1:], words[2:]))
+    return Statement(
+        text=text,
+        kind=kind,
+        name=name,
+        parameters=_find_parameters(tokens),
+        has_rows=verb in ("select", "values", "explain", "pragma")
+        or (verb in _ROW_VERBS and "returning" in words),
+        changes_rows=verb in _ROW_VERBS,
+        is_dml=words[0] in _ROW_VERBS,
+        inserts=verb in ("insert", "replace"),
+        creates_temporary=_creates_temporary(words),
+        reads_rowid=verb != "create" and ("last_insert_rowid", "(", ")") in triples,
+        reads_changes=verb != "create" and ("changes", "(", ")") in triples,
+    )
+
+
+_parse_cached = functools.lru_cache(maxsize=512)(_parse)
+
+
+def _find_verb(words: list[str]) -> str:
+    """Returns the first word of the statement, or the first word after its WITH clause."""
+    if words[0] != "with":
+        return words[0]
+    depth = 0
+    for word, after in zip(words, words[1:]):
+        depth += (word == "(") - (word == ")")
+        if word == ")" and depth == 0 and after not in (",", "as"):
+            return after
+    return "with"
+
+
+def _classify(verb: str, words: list[str]) -> tuple[Kind, str]:
+    if verb in ("select", "values", "explain", ""):
+        return Kind.READ, ""
+    if _creates_temporary(words):
+        # With a request id, a repeat on a new link would succeed and create nothing.
+        return Kind.MAINTENANCE, ""
+    if verb in (*_ROW_VERBS, "create", "alter", "drop"):
+        return Kind.WRITE, ""
+    if verb == "pragma":
+        return _classify_pragma(words[3:] if words[2:3] == ["."] else words[1:])
+    match words:
+        case ["begin", *_]:
+            return Kind.BEGIN, ""
+        case ["savepoint", name]:
+            return Kind.SAVEPOINT, _unquote(name)
+        case ["release", name] | ["release", "savepoint", name]:
+            return Kind.RELEASE, _unquote(name)
+        case ["rollback", *middle, name] if "to" in middle:
+            return Kind.ROLLBACK_TO, _unquote(name)
+        case ["commit" | "end" | "rollback", *rest]:
+            # The client sends its own text for these statements, so the node cannot check them.
+            if rest and (rest[0] != "transaction" or len(rest) > 2):
+                raise make_error(sqlite3.SQLITE_ERROR, f'near "{rest[-1]}": syntax error')
+            return Kind.ROLLBACK if verb == "rollback" else Kind.COMMIT, ""
+    return Kind.MAINTENANCE, ""
+
+
+def _classify_pragma(words: list[str]) -> tuple[Kind, str]:
+    name, has_value = _unquote(words[0]) if words else "", len(words) > 1
+    if has_value and name in _SESSION_PRAGMAS:
+        return Kind.SETTING, name
+    if has_value and name in ("user_version", "application_id"):
+        return Kind.WRITE, ""
+    if name in ("optimize", "incremental_vacuum"):
+        return Kind.MAINTENANCE, ""
+    return Kind.READ, ""
+
+
+def _creates_temporary(words: list[str]) -> bool:
+    if words[0] != "create" or len(words) < 2:
+        return words[0] == "attach"
+    rest = words[3:] if words[1] in ("unique", "virtual") else words[2:]
+    name = rest[3:5] if rest[:3] == ["if", "not", "exists"] else rest[:2]
+    return words[1] in ("temp", "temporary") or (name[1:] == ["."] and _unquote(name[0]) == "temp")
+
+
+def _unquote(name: str) -> str:
+    if name[0] == "[":
+        return name[1:-1]
+    return name[1:-1].replace(name[0] * 2, name[0]) if name[0] in "'\"`" else name
+
+
+def _find_parameters(tokens: list[str]) -> tuple[str | None, ...]:
+    """Numbers the parameters as SQLite does."""
+    names: list[str | None] = []
+    seen = set()
+    for token in tokens:
+        if token == "?":
+            names.append(None)
+        elif token[0] == "?":
+            number = int(token[1:])
+            if not 1 <= number <= _PARAMETERS_MAX:
+                message = f"variable number must be between ?1 and ?{_PARAMETERS_MAX}"
+                raise make_error(sqlite3.SQLITE_ERROR, message)
+            names += [None] * (number - len(names))
+            names[number - 1] = names[number - 1] or token
+        elif token[0] in ":@$#" and len(token) > 1 and token not in seen:
+            seen.add(token)
+            names.append(token)
+    return tuple(names)

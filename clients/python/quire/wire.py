@@ -1,0 +1,184 @@
+"""Bytes of requests and answers, as docs/format.md defines them.
+
+Invariant: this module does no I/O.
+"""
+
+import hashlib
+import sqlite3
+import struct
+from dataclasses import dataclass, field
+
+from .errors import make_error
+
+WORD = 8
+HEADER = struct.Struct("<IBBH")
+FRAME_BYTES_MAX = 64 << 20
+# Version 3 has request ids, and texts that contain a NUL.
+VERSION = 3
+
+# Types of answers.
+FAILURE, NODE, NODES, RESULT, ROWS, HELLO_OK, ALREADY_EXECUTED = 0, 1, 3, 6, 7, 128, 133
+
+# Types of requests.
+_LEADER, _OPEN, _EXEC_SQL, _QUERY_SQL, _CLUSTER, _HELLO, _REQUEST_ID = 0, 3, 8, 9, 16, 128, 133
+
+# Type codes of values.
+_INTEGER, _FLOAT, _TEXT, _BLOB, _NULL = 1, 2, 3, 4, 5
+_UNIX_TIME, _TIME_TEXT, _BOOLEAN, _TEXT_WITH_NUL = 9, 10, 11, 12
+
+_U64, _I64, _F64 = struct.Struct("<Q"), struct.Struct("<q"), struct.Struct("<d")
+_ZERO = bytes(WORD)
+_MORE_ROWS, _LAST_ROWS = b"\xee" * WORD, b"\xff" * WORD
+
+
+class Malformed(Exception):
+    """An answer breaks the protocol."""
+
+
+def _pad(data: bytes) -> bytes:
+    return data + bytes(-len(data) % WORD)
+
+
+def _encode_text(text: bytes) -> bytes:
+    return _pad(text + b"\0")
+
+
+def _encode_blob(blob: bytes) -> bytes:
+    return _U64.pack(len(blob)) + _pad(blob)
+
+
+def _encode_frame(kind: int, body: bytes, schema: int = 0) -> bytes:
+    if WORD + len(body) > FRAME_BYTES_MAX:
+        raise make_error(sqlite3.SQLITE_TOOBIG, "string or blob too big")
+    return HEADER.pack(len(body) // WORD, kind, schema, 0) + body
+
+
+def _encode_value(value: object, position: int) -> tuple[int, bytes]:
+    if value is None:
+        return _NULL, _ZERO
+    if isinstance(value, int):
+        if not -(1 << 63) <= value < 1 << 63:
+            raise OverflowError("Python int too large to convert to SQLite INTEGER")
+        return _INTEGER, _I64.pack(value)
+    if isinstance(value, float):
+        return _FLOAT, _F64.pack(value)
+    if isinstance(value, str):
+        text = value.encode()
+        return (_TEXT_WITH_NUL, _encode_blob(text)) if 0 in text else (_TEXT, _encode_text(text))
+    try:
+        return _BLOB, _encode_blob(bytes(memoryview(value)))
+    except TypeError:
+        raise sqlite3.ProgrammingError(
+            f"Error binding parameter {position}: type '{type(value).__name__}' is not supported"
+        ) from None
+
+
+def encode_statement(sql: str, values: list, has_rows: bool) -> bytes:
+    """Returns a QuerySQL request if the statement has rows, and otherwise an ExecSQL request."""
+    body = _ZERO + _encode_text(sql.encode())
+    if values:
+        codes, parts = zip(*(_encode_value(value, n) for n, value in enumerate(values, 1)))
+        body += _pad(struct.pack("<I", len(codes)) + bytes(codes)) + b"".join(parts)
+    return _encode_frame(_QUERY_SQL if has_rows else _EXEC_SQL, body, schema=1)
+
+
+def encode_open(database: str) -> bytes:
+    return _encode_frame(_OPEN, _encode_text(database.encode()) + _ZERO + _encode_text(b""))
+
+
+def encode_request_id(request_id: bytes, age_ms: int) -> bytes:
+    return _encode_frame(_REQUEST_ID, _ZERO + request_id + _U64.pack(age_ms))
+
+
+HANDSHAKE_AND_HELLO = _U64.pack(1) + _encode_frame(_HELLO, _U64.pack(VERSION) + _ZERO)
+ASK_LEADER = _encode_frame(_LEADER, _ZERO)
+ASK_MEMBERS = _encode_frame(_CLUSTER, _ZERO)
+# An empty text runs nothing. Its answer has the rowid and the row count of the statement before.
+ASK_COUNTERS = encode_statement("", [], has_rows=False)
+
+
+class Reader:
+    """Reader of the fields of one answer."""
+
+    def __init__(self, body: bytearray):
+        self.body = body
+        self.offset = 0
+
+    def read_bytes(self, length: int) -> bytearray:
+        """Reads `length` bytes, and skips the rest of their last word."""
+        start = self.offset
+        self.offset += length + -length % WORD
+        if self.offset > len(self.body):
+            raise Malformed("an answer is cut short")
+        return self.body[start : start + length]
+
+    def read_u64(self) -> int:
+        return _U64.unpack(self.read_bytes(WORD))[0]
+
+    def read_i64(self) -> int:
+        return _I64.unpack(self.read_bytes(WORD))[0]
+
+    def read_raw_text(self) -> bytearray:
+        end = self.body.find(0, self.offset)
+        if end < 0:
+            raise Malformed("a text has no end")
+        return self.read_bytes(end + 1 - self.offset)[:-1]
+
+    def read_text(self) -> str:
+        return self.read_raw_text().decode(errors="replace")
+
+    def read_value(self, code: int) -> object:
+        """Reads a value. A text is a `bytearray`, because it need not be UTF-8."""
+        if code in (_INTEGER, _UNIX_TIME, _BOOLEAN):
+            return self.read_i64()
+        if code in (_TEXT, _TIME_TEXT):
+            return self.read_raw_text()
+        if code == _FLOAT:
+            return _F64.unpack(self.read_bytes(WORD))[0]
+        if code == _BLOB:
+            return bytes(self.read_bytes(self.read_u64()))
+        if code == _TEXT_WITH_NUL:
+            return self.read_bytes(self.read_u64())
+        if code == _NULL:
+            self.read_bytes(WORD)
+            return None
+        raise Malformed(f"a value has the unknown type {code}")
+
+
+@dataclass
+class Answer:
+    """Successful answer to a statement."""
+
+    columns: tuple[str, ...] = ()
+    rows: list[list] = field(default_factory=list)
+    # Hash of the rows. It does not depend on how the node splits them into messages.
+    digest: bytes = b""
+    # `last_insert_rowid()` and `changes()` of the node's session. `None` after a query.
+    rowid: int | None = None
+    changes: int | None = None
+    # Set if the request was a BEGIN, and a transaction with its id was committed before.
+    already_committed: bool = False
+
+
+class RowsDecoder:
+    """Collector of the Rows messages of one answer."""
+
+    def __init__(self):
+        self.answer = Answer()
+        self._hash = hashlib.blake2b(digest_size=16)
+
+    def add_message(self, reader: Reader) -> bool:
+        """Adds the rows of one message. Returns true if another message follows."""
+        self.answer.columns = tuple(reader.read_text() for _ in range(reader.read_u64()))
+        count, end = len(self.answer.columns), len(reader.body) - WORD
+        marker = reader.body[end:]
+        if marker not in (_MORE_ROWS, _LAST_ROWS) or (count == 0 and reader.offset < end):
+            raise Malformed("the rows have no end")
+        self._hash.update(reader.body[reader.offset : end])
+        self.answer.digest = self._hash.digest()
+        while reader.offset < end:
+            codes = reader.read_bytes((count + 1) // 2)
+            self.answer.rows.append(
+                [reader.read_value(codes[n // 2] >> n % 2 * 4 & 0xF) for n in range(count)]
+            )
+        return marker == _MORE_ROWS
