@@ -95,8 +95,8 @@ func (n *node) start() error {
 	defer log.Close()
 	process := exec.Command(os.Getenv("QUIRE_BIN"), "serve", "--dir", n.dir,
 		"--address", n.address, "--cluster", strings.Join(addresses, ","))
-	// The caller's QUIRE_ variables would change the node's configuration.
-	process.Env = []string{}
+	// None of the caller's QUIRE_ variables. With long timeouts, a busy machine causes no election.
+	process.Env = []string{"QUIRE_TIMEOUTS__ELECTION_MIN=1s", "QUIRE_TIMEOUTS__ELECTION_MAX=1500ms"}
 	process.Stderr = log
 	// A panic skips the cleanup. Then the kernel ends the node.
 	process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

@@ -32,7 +32,7 @@ NODE_TIMEOUTS = """
 election_min = "500ms"
 election_max = "1s"
 busy = "60s"
-idle_writer = "60s"
+idle_writer = "50s"
 transaction = "120s"
 """
 CLIENT_TIMEOUTS = {"timeout": WAIT_SECONDS_MAX, "failover_timeout": WAIT_SECONDS_MAX}
