@@ -61,7 +61,7 @@ pub struct Options {
     pub files_max: Option<u32>,
     /// Program to run instead of the tested one.
     pub program: Option<PathBuf>,
-    /// True when all nodes get the same list `--cluster`. Otherwise node 1 founds the cluster alone.
+    /// True when all nodes get the same list `--cluster`. Otherwise node 1 founds the cluster.
     pub listed: bool,
 }
 
@@ -576,7 +576,8 @@ impl Node {
     fn signal(&self, signal: Signal) -> Result<()> {
         let Some(child) = &self.child else { return Ok(()) };
         let pid = Pid::from_raw(i32::try_from(child.id())?).context("no process id")?;
-        // No other process can have the child's id, unless `has_ended` has seen the child's end.
+        // The system keeps the process id for the child until the child is reaped. If `has_ended`
+        // has reaped it, another process may have the id.
         kill_process(pid, signal).with_context(|| format!("{signal:?} to node {}", self.id))
     }
 

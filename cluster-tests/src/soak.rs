@@ -81,7 +81,7 @@ impl Rung {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Portion {
     pub rung: Rung,
-    /// Seed, or the first of several.
+    /// Seed. For the simulation and the drills, it selects a group of `count` cases.
     pub seed: u64,
     /// Number of cuts, damages, calls or seeds, or seconds of a nemesis.
     pub count: u64,

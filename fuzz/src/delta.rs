@@ -69,7 +69,7 @@ struct World {
     /// Applied pages.
     pages: Vec<Vec<u8>>,
     index: u64,
-    /// Changed pages that the store got last. Some parts may be missing.
+    /// Encoded changed pages of the last delta, as the store got them. Parts may be missing.
     given: Vec<u8>,
 }
 

@@ -1,8 +1,8 @@
 //! Bodies of the fuzz targets: functions of bytes that panic if something is wrong.
 //!
-//! Each runs under libFuzzer (`fuzz_targets/`), and for some cases under proptest on a stable
-//! toolchain. `tests/allocations` includes this file. The bytes are the test data, or choose the
-//! steps of the test ([`Input`]).
+//! Each runs under libFuzzer (`fuzz_targets/`). On a stable toolchain, proptest runs it on a few
+//! inputs. `tests/allocations` includes this file. The bytes are the test data, or choose the steps
+//! of the test ([`Input`]).
 //!
 //! *Invariant*: a body depends only on its bytes. It uses no files except its own.
 

@@ -39,7 +39,7 @@ fn body_of(frame: &Frame) -> Bytes {
     body
 }
 
-/// Decodes `body` and encodes the result, twice. Both results must be equal.
+/// Decodes `body` and encodes the value. A second such round trip must give the same bytes.
 fn again<T, E: std::fmt::Debug>(
     body: &Bytes,
     decode: impl Fn(Bytes) -> Result<T, E>,

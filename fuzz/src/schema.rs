@@ -1,6 +1,6 @@
 //! Checks a schema's files and the rows in the tables of the gate, where any client may write.
 //! Nothing panics, and an error changes nothing. The SQL in a file cannot begin or end a
-//! transaction. An updated schema stays up to date.
+//! transaction. A second run of the updates changes nothing.
 
 use std::sync::OnceLock;
 

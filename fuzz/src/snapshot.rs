@@ -255,7 +255,7 @@ impl World {
             let path = format!("incoming/{name}");
             let at = u64::from(input.u16()) % 4096;
             let _ = self.disk.flip(&path, at, &[input.u8()]);
-            // A start or a reader finds the damage in a received file.
+            // Ends the transfer: damage in a received file is found only by a later start or read.
             self.incoming = None;
         }
     }

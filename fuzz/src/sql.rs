@@ -277,7 +277,7 @@ impl World {
             assert_eq!(verified.expect("every page is good"), applied, "{sql}");
         }
         let files = self.disk.list("databases").expect("a directory");
-        // These files are created when they are needed.
+        // Either file may be missing, because it is created only when needed.
         assert!(files.iter().all(|name| ["db.db", "db.sum"].contains(&&**name)), "{files:?} {sql}");
         let reader = connect(&self.follower, &self.space, View::Applied, false);
         let mut rows = Rows::default();

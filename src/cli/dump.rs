@@ -30,7 +30,7 @@ pub(crate) struct DumpArgs {
 
 pub(crate) fn run(args: &DumpArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
-    // This check only saves a useless download. The hard link in `dump` prevents overwriting.
+    // This check only avoids a useless download. The hard link in `dump` prevents overwriting.
     if args.file.symlink_metadata().is_ok() {
         return Err(exists(&args.file));
     }

@@ -22,7 +22,7 @@ use super::process::{CommandError, runtime, say};
 /// Time limit of a member's answer about its gate.
 const ASK_MAX: Duration = Duration::from_secs(2);
 
-/// Time limit of the search for a migrating node, which also asks nodes that are down.
+/// Time limit of the search for a migrating node. It is short, because the asked nodes may be down.
 const ASK_MIGRATING_MAX: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, Subcommand)]

@@ -113,7 +113,7 @@ async fn serve(
 /// Reloads the configuration and applies `limits.disk_budget`. Returns the configuration in effect.
 fn reloaded(node: &Node, now: Config, load: &impl Fn() -> Result<Config, CommandError>) -> Config {
     let read = match load() {
-        Ok(read) => read,
+        Ok(read) => Config { accept_loss: now.accept_loss, ..read },
         Err(CommandError::Usage(line)) => {
             tracing::error!(%line, "SIGHUP: the configuration is wrong; the old one stays in \
                                     effect");

@@ -1,7 +1,7 @@
 //! `quire up`: runs a whole cluster on this machine until Ctrl-C.
 //!
-//! Its directory has the file `up.toml` and a data directory for each node: `1`, `2`, ... `up.toml`
-//! has the number of nodes and the first port. That file is locked while a cluster runs.
+//! Its directory has a data directory for each node (`1`, `2` and so on) and the file `up.toml`.
+//! The file has the number of nodes and the first port. It is locked while a cluster runs.
 //!
 //! *Invariant*: nothing is written or removed before the directory and the ports have been checked.
 //! Files are removed only from a directory that has `up.toml`.

@@ -1,8 +1,8 @@
 //! Keeper of roles: a task that changes the members' roles, one at a time. On the leader it asks
 //! the members for their descriptions. [`super::roles`] then chooses the next change.
 //!
-//! A new member is promoted as soon as it has caught up. Every other change waits some seconds. So
-//! an operator can add a member and then set its role by hand.
+//! A node that has asked to join is promoted as soon as it has caught up. Every other change waits
+//! some seconds. So an operator can add a member and then set its role by hand.
 //!
 //! *Invariant*: the keeper changes roles only on the leader, and only if `roles.automatic` is on.
 
@@ -95,7 +95,8 @@ impl Memory {
         if member.hand_over_to_serving_voter().await {
             return;
         }
-        // The survey also sends the voters' promises, so it runs even without automatic roles.
+        // The survey also tells the members what each voter has promised. So it must run even
+        // without automatic roles.
         let mut known = member.survey(self.led_for(now)).await;
         if !member.options.roles.automatic {
             return member.keeper.joined.lock().clear();

@@ -109,7 +109,7 @@ impl Member {
         })
     }
 
-    /// Opens slots of new databases. True if all slots are open in `term`, or closed on purpose.
+    /// Opens slots of new databases. True if all slots are open in `term`, or if writes are paused.
     async fn are_slots_settled(&self, term: u64) -> bool {
         let stores = self.catalog.all();
         let is_open = stores.iter().all(|store| store.open_term() == Some(term))

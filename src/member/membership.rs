@@ -572,7 +572,8 @@ impl Member {
         self.network.promises().release(known.id);
         self.network.learn(&self.core.view().members);
         self.note_joined(known.id);
-        // The keeper restores a vote only with automatic roles, and only to reach an odd number.
+        // The keeper gives the vote back only with automatic roles, and only if the number of
+        // voters becomes odd. In the other cases the task below does it.
         if known.votes() && (!self.options.roles.automatic || voters.is_multiple_of(2)) {
             let (core, id) = (self.core.clone(), known.id);
             tokio::spawn(async move {
@@ -636,7 +637,7 @@ impl Member {
     }
 
     /// Makes this node dial a member at `address`, even if the membership does not list that yet.
-    /// Ignores a copy of a running member.
+    /// Does nothing if another process still answers as that member at its listed address.
     pub async fn note_moved(&self, id: NodeId, address: &str) {
         let members = self.core.view().members;
         let Some(listed) = members.iter().find(|member| member.id == id) else { return };

@@ -69,8 +69,8 @@ use sql_threads::SqlThreads;
 pub use start::MemberParts;
 pub use state::Leadership;
 
-/// Waits until everything appended so far is durable. Appends complete in order, so it is enough to
-/// wait for an empty one.
+/// Waits until everything appended so far is durable. The log finishes appends in order, so it is
+/// enough to wait for an empty append.
 fn wait_durable(log: &Log) -> std::io::Result<()> {
     let (sender, receiver) = std::sync::mpsc::sync_channel(1);
     let on_durable = move |result| {

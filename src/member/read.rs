@@ -28,11 +28,11 @@ use quire_base::{DatabaseName, Freshness, ReadLevel};
 /// Time limit of [`Member::try_to_catch_up`].
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 
-/// Wait for the voters' terms, after which openraft's round starts too.
+/// Time that a round waits only for the voters' terms. After it, openraft's round starts as well.
 const TERMS_ALONE_MAX: Duration = Duration::from_millis(10);
 
-/// Starts the task that runs the quorum rounds. On the runtime of the clients, a round and its
-/// reads need no other thread.
+/// Starts the task that runs the quorum rounds. `runtime` is the runtime of the clients, so that a
+/// round and its reads can run on one thread.
 pub(crate) fn spawn_rounds(member: &Arc<Member>, runtime: &Handle) -> JoinHandle<()> {
     let member = member.clone();
     let mut terms = TermRounds::new(member.log.clone(), member.network.clone());
@@ -53,8 +53,9 @@ pub(crate) fn spawn_rounds(member: &Arc<Member>, runtime: &Handle) -> JoinHandle
     })
 }
 
-/// Runs one quorum round, and waits until its index is applied. Asks for terms first. If that fails
-/// or is slow, openraft's round follows, which asks all voters.
+/// Runs one quorum round, and waits until its index is applied. With `terms`, first tries the cheap
+/// round, which asks the fastest voters for their term. If that fails or is slow, openraft's round
+/// follows, which asks all voters.
 async fn round(member: &Member, terms: Option<&mut TermRounds>) -> Option<u64> {
     let by_openraft = async { member.core.read_index().await.ok() };
     let by_terms = async {
@@ -108,8 +109,8 @@ impl Member {
         self.reads.join(Reader { tell, is_remote });
         self.reads.expect_the_crowd();
         let confirmed = receiver.await;
-        // Calls `expect_the_crowd` again. During the wait, the thread may have slept, or the task
-        // may have moved to another thread.
+        // The hint to the scheduler holds only for one thread and one sleep. During the wait, the
+        // thread may have slept, or the task may have moved to another thread.
         self.reads.expect_the_crowd();
         confirmed.unwrap_or(Err(Failure::NotLeader))
     }
@@ -162,8 +163,8 @@ impl Member {
         }
     }
 
-    /// On a follower: waits a moment until all acknowledged writes are applied here. It never
-    /// fails, because an operator also needs a member that has no leader.
+    /// On a follower: waits a moment until all acknowledged writes are applied here. Errors are
+    /// ignored, because an operator must be able to use a member without a leader.
     pub async fn try_to_catch_up(&self) {
         let _ = Box::pin(timeout(CATCH_UP_MAX, self.confirm_by_leader())).await;
     }

@@ -7,7 +7,8 @@
 //! intact.
 //!
 //! The member's log stays intact, so it votes, acknowledges entries and serves its other databases.
-//! The asked member keeps a *view* (one fixed version of the database) while questions continue.
+//! The member that sends the pages keeps a *view* (one fixed version of the database) as long as it
+//! is asked for them.
 //!
 //! *Invariant*: every installed page matches its hash, and every installed copy matches its digest.
 //! A member sends pages of a damaged copy only if the asking member knows their hashes.
@@ -68,7 +69,7 @@ struct Lent {
 
 impl Member {
     /// Returns true if this member takes over leadership on request. It refuses while a copy is
-    /// damaged here, or while a lease that it forgot may be valid.
+    /// damaged here, or while a lease that it granted before its restart may still be valid.
     pub fn may_lead(&self) -> bool {
         !self.has_damaged_copy() && self.lease.check().is_ok()
     }

@@ -91,7 +91,8 @@ pub(crate) fn successor_of(leaver: NodeId, members: &[Known]) -> Option<NodeId> 
     best.map(|known| known.id)
 }
 
-/// Returns the number of voters to reach, which is odd. Offline members count while they vote.
+/// Returns the number of voters to reach, which is odd. An offline member counts only if it is a
+/// voter.
 fn voters_wanted(members: &[Known], targets: Targets) -> usize {
     let counted = |known: &&Known| known.online || known.role == Role::Voter;
     let most = members.iter().filter(counted).count().min(targets.voters);

@@ -120,7 +120,7 @@ impl Member {
         Some(short)
     }
 
-    /// Returns the other voters that answered recently, if `such` accepts their free bytes.
+    /// Returns the other voters that answered recently and have free bytes that `such` accepts.
     fn others_with(&self, such: impl Fn(u64) -> bool) -> Vec<NodeId> {
         let mut others = self.core.heard_lately(SILENCE_MAX);
         others.retain(|id| such(self.network.room_bytes(*id).unwrap_or(u64::MAX)));

@@ -38,7 +38,7 @@ pub(crate) struct Rounds {
     is_crowded: AtomicBool,
     /// True once everything applied before the last stop is applied again.
     pub recovered: watch::Sender<bool>,
-    /// Start of the last confirmation for a bounded local read, on the monotonic clock.
+    /// Start of the last confirmation for a local read with a maximum age, on the monotonic clock.
     pub fresh_at: Mutex<Option<Duration>>,
     pub awake: Mutex<Awake>,
 }

@@ -11,8 +11,8 @@
 //! is full, and [`Session::next_rows`] reads the next slice. Between slices no thread is held.
 //!
 //! *Invariant*: no answer leaves before its debts are settled. After every statement, also a failed
-//! one, slot and connection follow SQLite's own autocommit flag. The holder of the write slot also
-//! has the connection that belongs to it.
+//! one, SQLite's autocommit flag decides if the session keeps its slot and connection. Only the
+//! holder of the write slot can use the slot's connection.
 
 mod aside;
 mod batch;
@@ -450,7 +450,8 @@ impl Session {
             Ok(described) if described.needs_own_connection => Some(Where::Own),
             Ok(described) if !described.readonly => Some(Where::Slot),
             Ok(_) => None,
-            // A repeated request may fail to prepare now. So its stored result is looked up first.
+            // The first run of a repeated request may have changed the schema, so that preparing
+            // fails now. In the slot, the stored result is looked up first.
             Err(_) if work.request.is_some() => Some(Where::Slot),
             Err(error) => {
                 self.database.return_reader(reader);
@@ -632,7 +633,8 @@ impl Session {
         let after_refusal = work.verb == Verb::Begin && std::mem::take(&mut self.begins_with_slot);
         // A transaction that might only read can begin even if the disks are full.
         let takes_slot = writes || after_refusal && self.member.check_room().is_ok();
-        // SQLite refuses writes on an older version, so waiting for the slot would be useless.
+        // An overtaken transaction reads a version below the head. SQLite refuses its writes, so
+        // waiting for the slot would be useless.
         if takes_slot && own.slot.is_none() && !own.borrowed.connection.link().is_overtaken() {
             self.take_slot(work.verb, &work.cancel, debts).await?;
         }
@@ -731,8 +733,8 @@ impl Session {
         }
     }
 
-    /// Notes a statement that was fast on a thread for SQL. An earlier run may have been slow only
-    /// because the machine was busy.
+    /// Removes the mark "slow" if the statement was fast on a thread for SQL. An earlier run may
+    /// have been slow only because the machine was busy.
     fn note_short(&self, took: Duration, shape: impl FnOnce() -> u64) {
         if took <= limits::SHORT_STATEMENT_MAX {
             self.database.note_slow(shape(), false);

@@ -1,4 +1,5 @@
-//! Shares the threads for SQL. SQLite cannot pause a statement, so an endless one keeps its thread.
+//! Divides the threads for SQL among the statements. SQLite cannot pause a statement, so an endless
+//! one keeps its thread.
 //!
 //! A statement is *long* once it has run for [`limits::LONG_STATEMENT_AFTER`]. Then it needs a
 //! permit. Without one it is *displaced*: SQLite stops it at the next check.

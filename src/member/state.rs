@@ -19,7 +19,7 @@ pub struct Leadership {
 
 #[derive(Default)]
 pub(crate) struct Keeper {
-    /// New members that may wait for a role.
+    /// Members that have just joined, and may still need a promotion.
     pub joined: Mutex<BTreeSet<NodeId>>,
     /// Last description of each member. It stays valid while a member does not answer.
     pub described: Mutex<BTreeMap<NodeId, Traits>>,

@@ -108,8 +108,9 @@ pub(crate) async fn keep(
     }
 }
 
-/// Counts only what a checkpoint can free, and only the log after `tried`. Otherwise a long reader
-/// or a blocked database would cause checkpoints without pause.
+/// Returns true if the overlay or the log is large enough for a checkpoint. Counts only pages that
+/// a checkpoint can free, and only the log after `tried`. Otherwise a long reader or a blocked
+/// database would cause checkpoints without pause.
 fn is_due(member: &Member, log: &Log, limits: &Limits, tried: Option<LogId>) -> bool {
     let foldable = member.catalog().changed().into_iter().map(|store| store.overlay_foldable());
     let (heap, spilled) = foldable.fold((0, 0), |sum, of| (sum.0 + of.0, sum.1 + of.1));

@@ -10,8 +10,8 @@
 //! So no second cluster begins while the members of the first one are away.
 //!
 //! The founder chooses a random cluster id and sends it to the other nodes. Each node begins its
-//! log with the whole membership. A node that stops between these steps repeats them. It has not
-//! voted yet.
+//! log with the whole membership. A node that stops between these steps repeats them at its next
+//! start. That is safe, because the node has not voted yet.
 //!
 //! *Invariant*: a node that ever heard from a leader founds nothing. No node founds while a node of
 //! the list does not answer.

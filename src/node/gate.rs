@@ -332,7 +332,7 @@ impl NodeGate {
         let mut state = self.cluster.gate();
         loop {
             let gate = state.borrow_and_update().clone();
-            // `pass` lets clients in, a little later.
+            // `pass` lets clients in, once this replica has the new schema.
             if gate == Gate::Ready {
                 return;
             }

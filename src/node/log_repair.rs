@@ -64,7 +64,8 @@ pub(crate) async fn open_log(
             Err(error @ (LogError::EndLost { .. } | LogError::EndDamaged { .. })) => {
                 let silent = silence::fall_silent(&**disk, stored, config, &error.to_string());
                 match silent {
-                    // No other node votes. Only then may an operator accept the loss.
+                    // This error means that this node knows no other voter. Only then may an
+                    // operator accept the loss.
                     Err(alone) if alone.is_configuration() && !config.accept_loss => {
                         return Err(NodeError::Configuration(format!(
                             "{error}, and this node knows no other voter that may have the lost \

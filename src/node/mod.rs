@@ -76,7 +76,8 @@ pub use gate::{EXTENSIONS, MODULE, read_extensions};
 /// Time limit for the handover of the vote at a graceful stop.
 const LEAVE_MAX: Duration = Duration::from_secs(3);
 
-/// Interval at which a start checks that another node of this process has ended.
+/// Pause between attempts to get the address and the directory, while another node of this process
+/// is ending.
 const RELEASE_LOOK: Duration = Duration::from_millis(5);
 
 /// Parts of the machine that a node uses. Tests and applications may pass their own.
@@ -100,7 +101,7 @@ pub struct Node {
     running: Running,
 }
 
-/// Ends the node's threads and statements when it is dropped.
+/// Guard that ends the node's threads and statements when the guard is dropped.
 struct Running {
     /// `None` once the node has ended.
     member: Option<Arc<Member>>,

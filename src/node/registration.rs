@@ -110,7 +110,7 @@ impl Belonging {
         }
     }
 
-    /// Warns once, when the cluster has other members.
+    /// Warns once if `bootstrap` is still set although the cluster has other members.
     fn warn_of_bootstrap(&mut self) {
         if self.would_found && self.member.core().view().members.len() > 1 {
             self.would_found = false;
@@ -213,8 +213,8 @@ impl Belonging {
         }
     }
 
-    /// Stops this silent leader if it lists no other voter, because its data is outdated. With
-    /// other voters, returns an error until one of them leads.
+    /// Handles a leader that is silent. If it lists no other voter, ends the node, because its data
+    /// is outdated. Otherwise returns an error until another voter leads.
     fn stop_leading(&self) -> Result<(), String> {
         let members = self.member.leadership().members;
         if members.iter().any(|member| member.votes() && member.id != self.id) {

@@ -67,7 +67,7 @@ struct SentAppend {
     bytes: usize,
     /// Log ids before and at the end of the appended entries; `None` after its session has ended.
     range: Option<(Option<RaftLogId>, Option<RaftLogId>)>,
-    /// Promise of the peer when it acknowledges this request; `None` without entries.
+    /// Promise that the peer makes by acknowledging this request; `None` without entries.
     promise: Option<Promise>,
 }
 
@@ -347,7 +347,7 @@ pub(crate) struct AppendClient {
     target: NodeId,
     address: PeerAddress,
     room_bytes: Arc<AtomicU64>,
-    /// One permit for all clients of this node.
+    /// A single permit that all clients of this node share. Only its holder may pause.
     right_to_pause: Arc<Semaphore>,
     state: LinkState,
 }

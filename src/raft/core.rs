@@ -112,7 +112,7 @@ pub struct Core {
 /// Reasons why this node must not campaign.
 #[derive(Default)]
 struct CampaignBlocks {
-    /// Set while another node should lead.
+    /// Set while another node should lead, for example because a database is damaged here.
     steps_back: bool,
     /// Length of the cluster's log when this node joined. `None` after this node has caught up.
     lacks: Option<u64>,
@@ -160,7 +160,7 @@ impl Core {
             && acked.is_some_and(|at| age_of(at) > lease / 2)
     }
 
-    /// Waits until a quorum renews the lease, or until another leader is likely.
+    /// Waits until a quorum renews the lease, or this node stops leading, or a timeout passes.
     async fn wait_for_lease(&self, term: u64) {
         let renewed = async {
             let mut metrics = self.metrics.clone();

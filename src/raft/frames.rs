@@ -46,7 +46,7 @@ pub mod kind {
     pub const OFFER: u8 = 48;
     /// Hashes of some pages of the snapshot.
     pub const HASHES: u8 = 49;
-    /// Pages of a block that the receiver lacks.
+    /// Answer to `HASHES`: the ranges of those pages that the receiver lacks.
     pub const MISSING: u8 = 50;
     pub const PAGES: u8 = 51;
     /// The receiver has stored a chunk of pages.

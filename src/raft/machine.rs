@@ -79,8 +79,9 @@ impl Machine {
         &self.worker
     }
 
-    /// From now on a snapshot is a view of the applied state. Called once consensus is built.
-    /// Before that, openraft asks for the state that would survive a restart.
+    /// Makes each later snapshot a view of the applied state. Called once consensus is built. Until
+    /// then a snapshot is the checkpoint record, because a starting openraft needs the state that
+    /// would survive a restart.
     pub fn open_views(&self) {
         self.views.store(true, Ordering::Release);
     }
@@ -138,8 +139,9 @@ impl Machine {
                 next = entry.id.index + 1;
                 store.discard_stage_before(entry.id.term);
                 if entry.kind == log::EntryKind::Command {
-                    // The checkpoint record does not move while a database is behind. So the record
-                    // is older than the first part of any unfinished delta.
+                    // `before` must be a state from before the first part of any unfinished delta.
+                    // The checkpoint record is such a state: it does not move while a database is
+                    // behind.
                     let before = self.catalog.recorded();
                     catch_up_command(store, &entry.payload, entry.id.index, &before)?;
                 }

@@ -164,7 +164,7 @@ pub enum Question {
     Pages = 18,
     /// Asks for the page with a hash: database, page, hash. The answer: the page, or nothing.
     Page = 19,
-    /// Checks that a node answers. The answer: number of the node's current run.
+    /// Checks that a node answers. The answer: a random number that the node chose at its start.
     Ping = 24,
     /// Asks another founder for its state, or reports that the cluster is founded.
     Found = 25,

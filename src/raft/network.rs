@@ -64,7 +64,7 @@ struct Shared {
     runtime: Handle,
     peers: Mutex<BTreeMap<NodeId, PeerState>>,
     right_to_pause: Arc<Semaphore>,
-    /// Highest committed index that this node has given to a connection, for a follower.
+    /// Highest commit index that this node has put into an append request.
     announced_commit: AtomicU64,
 }
 
@@ -150,7 +150,7 @@ impl Network {
         Some(CallClient::new(dialer.clone(), identity.clone(), target, address))
     }
 
-    /// Highest index that a follower may know from this node as committed.
+    /// Highest commit index that this node may have sent to a follower.
     pub fn announced_commit(&self) -> u64 {
         self.shared.announced_commit.load(Ordering::Acquire)
     }
@@ -312,8 +312,8 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         }
     }
 
-    /// Ignores the time limit in `option`, which fits a heartbeat. An acknowledgement waits for the
-    /// peer's disk, so [`super::append`] judges the progress.
+    /// Ignores the time limit in `option`. That limit is meant for a heartbeat, and is too short
+    /// for a sync on the peer's disk. [`super::append`] has its own timeout.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,

@@ -8,8 +8,8 @@
 //!
 //! A member becomes *silent* when a peer remembers a later promise than the member's log holds. A
 //! silent member gives no vote, asks for none and acknowledges nothing until its vote is removed.
-//! Every majority that could elect a later leader knows that this vote is gone. So the forgotten
-//! promises do not matter.
+//! After that removal, every majority that could elect a leader knows that the vote is gone. So the
+//! forgotten promises do not matter any more.
 //!
 //! *Invariant*: a remembered promise was durable on its member when it was noted. So a restart
 //! alone never makes a member silent.

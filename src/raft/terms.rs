@@ -23,7 +23,7 @@ use quire_store::log::Log;
 /// Longest wait for the answer of one voter.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
-/// Each round forgets this part (1/1024) of a voter's time. So a slow voter is tried again later.
+/// Each round lowers every voter's `took` by 1/1024. So a slow voter is tried again later.
 const FORGOTTEN_PART: u32 = 1024;
 
 pub(crate) struct TermRounds {
@@ -35,13 +35,13 @@ pub(crate) struct TermRounds {
 
 struct Voter {
     calls: CallClient,
-    /// Time of its last answer, or [`ANSWER_MAX`] if it did not confirm the term.
+    /// Time that its last answer took, or [`ANSWER_MAX`] if it did not confirm the term.
     took: Duration,
 }
 
 impl Voter {
     async fn is_in(&mut self, term: u64) -> bool {
-        // Set first, because the round may be cancelled.
+        // Set before asking, so that the voter counts as slow if the round is cancelled.
         self.took = ANSWER_MAX;
         let began = Instant::now();
         let asked = self.calls.ask(PeerRequest::of(Question::Term, Bytes::new()), ANSWER_MAX).await;
@@ -78,7 +78,7 @@ impl TermRounds {
         let mut voters: Vec<&mut Voter> = self.voters.values_mut().collect();
         voters.iter_mut().for_each(|voter| voter.took -= voter.took / FORGOTTEN_PART);
         voters.sort_by_key(|voter| voter.took);
-        // With this node, half of the others are a quorum.
+        // This node and half of the others (rounded up) are a quorum.
         voters.truncate(others.len().div_ceil(2));
         let answers = join_all(voters.into_iter().map(|voter| voter.is_in(term))).await;
         let is_confirmed =

@@ -74,7 +74,7 @@ async fn put(connection: &mut PeerConnection, frame: Frame) -> Result<(), Transf
     Ok(sent.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?)
 }
 
-/// Pages of one database. Their hashes are sent in one frame.
+/// Consecutive pages of one database. Their hashes are sent in one frame.
 #[derive(Clone, Copy, Debug)]
 struct Block {
     database: DatabaseId,

@@ -45,7 +45,7 @@ pub(super) async fn change(
 async fn run(member: &Arc<Member>, request: Request) -> Result<(), Refusal> {
     match request {
         Request::Add { id, address } => {
-            // This comes first, because only the leader checks the address.
+            // Checks leadership first, so that a follower answers "not leader" for any address.
             member.leading_term()?;
             let address = check_address(&address).await?;
             member.add_member(id, address).await?;

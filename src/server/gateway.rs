@@ -331,7 +331,7 @@ async fn answer_requests(
     let place = socket.place.clone();
     let mut answered = 0;
     let (mut polling, mut was_polled) = (Polling::default(), false);
-    // Set when the last request was stopped for an operator.
+    // Set if an operator asked to end the session while the last request ran.
     let mut interrupted = false;
     loop {
         if client.has_database() {
@@ -354,7 +354,8 @@ async fn answer_requests(
         {
             return Ok(ConnectionEnd::Moves);
         }
-        // A socket without a database is not counted as a client, so it may lose its place.
+        // A socket without a database is not counted as a client. So it may be closed to make room
+        // for another one.
         let may_close = !client.has_database();
         let Some(frame) = socket.ahead.pop_front() else {
             if socket.ended {

@@ -210,7 +210,7 @@ pub async fn serve(
     context: ConnectionContext,
     mut stopping: watch::Receiver<bool>,
 ) {
-    // Each served client has a clone of the sender.
+    // Each served client holds a clone of `serving`. So `served` closes when all have ended.
     let (serving, mut served) = mpsc::channel::<()>(1);
     let mut log_time = tokio::time::interval(limits::CLOSINGS_LOG_EVERY);
     loop {
@@ -226,7 +226,8 @@ pub async fn serve(
         };
         match accepted {
             Ok(Accepted { stream, from, descriptors }) => {
-                // The last descriptors are for files, so even a young silent socket has to go.
+                // The last descriptors are needed for files. So an idle socket is closed, even if
+                // it was active a moment ago.
                 if descriptors == Descriptors::Last && context.sockets.close_silent() {
                     tokio::time::sleep(CLOSE_PAUSE).await;
                 }

@@ -4,7 +4,7 @@
 //! when a read empties the socket. So the node only *peeks* at such a request, and the answer
 //! carries the acknowledgement. One later read takes the bytes of several requests from the socket.
 //!
-//! A socket that closes with bytes in it resets the connection. After a reset, go-dqlite repeats the
+//! Closing a socket with unread bytes resets the connection. After a reset, go-dqlite repeats the
 //! statement. That is harmless only for a statement that reads.
 //!
 //! *Invariant*: the gateway calls [`Peek::take`] before it runs a request that may write, and
@@ -21,7 +21,8 @@ use quire_client::wire::FrameDecoder;
 
 use super::sockets::WatchedStream;
 
-/// Largest size of a peek, with the earlier requests. The rest of a longer request is read as usual.
+/// Most bytes of one peek, including earlier requests that are still in the socket. The rest of a
+/// longer request is read as usual.
 const BYTES_MAX: usize = 512;
 
 #[derive(Default)]

@@ -644,7 +644,7 @@ impl Client {
         }
         open.waited = open.session.waited();
         if matches!(ran, Err(Failure::NotLeader)) && sql::control(sql.as_ref()).is_some() {
-            // Statements that were sent ahead must not run without their BEGIN.
+            // Closes the database, so that pipelined statements do not run without their BEGIN.
             self.open = None;
         }
         match ran {

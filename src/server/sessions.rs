@@ -122,7 +122,7 @@ impl SessionRecords {
         record
     }
 
-    /// Lists the sessions except `without`. Those that block others most come first.
+    /// Lists all sessions except number `without`. Sessions that block others most come first.
     pub fn list(&self, member: &Member, without: u64) -> Sessions {
         // Dropping a record takes this lock, so no record may be dropped while it is held.
         let records: Vec<Arc<SessionRecord>> =

@@ -19,7 +19,7 @@ const HELD_BYTES_MAX: usize = 64 << 20;
 /// Step in which memory for rows is charged to the client's account.
 const STEP_BYTES: usize = 64 << 10;
 
-/// Bytes of column names that are not charged. So a tiny result needs no memory from the account.
+/// Column names up to this size are not charged, so the names of a usual result cost nothing.
 const NAMES_BYTES_FREE: usize = 4 << 10;
 
 /// First size of the buffer, enough for a usual row.
@@ -29,7 +29,7 @@ pub(crate) struct RowsSink {
     /// Memory of the messages in `out`.
     held: Held,
     encoder: RowsEncoder,
-    /// Charged bytes of the column names. The encoder has them, and so has each message.
+    /// Charged bytes of the column names. They count twice: in the encoder and in the message.
     names_bytes: usize,
     declared: Vec<Declared>,
     out: BytesMut,

@@ -72,12 +72,14 @@ impl SqlError {
         self.code & 0xff
     }
 
-    /// True when SQLite rolls back after this error, for any statement.
+    /// True when this error can make SQLite roll back the transaction, even in a statement that
+    /// only reads.
     fn undoes(&self) -> bool {
         matches!(self.primary(), ffi::SQLITE_NOMEM | ffi::SQLITE_IOERR | ffi::SQLITE_FULL)
     }
 
-    /// True when a [`Cancel`] stopped the statement. False when the time limit stopped it.
+    /// True when a [`Cancel`] stopped the statement. An interrupt by the time limit has another
+    /// message, so it does not count.
     pub fn is_interrupted(&self) -> bool {
         self.primary() == ffi::SQLITE_INTERRUPT && self.message == INTERRUPTED
     }
@@ -232,9 +234,9 @@ pub struct Counters {
 #[derive(Default)]
 struct SeededCounters {
     changes: AtomicI64,
-    /// Session's count minus the connection's own count, when the connection was seeded.
+    /// Session's `total_changes()` minus the connection's, at the time of [`Connection::seed`].
     total_changes: AtomicI64,
-    /// Connection's own count when it was seeded.
+    /// Connection's own `total_changes()` at the time of [`Connection::seed`].
     own_total_changes: AtomicI64,
     /// Set when a statement has set `changes()` since [`Connection::seed`], even to 0.
     counted: AtomicBool,
@@ -607,9 +609,9 @@ impl Connection {
         }
     }
 
-    /// Runs a short statement. Must not be called in a transaction that has written. Returns `None`
-    /// when the statement takes too many steps or its rows exceed one message. Then nothing has
-    /// changed.
+    /// Runs a short statement. Must not be called in a transaction that has written, because an
+    /// interrupt may roll back the whole transaction. Returns `None` when the statement takes too
+    /// many steps or its rows exceed one message. Then nothing has changed.
     pub fn try_short(
         &self,
         sql: &str,
@@ -818,7 +820,8 @@ impl Connection {
     ) -> Result<(usize, u64), SqlError> {
         if self.is_autocommit() {
             let stepped = step_rows(statement, sink);
-            // A reset before the last row commits. So after an error the hook refuses the commit.
+            // SQLite commits when an unfinished statement is reset. So after an error, the commit
+            // hook must refuse that commit.
             self.refuses_commit.store(stepped.is_err(), Ordering::Relaxed);
             statement.reset();
             self.refuses_commit.store(false, Ordering::Relaxed);

@@ -29,7 +29,8 @@ const PATTERN_TEXT_BYTES_MAX: usize = 4 << 10;
 const PATTERNS_MAX: usize = 8;
 
 thread_local! {
-    /// The newest patterns. If the statement kept them, their memory would have no limit.
+    /// Patterns that this thread compiled last. A cache in each statement would have no limit on
+    /// its total memory.
     static COMPILED: RefCell<Vec<Regex>> = const { RefCell::new(Vec::new()) };
 }
 

@@ -208,7 +208,7 @@ impl Guard {
             Verdict::Allow if writes_reserved(&context.action, context.database_name) => {
                 Verdict::Deny("writing to a reserved table (_quire_...)".to_owned())
             }
-            // For SQLite, `CREATE TABLE temp.t` is a normal CREATE.
+            // SQLite reports `CREATE TABLE temp.t` as `CreateTable`, not as `CreateTempTable`.
             Verdict::Allow if context.database_name == Some("temp") && creates(&context.action) => {
                 Verdict::Own { keeps: true }
             }

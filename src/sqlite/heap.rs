@@ -30,7 +30,7 @@ use quire_base::memory::{Account, Exhausted};
 /// A heap takes bytes from its account in multiples of this size.
 const STEP_BYTES: u64 = 64 << 10;
 
-/// Value of `taken` for a heap without an account.
+/// Value of `Usage::taken` (the bytes taken from the account) for a heap without an account.
 const UNCOUNTED: u64 = u64::MAX;
 
 struct Usage {
@@ -153,7 +153,7 @@ impl Heap {
     #[inline]
     pub(crate) fn enter(&self) {
         let own_usage = self.0.as_ptr().cast_const();
-        // This fails on a thread that is ending. Such a thread has no heap.
+        // `try_with` fails on a thread that is ending. Such a thread has no heap.
         let _ = CURRENT.try_with(|current| {
             current.stack_top.set(current.stack_top.get().max(stack_address()));
             if current.usage.get() != own_usage {

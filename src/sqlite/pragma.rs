@@ -43,8 +43,8 @@ const READ_ONLY: &[&str] =
 
 const WRITING: &[&str] = &["user_version", "application_id", "incremental_vacuum", "optimize"];
 
-/// Settings that the node decides, each with the query for its current value. The query is empty if
-/// SQLite returns no row when that PRAGMA is set.
+/// Settings that the node decides, each with the query for its current value. The query is empty
+/// where setting the PRAGMA returns no row in SQLite.
 const DECIDED: &[(&str, &str)] = &[
     ("analysis_limit", "PRAGMA analysis_limit"),
     ("automatic_index", ""),

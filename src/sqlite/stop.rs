@@ -1,7 +1,7 @@
 //! Reasons to stop a running statement: a client's [`Cancel`], a time limit, or a budget of steps.
 //! SQLite's progress handler checks them from time to time.
 //!
-//! *Invariant*: a quick statement ends within its budget of steps. For every other statement,
+//! *Invariant*: a short statement ends within its budget of steps. For every other statement,
 //! cancellation and the time limit are checked from the first step to the last.
 
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use quire_base::Clock;
 /// Steps of SQLite's virtual machine between two checks.
 pub(crate) const STEPS_BETWEEN_CHECKS: i32 = 1000;
 
-/// Budget of a quick statement, in checks. It lasts well below a millisecond.
+/// Budget of a short statement, in checks. So few steps take well below a millisecond.
 const QUICK_LOOKS_MAX: i64 = 8;
 
 const NOT_QUICK: i64 = i64::MAX;
@@ -78,7 +78,7 @@ struct Watched {
 /// State that a connection and its progress handler share. One thread at a time uses both.
 pub(crate) struct Stop {
     limit: Option<TimeLimit>,
-    /// Remaining budget of a quick statement, in checks.
+    /// Remaining budget of a short statement, in checks. `NOT_QUICK`: no budget applies.
     checks_left: AtomicI64,
     watched: Mutex<Option<Watched>>,
     timed_out: AtomicBool,

@@ -139,7 +139,8 @@ struct MainFile {
     frozen: Option<Frozen>,
     /// Store, version and epoch that the pager's cache belongs to.
     cached: Option<CacheKey>,
-    /// Bytes that `probe` last returned. `None` until `probe` has read them again for `cached`.
+    /// True bytes at `PROBE_OFFSET` in the version of `cached`, so that `probe` can skip the read.
+    /// `None` after each change of `cached`.
     probed: Option<[u8; PROBE_BYTES]>,
 }
 
@@ -298,7 +299,8 @@ impl MainFile {
         let page_count = next_page - 1;
         let now = self.page_count()?;
         if self.synced && page_count == now {
-            // VACUUM cuts the file between the two phases, to the size that page 1 announced.
+            // VACUUM truncates the file after FCNTL_SYNC. `freeze` has already taken that size from
+            // page 1, so the frozen delta stays valid.
             return Ok(());
         }
         self.thaw();
@@ -324,8 +326,9 @@ impl MainFile {
     fn lock(&mut self, level: c_int) -> Code {
         if self.level == ffi::SQLITE_LOCK_NONE && level >= ffi::SQLITE_LOCK_SHARED {
             let snapshot = self.take_snapshot()?;
-            // This check must follow the snapshot. A rewind between the two would otherwise go
-            // unnoticed. The snapshot would then be of a newer epoch than the connection's schema.
+            // This check must come after the snapshot is taken. In the other order, a rewind
+            // between the two would go unnoticed. The snapshot would then be of a newer epoch than
+            // the connection's schema.
             if !self.link.stands() {
                 return Err(self.fail(PagesError::Rewound));
             }

@@ -91,7 +91,7 @@ fn sql() {
     run(fuzz::sql::one, 1500, 250, 256 << 20);
 }
 
-// Cases that the fuzzers found. Those of the log are in its own tests.
+// Cases that the fuzzers found. The cases for the Raft log are in the log's tests.
 
 /// Returns a store of two pages, and a delta of whole pages for it.
 fn store_and_delta(page_count: u32, pages: &[u32]) -> (Arc<Store>, DeltaHeader, Vec<u8>) {

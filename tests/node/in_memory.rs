@@ -78,8 +78,8 @@ async fn a_cluster_lives_on_one_thread() {
 }
 
 /// Past bug: a new node reached only the old leader. That leader was cut off and did not know the
-/// new node. It answered that the node was removed, so the node served nothing. Only a leader with
-/// a quorum may give that answer.
+/// new node. The old leader answered that the node was removed, so the node served nothing. Only a
+/// leader with a quorum may give that answer.
 #[tokio::test(start_paused = true)]
 async fn a_leader_without_a_quorum_removes_no_member() {
     let mut trio = Trio::start().await;
@@ -387,8 +387,9 @@ async fn a_repeat_is_looked_for_before_it_is_prepared() {
     trio.stop_all().await;
 }
 
-/// The disk fails while a node starts, and its consensus ends. Past bug: the task that waits for
-/// the first applies asked again without a pause. It kept a processor busy until the process ended.
+/// The disk fails while a node starts, and its consensus ends. Past bug: the task that waits until
+/// the log is applied retried without a pause. That task kept a processor busy until the process
+/// ended.
 #[test]
 fn a_start_that_meets_a_failing_disk_comes_to_rest() {
     let (done, ended) = std::sync::mpsc::channel();
@@ -461,7 +462,7 @@ async fn a_checkpoint_record_of_before_what_the_log_holds_is_refused_in_plain_wo
     let earlier = disk.bytes("checkpoint").unwrap();
     shop.execute("INSERT INTO t VALUES(1)", vec![]).await.unwrap();
     let covered = alone.member(1).checkpoint().await.unwrap().unwrap();
-    // The core may not know of the checkpoint yet.
+    // Gives Raft time to learn of the checkpoint before the purge.
     sleep(Duration::from_secs(1)).await;
     alone.member(1).core().purge(covered).await;
     sleep(Duration::from_secs(1)).await;

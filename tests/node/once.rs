@@ -232,7 +232,7 @@ fn a_transaction_is_remembered_by_its_commit() {
     assert_eq!(replicas.one("SELECT count(*) FROM c"), "1");
 }
 
-/// The table keeps the newest requests, up to a number of bytes and an age.
+/// `_quire_requests` keeps the newest requests, up to a number of bytes and an age.
 #[test]
 fn what_is_remembered_has_a_bound() {
     let (mut replicas, writer) = replicas();
@@ -287,7 +287,7 @@ fn a_repeat_that_comes_too_late_is_refused() {
         assert!(error.message.contains("too old"), "{error}");
     }
     assert_eq!(replicas.leader.store.head(), head);
-    // First sent after the newest forgotten request, so it was not executed.
+    // This request was first sent after the oldest stored one. It is not stored, so it never ran.
     once(&writer, &at(11, 200, 60), sql).unwrap();
     assert_eq!(one(&writer, "SELECT count(*) FROM t"), "10");
 }
@@ -379,7 +379,7 @@ fn the_next_leader_goes_on_where_the_last_one_stopped() {
     assert_eq!(one(&writer, "SELECT count(*) FROM t"), "10");
 }
 
-/// No client's SQL can write this table, because it belongs to the node.
+/// No client's SQL can write `_quire_requests`, because it belongs to the node.
 #[test]
 fn no_client_writes_the_table_of_requests() {
     let (mut replicas, writer) = replicas();

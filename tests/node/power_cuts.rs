@@ -41,7 +41,8 @@ fn config() -> Config {
 }
 
 async fn start(disk: FakeDisk) -> (Node, Client) {
-    // The member's address is stored in its log and stays. Only the listening address differs.
+    // Every copy of the node has the same member address, which is stored in its log. Several
+    // copies run at once, so each listens on another socket.
     let config = config();
     let place = format!("{}-{}", *ADDRESS, NEXT.fetch_add(1, Ordering::Relaxed));
     let listener = Listener::bind(&place).await.expect("a fresh name");

@@ -62,7 +62,7 @@ fn a_connection_that_saw_a_dropped_schema_never_writes_again() {
     assert_eq!(one(&reader_at_head, "SELECT count(*) FROM mine"), "0");
     let cookie = one(&old, "PRAGMA schema_version");
     replicas.leader.store.rewind();
-    // They fail at once, and not only after the next write.
+    // Both connections fail right after the rewind, before any new version is written.
     for connection in [&old, &reader_at_head] {
         for sql in
             ["SELECT count(*) FROM mine", "SELECT 1", "BEGIN", "INSERT INTO mine VALUES(1,2)"]

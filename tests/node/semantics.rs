@@ -206,7 +206,8 @@ fn a_full_temporary_disk_between_the_two_phases() {
     assert_eq!(replicas.one("SELECT count(*) FROM t"), "1");
 }
 
-/// A page cache is valid for one version. Here SQLite's change counter wrongly shows no change.
+/// A page cache is valid for one version. This test changes a page but not SQLite's change counter.
+/// Connections must still drop their cache.
 #[test]
 fn a_change_that_leaves_the_change_counter_alone_is_seen() {
     let mut replicas = Replicas::new();

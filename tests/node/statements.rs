@@ -425,7 +425,8 @@ async fn counters_after_a_statement_that_failed() {
 }
 
 /// Past bug: after another session's schema change, `SELECT 1` after BEGIN took the transaction's
-/// snapshot. Its first write then failed with 517 after any commit of another session.
+/// snapshot. The transaction's first write then failed with 517 after any commit of another
+/// session.
 #[tokio::test(start_paused = true)]
 async fn a_statement_that_reads_no_table_takes_no_snapshot() {
     let (trio, mut session) = session().await;
@@ -465,7 +466,8 @@ async fn an_old_snapshot_refuses_only_writes_to_the_database() {
 }
 
 /// Past bug: for a BEGIN with a request id, the node searched for the id inside the transaction. So
-/// it took its snapshot too early, and its first write failed with 517 after another commit.
+/// the transaction took its snapshot too early, and its first write failed with 517 after another
+/// commit.
 #[tokio::test(start_paused = true)]
 async fn a_deferred_transaction_with_an_id_takes_its_snapshot_late() {
     let (trio, mut session) = session().await;

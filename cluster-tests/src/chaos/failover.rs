@@ -61,7 +61,7 @@ struct Load {
 /// Answers that the writers got.
 #[derive(Default)]
 struct Told {
-    /// Beginning and acknowledgement of each acknowledged write.
+    /// Start time and acknowledgement time of each acknowledged write.
     acks: Mutex<Vec<(Instant, Instant)>>,
     failures: Mutex<Vec<DriverError>>,
 }
@@ -150,7 +150,8 @@ pub async fn leader_kills(kills: usize) -> Result<Gaps> {
         load.forget();
         let killed = Instant::now();
         block_in_place(|| cluster.kill(leader))?;
-        // The dying leader may still acknowledge a write that began before its end.
+        // The dying leader may still acknowledge writes. So only a write that begins after its end
+        // counts.
         gaps.push(load.acknowledged_since(Instant::now()).await? - killed);
         cluster.restart(leader)?;
     }

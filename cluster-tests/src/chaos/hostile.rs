@@ -47,7 +47,7 @@ const MEMORY: (&str, u64) = ("512MiB", 512 << 20);
 /// Resident bytes that a node may use beyond `limits.memory`.
 const MEMORY_BEYOND_BYTES: u64 = 200 << 20;
 
-/// Resident memory that a node may keep a minute after the hostile clients end.
+/// Allowed growth of a node's resident memory, a minute after the hostile clients end.
 const LEFT_BYTES_MAX: u64 = 100 << 20;
 
 /// Allowed changes in the numbers of threads and of descriptors.
@@ -113,7 +113,7 @@ impl Mob {
         }
     }
 
-    /// Requests about 20 MB and reads nothing. Connects again when the node's timeout is over.
+    /// Requests about 20 MB and reads nothing. Connects again after `WRITE_STALL_MAX`.
     async fn read_slowly(self: Arc<Mob>, number: usize) -> Result<()> {
         while self.goes_on() {
             let mut raw = self.open(number, "shop").await?;

@@ -42,7 +42,7 @@ pub enum Nemesis {
     Member,
     /// Cuts all links from one member, or all links to it.
     OneWay,
-    /// Leaves each member only the links to two neighbours. Of three members, two lose their link.
+    /// Leaves each member only the links to two neighbours. With three members, one link is cut.
     Ring,
     /// Makes all links slow, with stalls and resets, also those of clients.
     Slow,
@@ -108,7 +108,7 @@ enum Undo {
     Resume(usize),
     /// Removes the disk limits of these nodes.
     Room(Vec<usize>),
-    /// Removes another member, now that this one has joined.
+    /// Removes an old member. The number is the id of the node that has just joined.
     Shrink(usize),
 }
 

@@ -281,7 +281,8 @@ impl<'a, W: Workload> Run<'a, W> {
     /// leaders.
     fn look_for_idlers(&mut self) {
         let counts = &self.report.counts;
-        // The Rust clients must make progress. A language without a counter is not installed.
+        // A run needs acknowledged writes and reads. Go and Python must also complete an operation.
+        // A language without a counter did not run, and is not checked.
         let done = |what| counts.get(what).copied();
         let here = ["acknowledged", "reads"].map(|what| (what, done(what).unwrap_or(0)));
         let others = ["done by Go", "done by Python"].map(|what| (what, done(what).unwrap_or(1)));

@@ -65,7 +65,7 @@ fn key(op: &RegisterOp) -> u32 {
     }
 }
 
-/// A value. `None` is any value that no operation can distinguish.
+/// Value of a register. `None` stands for all values that no operation reads or compares.
 type Value = Option<i64>;
 
 /// Effect or observation of a done operation.
@@ -437,7 +437,8 @@ impl<'a> Register<'a> {
     /// Finds the chains of unknown operations from `state` to `wanted`. Returns `Used` for each.
     fn ways(&mut self, state: &State, wanted: i64) -> Vec<Used> {
         let mut found = Vec::new();
-        // The search goes backwards from `wanted`. Each entry has the values on its way.
+        // The search goes backwards from `wanted`. Each entry has the values of its chain so far,
+        // and the unknown operations used.
         let mut open = VecDeque::from([(vec![wanted], state.used.clone())]);
         for step in 0.. {
             let Some((passed, used)) = open.pop_front() else { break };

@@ -109,7 +109,8 @@ fn check_chain(mut reads: Vec<Read<'_>>) -> Result<(), Violation> {
             violation(&what, &[small.event, large.event])?;
         }
     }
-    // The loop goes from large reads to small ones. This is the larger read that returned earliest.
+    // The loop goes from large reads to small ones. Of all reads with more elements than the
+    // current group, `larger` is the one that returned first.
     let mut larger: Option<&Read<'_>> = None;
     for group in reads.chunk_by(|a, b| a.elements.len() == b.elements.len()).rev() {
         for read in group {

@@ -32,7 +32,8 @@ pub async fn copied() -> Result<()> {
     drill.start_writers();
     drill.cluster.restart_as(copy, 3)?;
     drill.exits(copy, 2, "and this is a copy of its data directory").await?;
-    // Past bug: the others went on dialling the copy, so node 3 was lost to the next leader.
+    // Past bug: the others kept dialling the copy's address, so the next leader could not reach
+    // node 3.
     let killed = if drill.cluster.wait_for_leader().await? == 2 { 2 } else { 1 };
     drill.cluster.kill(killed)?;
     drill.wait_for_writes().await?;

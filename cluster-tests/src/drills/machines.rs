@@ -16,7 +16,7 @@ use crate::chaos::ledger::FULL;
 use crate::raw::{Raw, open};
 use crate::{Options, wait_for};
 
-/// Faults of disks and clocks, from `machine.c`.
+/// Faults of disks and clocks. Each node preloads the library `machine.c`, which causes them.
 struct Faults(TempDir);
 
 impl Faults {
@@ -129,7 +129,7 @@ pub async fn disks_stalled() -> Result<()> {
     let leader = drill.cluster.wait_for_leader().await?;
     let term = drill.term(leader).await?;
     drill.cluster.raw("shop").await?.run("CREATE TABLE u(x)").await?;
-    // Bare connections retry nothing.
+    // Bare connections retry nothing, so the drill sees every error.
     let client = async |sql| -> Result<()> {
         let mut raw = Raw::open(drill.cluster.address(leader), "shop").await?;
         loop {
@@ -244,7 +244,7 @@ pub async fn checkpoint_torn() -> Result<()> {
     drill.finish().await
 }
 
-/// Past bug: a node finished the checkpoint at its next start, for 20 s and without a line.
+/// Past bug: at its next start, a node spent 20 s finishing the checkpoint, and logged nothing.
 pub async fn checkpoint_resumed() -> Result<()> {
     let (mut drill, killed) = die_in_checkpoint().await?;
     drill.cluster.restart(killed)?;

@@ -18,7 +18,8 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(120);
 
 /// Creates the database `name`, with 1,000 rows for each 2 MB.
 async fn fill(drill: &Drill, name: &str, megabytes: u64) -> Result<Raw> {
-    // The driver survives an election, so that a slow build also reaches the subject of a drill.
+    // With a slow build, an election may happen during the filling. The driver then retries, so the
+    // drill can continue.
     let client = drill.cluster.client()?;
     let database = client.database(name).timeout(PATIENCE);
     let create = "CREATE TABLE b(id INTEGER PRIMARY KEY, x)".to_owned();
@@ -78,8 +79,8 @@ async fn start_with_short_log(size: Size) -> Result<Drill> {
     Drill::start_with(Options::new(3).set("limits.log_keep_bytes", &log)).await
 }
 
-/// Starts node `id`, and writes 2 MB transactions without pause until that node is level. Past bug:
-/// each checkpoint of the leader ended the transfer of the snapshot.
+/// Starts node `id`, and writes 2 MB transactions without pause until that node has caught up. Past
+/// bug: each checkpoint of the leader ended the transfer of the snapshot.
 async fn catch_up(mut drill: Drill, id: usize, mut raw: Raw, megabytes: u64) -> Result<()> {
     drill.cluster.restart(id)?;
     let (client, address) = (drill.cluster.client()?, drill.cluster.address(id).to_owned());
@@ -121,8 +122,8 @@ pub async fn long_reader(size: Size) -> Result<()> {
     drill.finish().await
 }
 
-/// Past bug: the old pages that a reader needed counted as work for a checkpoint. So the leader made
-/// two checkpoints a second, and each kept another file open.
+/// Past bug: the old pages that a reader needed counted as work for a checkpoint. So the leader
+/// made two checkpoints a second, and each kept another file open.
 pub async fn old_reader() -> Result<()> {
     let mut drill = Drill::start().await?;
     let (mut writer, mut reader) =

@@ -400,7 +400,7 @@ impl Faults {
         "two of one directory"
     }
 
-    /// Removes a member for good, and puts a new node with another id in its place.
+    /// Removes a member permanently, and puts a new node with another id in its place.
     fn replace(&mut self, sim: &mut Sim<'_>, id: NodeId, until: Duration) -> &'static str {
         if self.replaced || !self.is_settled() {
             return "nothing";

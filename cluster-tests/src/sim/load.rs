@@ -98,7 +98,7 @@ impl Ask {
     }
 }
 
-/// State that the controller and the clients share.
+/// State that the simulation's main loop and the clients share.
 #[derive(Default)]
 pub struct Shared {
     /// Queue of requests for the operator.

@@ -194,9 +194,9 @@ impl Run {
         })
     }
 
-    /// Ends stuck migrations on both the server and the migrating node, as an operator would. A
-    /// migration has no timeout: it relies on TCP to resend lost bytes or close the connection. The
-    /// simulated network does neither (seed 40481).
+    /// Ends stuck migrations, as an operator would: ends their sessions and stops the migrating
+    /// nodes. A migration has no timeout: it relies on TCP to resend lost bytes or close the
+    /// connection. The simulated network does neither (seed 40481).
     fn end_migrations(&self) {
         self.shared.asked.borrow_mut().push_back(Ask::EndSilentMigration);
         self.places.iter().filter(|place| place.is_migrating()).for_each(|place| place.stop());

@@ -60,9 +60,9 @@ pub struct Place {
     places: NodeId,
     program: Option<Program>,
     node: Cell<NodeId>,
-    /// Index of the schema at the next start.
+    /// Program of the next start: 0 is the old one, 1 the new one.
     schema: Cell<usize>,
-    /// Index of the schema at the last start.
+    /// Program of the last start: 0 is the old one, 1 the new one.
     runs: Cell<usize>,
     /// Time since which no node runs here. `None` while a node runs.
     down: Cell<Option<Duration>>,

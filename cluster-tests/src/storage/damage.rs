@@ -269,7 +269,8 @@ async fn judge(
     let found = match reader.compare(ledger, &image.bounds).await {
         Ok(found) => found,
         Err(error) => {
-            // At least the log before the damage must be left.
+            // Only damage at the end of the log may lose transactions. Even then, all transactions
+            // before the damage must remain.
             let least = at_the_end(ledger, image, damage).await?.ok_or(error)?;
             let found = reader.compare(ledger, &least).await?;
             ensure!(

@@ -11,7 +11,7 @@
 //! provides the right content after each transaction ([`ops`]).
 //!
 //! *Invariant*: random numbers come only from the seed, and no code here reads the machine's clock.
-//! An error has the rung, the seed and the number that repeat it.
+//! An error names the test, the seed and the case, so that the failure can be repeated.
 
 pub mod cuts;
 pub mod damage;

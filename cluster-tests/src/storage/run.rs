@@ -140,7 +140,8 @@ impl Ledger {
         let chains = self.chains.lock();
         let bounds = chains.iter().map(|chain| {
             let acknowledged = chain.iter().rposition(|noted| by(&noted)).map_or(0, |at| at + 1);
-            // A transaction that changed nothing made no call.
+            // A transaction that changed nothing made no call to a disk. So it can be acknowledged
+            // at `tick` without counting in `begun`.
             let begun = chain.iter().filter(|noted| noted.begun < tick).count();
             (acknowledged, begun.max(acknowledged))
         });

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use cluster_tests::sim::many::Many;
 
-/// Numbers of seeds: by default, in CI, and with `QUIRE_LONG=1`. The first 17 find all planted bugs.
+/// Numbers of seeds: by default, in CI, and with `QUIRE_LONG=1`. 17 seeds find all planted bugs.
 const SEEDS: u64 = 17;
 const SEEDS_CI: u64 = 50;
 const SEEDS_LONG: u64 = 5_000;

@@ -29,7 +29,7 @@ impl<'a> LogFrom<'a> {
         lines.filter(|line| what.iter().all(|part| line.contains(part))).count()
     }
 
-    /// Waits for a line with all of `what`, and checks that `count` lines have them.
+    /// Waits for `count` lines that contain all of `what`, and checks that there are no more.
     async fn has(&self, what: &[&str], count: usize) -> Result<()> {
         wait_for(&format!("{what:?} in the log"), async || {
             Ok((self.lines_with(what) >= count).then_some(()))
@@ -227,7 +227,7 @@ async fn memory_follows_the_bytes_received_not_the_bytes_announced() -> Result<(
         raw.send_bytes(&frame((64 << 17) - 1, 8, 0, &[0; 64 << 10])).await?;
         waiting.push(raw);
     }
-    // Later requests show that the node has probably read them all.
+    // After 50 more round trips, the node has probably read all those bytes.
     let mut last = Raw::connect(cluster.address(leader)).await?;
     for _ in 0..50 {
         last.ask(&Request::Leader).await?;

@@ -72,7 +72,7 @@ fn a_node_on_an_address_in_use() {
     assert_eq!(output.status.code(), Some(2), "{stderr}");
     assert!(lines.len() == 1 && lines[0].contains(&address), "{stderr}");
     assert!(lines[0].ends_with("choose another with --address"), "{stderr}");
-    // With both options, the address of `--listen` decides.
+    // If the address in use comes from `--listen`, the advice names that option.
     let output = quire(dir.path(), &["serve", "--bootstrap", "--listen", &address]);
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(2), "{stderr}");

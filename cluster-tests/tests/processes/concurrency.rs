@@ -280,7 +280,8 @@ async fn a_refused_writer_blocks_no_other() -> Result<()> {
         other.run("INSERT INTO t VALUES(3)").await?;
         ensure!(began.elapsed() < AT_ONCE, "it waited for a transaction that cannot write");
         late.run("ROLLBACK").await?;
-        // The next transaction takes the slot at its BEGIN, so its snapshot stays the newest.
+        // After such a refusal, the session's next transaction takes the write slot at its BEGIN.
+        // So its snapshot stays the newest.
         late.run("BEGIN").await?;
         late.integer("SELECT count(*) FROM t").await?;
         let writing = tokio::spawn(async move {

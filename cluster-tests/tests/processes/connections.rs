@@ -27,7 +27,7 @@ const AT_A_TIME: usize = 100;
 /// Allowed growth of memory, for the allocator's caches and the effects of a checkpoint.
 const LEFT_BYTES_MAX: u64 = 16 << 20;
 
-/// This program needs a socket for each connection, too.
+/// Raises this process's limit of open files, because the test needs a socket for each connection.
 fn raise_file_limit() -> Result<()> {
     let limit = getrlimit(Resource::Nofile);
     Ok(setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })?)
@@ -260,7 +260,8 @@ async fn a_stranger_is_not_believed_and_learns_no_cluster_id() -> Result<()> {
 #[tokio::test]
 async fn a_stranger_gets_no_vote() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;
-    // Id, type, term, candidate, not committed; the last entry's term and index; a transfer.
+    // Fields of the vote request: id, type, term, candidate, "not committed", the last entry's term
+    // and index, and the flag for a leadership transfer.
     let (most, id) = (u64::MAX.to_le_bytes(), 99u64.to_le_bytes());
     let body = [&id[..], &[1], &most, &id, &[0], &[1], &id, &id, &[1]].concat();
     let (_, vote) = decode_request(body.into())?;
@@ -434,7 +435,8 @@ async fn an_operator_sees_who_is_in_the_way_and_ends_it() -> Result<()> {
     holder.run("ROLLBACK").await?;
     assert_eq!(holder.integer("SELECT count(*) FROM t").await?, 1);
 
-    // Only the connection is left, so the node closes it. The client then looks for another node.
+    // The session has no statement or transaction now, so the second `end` closes its connection.
+    // The answer "not leader" makes a client look for another node.
     let said = end().map_err(anyhow::Error::msg)?;
     ensure!(said.contains("its connection was closed"), "{said}");
     let not_leader = Response::failure(quire_client::wire::code::NOT_LEADER, "not leader");
@@ -504,8 +506,9 @@ async fn a_thousand_clients_may_connect_at_one_moment() -> Result<()> {
     Ok(())
 }
 
-/// A node leaves a query's bytes in its socket until the answer, which saves a packet. If it did
-/// that with a write, its death would reset the connection. Go would then run the write again.
+/// A node leaves a query's bytes unread in its socket until the answer, which saves a packet. If a
+/// process dies with unread bytes, the system resets the connection. After a reset, the Go client
+/// sends the request again. So the node must not leave a write unread.
 #[tokio::test]
 async fn a_node_that_dies_during_a_write_resets_no_connection() -> Result<()> {
     let endless = "WITH RECURSIVE c(n) AS (VALUES (1) UNION ALL SELECT n FROM c)";

@@ -40,7 +40,7 @@ fn damage(cluster: &Cluster, id: usize) -> Result<u64> {
     damage_after(cluster, id, 0)
 }
 
-/// Changes a byte `pages` pages after the middle of the table.
+/// Changes a byte in the base file, `pages` pages after its middle. Returns the page's number.
 fn damage_after(cluster: &Cluster, id: usize, pages: u64) -> Result<u64> {
     let path = base(cluster, id);
     let file = std::fs::File::options().read(true).write(true).open(&path)?;

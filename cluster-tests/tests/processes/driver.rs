@@ -218,7 +218,7 @@ impl Told {
     }
 }
 
-/// Callers with short time limits. Each writes its own values.
+/// A caller that abandons many of its calls. It writes keys that no other caller writes.
 struct Hasty {
     client: Client,
     db: Database,
@@ -342,7 +342,7 @@ async fn no_caller_gets_the_answer_of_an_abandoned_call() -> Result<()> {
     });
     let written = futures::future::try_join_all(callers).await?.concat();
 
-    // All places of the pool are free.
+    // Checks that no abandoned call still holds a connection of the pool.
     for client in &clients {
         let db = client.database("hasty").timeout(PATIENCE);
         let begun = (0..CONNECTIONS).map(|_| db.begin());

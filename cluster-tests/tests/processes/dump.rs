@@ -101,7 +101,7 @@ async fn pages_are_compared_while_others_write() -> Result<()> {
     writing.await?
 }
 
-/// dqlite's answer has two files. The second is the log, which is empty here.
+/// dqlite's answer to Dump has two files. The second is the WAL file, which is empty in Quire.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_answer_has_two_files_and_what_is_not_there_is_said() -> Result<()> {
     let cluster = CLUSTER.get().await?;

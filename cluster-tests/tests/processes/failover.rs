@@ -142,7 +142,8 @@ async fn leadership_goes_only_to_members_with_the_whole_log() -> Result<()> {
     }
 }
 
-/// A member that may have forgotten its votes is silent at first. A killed one has not forgotten.
+/// Only a member that may have forgotten its votes must be silent. A kill loses no vote, so a
+/// killed member must never become silent.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_members_are_never_called_forgetful() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;

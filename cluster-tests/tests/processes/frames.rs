@@ -100,7 +100,8 @@ async fn recorded_conversations_are_answered_byte_for_byte() -> Result<()> {
         }
         let raw = connections.get_mut(on).context("just made")?;
         if exchange.asked.contains("busy timeout 1 s") {
-            // The recorded server waited 1 s. Here that is longer than a transaction may be idle.
+            // The recorded server waited 1 s. A short wait makes sure that this request fails
+            // before the node ends the other connection's idle transaction.
             raw.integer("PRAGMA busy_timeout = 200").await?;
         }
         raw.send_bytes(&exchange.sent).await?;

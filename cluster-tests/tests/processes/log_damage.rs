@@ -12,8 +12,8 @@ use quire_client::params;
 /// Text of one row. The tests search the log files for it.
 const MARK: &str = "a row that will be lost";
 
-/// Starts nodes with five rows. The middle one contains [`MARK`]. It is not in the last group of any
-/// log, where damage cannot be repaired.
+/// Starts nodes with five rows. The middle one contains [`MARK`]. Later writes follow that row in
+/// every log, so damage to it cannot look like a torn last write.
 async fn start(options: Options) -> Result<Cluster> {
     let cluster = Cluster::start_with(options).await?;
     let database = cluster.client()?.database("shop");
@@ -250,7 +250,7 @@ async fn a_lone_node_goes_on_without_its_end_when_it_is_told_to() -> Result<()> 
     Ok(())
 }
 
-/// One drill of each kind. `soak` runs all of them.
+/// Runs a few of the drills that damage a node's files. `soak` runs many more.
 #[tokio::test(flavor = "multi_thread")]
 async fn files_that_were_hurt_cost_no_acknowledged_row() -> Result<()> {
     let ends = cluster_tests::chaos::files::drills(1, 8).await?;
@@ -288,7 +288,7 @@ async fn change_the_last_entry(bytes: &[u8]) -> Result<()> {
     file.write_all_at(bytes, at as u64)?;
     cluster.restart(holder)?;
     cluster.restart(away)?;
-    // A holder that cannot restore the row needs the old leader.
+    // If `holder` cannot restore the row itself, it must fetch the row from the old leader.
     let is_damaged = || cluster.log(holder).contains("is damaged at byte");
     let decided = async || Ok((is_damaged() || cluster.leader().await.is_some()).then_some(()));
     wait_for("a leader, or a repair", decided).await?;

@@ -430,7 +430,8 @@ async fn a_replacement_that_is_not_ready_is_waited_for() -> Result<()> {
     Ok(())
 }
 
-/// The first step of the old manual, with automatic roles.
+/// An operator removes a dead member and adds no new one. The automatic roles must then keep both
+/// remaining voters.
 #[tokio::test]
 async fn after_a_dead_member_is_removed_a_write_still_needs_two_disks() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;

@@ -60,7 +60,8 @@ async fn statements_with_ids() -> Result<()> {
     let rows = once(&mut raw, 2, returning.clone()).await?;
     assert!(matches!(&rows, Said::Rows(rows, _) if rows.len() == 3), "{rows:?}");
     assert_eq!(once(&mut other, 2, returning).await?, rows);
-    // A statement that needs its own connection. The second time, the session has one.
+    // `changes()` makes this statement need the session's own SQLite connection. The temporary
+    // tables make both sessions keep such a connection for the statement after this loop.
     let own = exec_sql("INSERT INTO t(a) VALUES(100 + changes())");
     raw.run("UPDATE t SET b = 1 WHERE a = 10").await?;
     for raw in [&mut raw, &mut other] {

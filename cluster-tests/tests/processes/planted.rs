@@ -1,4 +1,4 @@
-//! Rung R9 for real processes: a test must fail when its nodes have a planted bug.
+//! Checks the tests with real processes: a test must fail when its nodes have a planted bug.
 
 use std::process::Command;
 

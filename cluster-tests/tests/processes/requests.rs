@@ -208,7 +208,7 @@ async fn an_interrupt_means_the_request_right_before_it() -> Result<()> {
     assert_eq!(raw.answer().await?.integer(), Some(300_000));
     assert_eq!(raw.answer().await?, Said::Message(Response::Empty), "one for both");
     assert_eq!(raw.answer().await?.integer(), Some(7));
-    // No query runs: one Empty for each.
+    // When no query runs, each Interrupt gets its own Empty answer.
     raw.send(&[INTERRUPT, INTERRUPT, query_sql("SELECT 8")]).await?;
     assert_eq!(raw.answer().await?, Said::Message(Response::Empty));
     assert_eq!(raw.answer().await?, Said::Message(Response::Empty));
@@ -228,8 +228,8 @@ async fn connect_is_refused() -> Result<()> {
     Ok(())
 }
 
-/// The connection's statements are lost with the leadership. A follower also answers Finalize. Past
-/// bug: its answer was Empty instead of an error.
+/// A connection loses its statements when its node loses the leadership, so Finalize must fail.
+/// Past bug: the former leader answered Finalize with Empty.
 #[tokio::test]
 async fn statements_are_gone_when_leadership_was_lost() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -375,7 +375,7 @@ async fn formats_that_are_not_known_are_refused_everywhere() -> Result<()> {
     Ok(())
 }
 
-/// The older handshake changes only one answer.
+/// The older handshake changes only the answer to Leader, which then has no node id.
 #[tokio::test]
 async fn the_older_handshake_is_served() -> Result<()> {
     let cluster = CLUSTER.get().await?;

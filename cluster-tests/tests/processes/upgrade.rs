@@ -97,7 +97,7 @@ async fn an_existing_application_gets_a_gate_and_is_upgraded() -> Result<()> {
     fleet.check_migrated(&[1, 2, 3, 4]).await
 }
 
-// Drill (a): an old build.
+// Tests with an old build.
 
 /// An old build may restart while other nodes wait for it, but not after the migration.
 #[tokio::test(flavor = "multi_thread")]
@@ -157,7 +157,7 @@ async fn an_old_build_waits_where_it_is_told_to() -> Result<()> {
     fleet.check_migrated(&[2, 3]).await
 }
 
-// Drill (b): a dead node.
+// Tests with a dead node.
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_node_blocks_the_upgrade_until_it_is_removed() -> Result<()> {
@@ -184,7 +184,7 @@ async fn a_dead_node_blocks_the_upgrade_until_it_is_removed() -> Result<()> {
     Ok(())
 }
 
-// Drill (c): an update that fails.
+// Tests with an update that fails.
 
 /// The last node's update fails. That node ends, nothing changes, and the other two wait. A patch
 /// file repairs the data, and the next start succeeds.
@@ -268,9 +268,10 @@ async fn an_upgrade_that_cannot_be_finished_is_taken_back() -> Result<()> {
     fleet.check_migrated(&[2]).await
 }
 
-// Drill (d): builds that do not belong together.
+// Tests with builds that do not belong together.
 
-/// Neither build is the successor of the other, so the second node ends.
+/// One build has more updates, the other has more API extensions. So neither is newer, and the node
+/// that is upgraded second ends.
 #[tokio::test(flavor = "multi_thread")]
 async fn inconsistent_builds() -> Result<()> {
     let mut fleet = Fleet::old().await?;

@@ -70,8 +70,8 @@ async fn a_voter_that_lost_its_data_votes_again_when_it_has_caught_up() -> Resul
     all_vote_again(&cluster, 3).await
 }
 
-/// Past bug: the keeper wants an odd number of voters, so the fourth never voted again. Writes were
-/// then on two disks instead of three.
+/// Past bug: one of four voters lost its data and its vote. The automatic roles prefer an odd
+/// number of voters, so it never voted again. Writes were then on two disks instead of three.
 #[tokio::test]
 async fn the_fourth_voter_votes_again_after_it_has_lost_its_data() -> Result<()> {
     let mut cluster = Cluster::start(5).await?;

@@ -272,7 +272,7 @@ mod tests {
         }
     }
 
-    /// Past bug: a write that got no thread kept its write slot, and ran long after its client left.
+    /// Past bug: a write that got no thread kept its write slot, and ran after its client had left.
     #[test]
     fn work_without_a_thread_is_dropped() {
         let mut runtime = tokio::runtime::Builder::new_current_thread();

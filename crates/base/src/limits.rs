@@ -90,7 +90,7 @@ pub const ENTRY_BYTES_MAX: usize = 4 << 20;
 /// Largest part of a delta. Small, so that entries of other databases do not wait long.
 pub const PART_BYTES_MAX: usize = 1 << 20;
 
-/// Parts that are proposed and not yet applied, over all databases.
+/// Parts of large deltas that are proposed and not yet applied, over all databases.
 pub const PARTS_IN_FLIGHT_MAX: usize = 8;
 
 /// Size at which a segment of the log is preallocated.
@@ -122,8 +122,8 @@ pub const BUSY_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 /// Threads for SQL. They run all statements except the short ones.
 pub const SQL_THREADS_MAX: usize = 32;
 
-/// Stack that SQLite may use for one statement. SQLite limits each kind of nesting, but not their
-/// product.
+/// Stack that SQLite may use for one statement. SQLite limits each kind of nesting separately, so a
+/// statement that combines them could still overflow the stack.
 pub const SQL_STACK_BYTES_MAX: usize = 2 << 20;
 
 /// Stack of a thread that runs SQL. Most of it is a reserve for recursions that cannot be stopped.
@@ -182,8 +182,9 @@ pub const TRANSACTION_MAX: Duration = Duration::from_secs(30);
 /// then, and clients must go there.
 pub const QUORUM_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// Time that a request waits on a leader until the leader has its lease again. Shorter than the
-/// time that a stopping node gives its clients.
+/// Longest wait after a statement failed with "not leader". If this node leads again in the same
+/// term by then, it retries the statement. Shorter than the time that a stopping node gives its
+/// clients.
 pub const LEASE_GAP_WAIT_MAX: Duration = Duration::from_millis(400);
 
 /// A statement that took at most this long on a thread for SQL counts as short. The next time, it
@@ -205,7 +206,7 @@ pub const REQUESTS_BYTES_MAX: u64 = 32 << 20;
 /// Age at which remembered requests are forgotten.
 pub const REQUESTS_KEPT_FOR: Duration = Duration::from_secs(60 * 60);
 
-/// The newest requests, up to this size, are remembered at any age. That is several hundred requests.
+/// The newest requests, up to this size, are remembered at any age: several hundred requests.
 pub const REQUESTS_BYTES_MIN: u64 = 1000 * REQUEST_OVERHEAD_BYTES;
 
 /// Greatest difference between the speeds of two clocks: one part in this many. Applies to the age
@@ -252,7 +253,8 @@ const _: () = assert!(ENTRY_BYTES_MAX < LOG_SEGMENT_BYTES as usize / 2);
 /// Largest body of a frame between nodes: one read of the log and its envelope.
 pub const PEER_FRAME_BYTES_MAX: usize = 16 << 20;
 
-/// Largest request on the request channel. Nodes outside of the cluster may use this channel, too.
+/// Largest request on the channel for requests between nodes. Small, because nodes outside of the
+/// cluster may use this channel, too.
 pub const PEER_REQUEST_BYTES_MAX: usize = 64 << 10;
 
 /// Append requests that a replication stream sends ahead of their answers.
@@ -300,8 +302,8 @@ const _: () = assert!(SNAPSHOT_CHUNK_BYTES_MAX >= 1 << 16, "a chunk holds the la
 /// Timeout of a commit or a quorum round. After it, the outcome is unknown.
 pub const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Longest time that Open waits until this node takes writes or another leader is known. A handover
-/// of the leadership may take this long.
+/// Longest time that a client's Open request waits until this node takes writes or another leader
+/// is known. A handover of the leadership may take this long.
 pub const OPEN_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// Longest time that a stopping node spends on handing over the leadership.

@@ -45,7 +45,7 @@ bugs! {
     PurgePastRecord = "purge-past-record",
     /// The checkpoint record covers only entries that are durable in this node's own log.
     RecordAheadOfLog = "record-ahead-of-log",
-    /// The checkpoint record stays before the first part of an incomplete delta.
+    /// The checkpoint record covers no log entry of a delta that has arrived only in part.
     RecordPastStage = "record-past-stage",
     /// A page of the base is overwritten only when its new image is durable elsewhere.
     CheckpointFileUnsynced = "checkpoint-file-unsynced",

@@ -48,7 +48,7 @@ fn token(text: &str) -> Option<(Token<'_>, usize)> {
             let end = text.get(2..).and_then(|inner| inner.find("*/"));
             (Token::Blank { ended: end.is_some() }, end.map_or(text.len(), |at| at + 4))
         }
-        // A doubled quote counts as two adjacent strings. The result is the same.
+        // A string with a doubled quote is read as two adjacent strings, which cover the same text.
         [first @ (b'\'' | b'"' | b'`' | b'['), ..] => {
             let close = if *first == b'[' { ']' } else { char::from(*first) };
             let end = text.get(1..).and_then(|inner| inner.find(close));

@@ -287,7 +287,8 @@ async fn relieve(clients: Handle, resting: SyncSender<()>) -> Infallible {
         tokio::time::sleep(RELIEF).await;
         let busy = seen.iter_mut().enumerate().map(|(thread, seen)| {
             let turns = threads.worker_park_unpark_count(thread);
-            // The count grows by one at each sleep and at each wake. An even count means awake.
+            // The count grows by one at each sleep and at each wake, so an even count means awake.
+            // A thread is busy if it has not slept since the last check.
             std::mem::replace(seen, turns) == turns && turns.is_multiple_of(2)
         });
         let busy: Vec<bool> = busy.collect();
@@ -304,8 +305,8 @@ async fn relieve(clients: Handle, resting: SyncSender<()>) -> Infallible {
     }
 }
 
-/// Blocks the reserve, one thread of the clients' runtime, until it is needed. With more active
-/// threads than cores, short reads lose a tenth of their speed.
+/// Blocks the reserve, one thread of the clients' runtime, until it is needed. Otherwise more
+/// threads than cores would be active, and short reads would lose a tenth of their speed.
 async fn rest(woken: Receiver<()>) {
     // An error means that the node ends.
     while woken.recv().is_ok() {

@@ -46,6 +46,8 @@ fn check(number: usize, statement: &str, given: usize) -> Result<(), DriverError
     let wanted = sql::parameters(piece.text);
     let why = if sql::control(piece.text).is_some() {
         "begins or ends a transaction".to_owned()
+    } else if statement.contains('\0') {
+        "holds a NUL".to_owned()
     } else if wanted != given {
         format!("has {wanted} parameters, not {given}")
     } else if !sql::is_complete(&format!("{}\n;", piece.text)) {

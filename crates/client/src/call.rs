@@ -236,7 +236,9 @@ impl Inner {
             Ok(Exchanged::First(response)) => Ok(CallAnswer::First(lent, response)),
             Ok(Exchanged::Rows(rows)) => Ok(CallAnswer::Rows(rows)),
             Err(failure) => {
-                // The server may have lost the state of this connection, too.
+                // After these failures the server may have lost the connection's open database. So
+                // `give_up` closes the connection, unless a late statement can still be
+                // interrupted.
                 let unknown =
                     matches!(failure, AttemptError::Fail(DriverError::OutcomeUnknown { .. }));
                 if unknown || matches!(failure, AttemptError::Again(_)) {

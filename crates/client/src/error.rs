@@ -118,8 +118,8 @@ pub enum DriverError {
         /// The reason.
         cause: String,
     },
-    /// The member chosen with [`super::Client::at`], or by a session with settings, cannot serve the
-    /// call. Nothing was executed.
+    /// The call is bound to one member, which cannot serve it. Nothing was executed. A call is
+    /// bound by [`super::Client::at`], or by a session that must keep its connection.
     #[error("{attempt}")]
     Member {
         /// The member and its result.

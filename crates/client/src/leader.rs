@@ -6,8 +6,8 @@
 //! finds a leader, or after [`Options::call_timeout`](super::Options).
 //!
 //! The leader is then asked for the members, and again after each
-//! [`Options::refresh_every`](super::Options). The client writes the list to the store. So the
-//! client finds the cluster even when all members are replaced, one by one.
+//! [`Options::refresh_every`](super::Options). The client saves the list in its `ServerStore`. So
+//! the client finds the cluster even when all members are replaced, one by one.
 //!
 //! *Invariant*: at most one search and one refresh run per client. A search asks at most
 //! [`PROBES_MAX`] addresses at a time.

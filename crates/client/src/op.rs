@@ -19,7 +19,8 @@ use crate::wire::{
     WireError,
 };
 
-/// Takes the write lock at once, because a batch cannot be retried from its middle.
+/// Start of a batch for an old server. Takes the write lock at once, so that no later statement
+/// fails with SQLITE_BUSY.
 const BEGIN: &str = "BEGIN IMMEDIATE;\n";
 const COMMIT: &str = "COMMIT";
 
@@ -68,12 +69,13 @@ impl Op {
 
     /// Refuses requests that every server refuses.
     pub(super) fn check(&self) -> Result<(), DriverError> {
+        // A NUL ends a text on the wire, so the server would run only a part of the statement.
+        if self.sql().is_some_and(|sql| sql.contains('\0')) {
+            return Err(DriverError::Invalid("a statement cannot hold a NUL".to_owned()));
+        }
         let (sql, params) = match self {
             Op::Plain(request) | Op::Batch(request) => (request.encoded_bytes_max(), 0),
             Op::Exec(sql, params) | Op::Query(sql, params) => {
-                if sql.has_nul() {
-                    return Err(DriverError::Invalid("a statement cannot hold a NUL".to_owned()));
-                }
                 (len_u64(sql.as_bytes().len()), params.encoded_bytes_max())
             }
             Op::Prepare(sql) => (len_u64(sql.len()), 0),

@@ -19,7 +19,7 @@ pub struct Options {
     pub connections_max: usize,
     /// Maximum number of calls that wait for a connection. Further calls fail at once.
     pub waiters_max: usize,
-    /// Time limit for the end of an interrupted statement. Then its connection is closed.
+    /// Time limit for an interrupted statement to end. After this time its connection is closed.
     pub cancel_timeout: Duration,
     /// Age of the list of members at which the client asks the leader for a new one.
     pub refresh_every: Duration,

@@ -29,7 +29,7 @@ use crate::wire::{Params, Text, Value};
 /// Parameters of a statement: `()`, a tuple of up to 16 values, an array, a `Vec<Value>`,
 /// [`params!`](crate::params!) or [`named_params!`](crate::named_params).
 pub trait IntoParams {
-    /// Returns the values by position. Named parameters take their positions from the text.
+    /// Returns the values by position. Named parameters take their positions from `sql`.
     ///
     /// # Errors
     ///

@@ -1,4 +1,4 @@
-//! Waits for the other side of an open transaction without putting the thread to sleep.
+//! Waits for the next message of an open transaction without putting the thread to sleep.
 //!
 //! All other writers wait while a transaction's statements go back and forth. On a fast connection,
 //! waking a thread takes longer than the statement. So client and node poll for a moment first.
@@ -43,7 +43,7 @@ static POLLER: LazyLock<Semaphore> = LazyLock::new(|| {
 /// Polling state of one connection: the waits to skip after a failed attempt.
 #[derive(Debug, Default)]
 pub struct Polling {
-    /// Waits that are left until the next attempt.
+    /// Number of waits that still skip polling.
     skips: u32,
     /// Waits to skip after the next attempt, if that fails.
     penalty: u32,

@@ -226,8 +226,8 @@ impl Lent {
         self.connection = None;
     }
 
-    /// Closes the connection. Keeps it only if a statement timed out and can be interrupted; `drop`
-    /// then interrupts that statement.
+    /// Closes the connection, unless its statement timed out and can be interrupted. In that case
+    /// `drop` interrupts the statement.
     pub(super) fn give_up(&mut self) {
         let late = |c: &mut Box<Connection>| c.is_late() && c.is_interruptible();
         self.connection = self.connection.take_if(late);

@@ -15,7 +15,8 @@ use crate::wire::{Text, code};
 
 /// Identifies one write or one transaction over all its attempts. Clones are the same id.
 ///
-/// An id has an age. The server refuses ids that it may have forgotten.
+/// The age of an id is the time since its first use. The server refuses an id that is so old that
+/// the server may have forgotten it.
 #[derive(Clone, Debug)]
 pub struct RequestId {
     bytes: [u8; 16],

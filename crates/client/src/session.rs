@@ -7,8 +7,9 @@
 //! COMMIT without an answer is [`DriverError::OutcomeUnknown`]. So is a connection that is lost
 //! after a statement of the transaction has failed.
 //!
-//! After a statement that leaves state in its connection ([`sql::leaves_state`]), the session keeps
-//! that connection too. If it is lost, later statements are refused: they would mean something else.
+//! Some statements leave state in their connection, such as a PRAGMA or a temporary table
+//! ([`sql::leaves_state`]). The session then keeps that connection too. If the connection is lost,
+//! later statements are refused, because they may depend on that state.
 //!
 //! *Invariant*: a connection with an open transaction never returns to the pool. Dropping the
 //! connection closes it, and the server rolls back. After a transaction is lost, the session
@@ -83,7 +84,8 @@ fn leaves_state(text: &str) -> bool {
     sql::pieces(text).any(|piece| sql::leaves_state(piece.text))
 }
 
-/// True for a statement that the session must know about. Such a statement has no rows.
+/// True for a statement that controls a transaction or leaves state in its connection. The session
+/// returns no rows for such a statement.
 fn changes_session(statement: &str) -> bool {
     sql::control(statement).is_some() || sql::leaves_state(statement)
 }
@@ -98,7 +100,8 @@ fn lost_state() -> DriverError {
 pub struct Session {
     database: Database,
     begun: OpenTransaction,
-    /// Connection of the transaction, or of the state. `None` with either means that it is lost.
+    /// Connection that the session keeps during a transaction, or while `has_state` is set. `None`
+    /// at such a time means that the connection is lost.
     open: Option<Lent>,
     /// True after a statement that left state in the connection.
     has_state: bool,
@@ -220,14 +223,15 @@ impl Session {
         RowStream::new(Source::Pinned(lent), &first, Shape::of(sql).effect, timeout)
     }
 
-    /// Runs the first text that needs a connection of the session's own.
+    /// Runs SQL that controls a transaction or leaves state, while the session has no connection.
     async fn begin(&mut self, sql: &str, op: &Op) -> Result<Response, DriverError> {
         // BEGIN or a setting changes no data, so it can be repeated like a read.
         let effect = match Shape::of(sql).effect {
             Effect::Write if sql::Verb::of(sql) != sql::Verb::Create => Effect::Read,
             effect => effect,
         };
-        // A script may fail after its settings. They are then lost with the connection.
+        // Set before the call: a script may leave state and then fail. That state is lost with the
+        // connection, so later statements must be refused.
         self.has_state = effect == Effect::Script && leaves_state(sql);
         let call = self.database.call(effect, true);
         let result = self.database.client().inner.run(call, op).await;
@@ -346,7 +350,7 @@ impl Session {
     ) -> Result<Response, DriverError> {
         let after = self.begun.after(sql);
         let ends = after == OpenTransaction::No;
-        // A transaction that the text ends counts as ended, even when the request fails.
+        // If `sql` ends the transaction, it counts as ended even when the request fails.
         let before = if ends { std::mem::take(&mut self.begun) } else { self.begun.clone() };
         "a statement in it was given up".clone_into(&mut self.cause);
         let commits = |piece: sql::Piece<'_>| match sql::control(piece.text) {
@@ -381,7 +385,8 @@ impl Session {
             AttemptError::Fail(error) => {
                 self.certain = false;
                 if ends && !commits() {
-                    // ROLLBACK fails if SQLite has already ended the transaction.
+                    // A ROLLBACK failed: SQLite may have ended the transaction already. Dropping
+                    // `lent` closes the connection.
                 } else if ends && alone {
                     // A dqlite server keeps the transaction open after a failed COMMIT.
                     let rollback = Op::Exec("ROLLBACK".into(), Params::default());

@@ -24,7 +24,7 @@ const TRIES: usize = 2;
 /// Time limit for one of these members, if the call has more time left.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Returns true when another member may succeed.
+/// Returns true for an error of this member alone, so that another member may succeed.
 fn is_local(error: &DriverError) -> bool {
     // CORRUPT: a damaged copy. CANTOPEN: too many clients, or no such database yet.
     matches!(error, DriverError::Sqlite { code: code::CORRUPT | code::CANTOPEN, .. })

@@ -69,7 +69,7 @@ pub struct Transaction {
     undo: Option<usize>,
     /// True when the last recorded error allows a retry of the whole transaction.
     worth_repeating: bool,
-    /// Place where a closure's transaction is put when it is dropped.
+    /// Cell into which `drop` moves the transaction. Set only while a closure owns the transaction.
     owner: Option<Arc<Mutex<ClosureTransaction>>>,
 }
 

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 /// Smaller files are closed at once.
 const LARGE_BYTES_MIN: u64 = 8 << 20;
 
-/// With less free space, the caller may need the space of the file for its next step.
+/// With less free space a file is closed at once: the caller may need its space for the next step.
 const FREE_BYTES_MIN: u64 = 1 << 30;
 
 /// Limit of waiting files. Further ones are closed at once.

@@ -207,12 +207,12 @@ impl Disk for RealDisk {
     }
 }
 
-/// Written bytes after which a file is synced early. One sync of a whole checkpoint would occupy
-/// the disk for seconds, and the log's syncs would wait for it.
+/// Number of unsynced bytes at which a write also syncs the file. One sync of a whole checkpoint
+/// would occupy the disk for seconds, and the log's syncs would wait for it.
 const UNSYNCED_BYTES_MAX: u64 = 8 << 20;
 
-/// Size up to which a temporary file is not synced. A larger one is synced early, like other files.
-/// Otherwise the kernel writes gigabytes of it at once.
+/// Size up to which a temporary file is not synced. Writes beyond this size count towards
+/// `UNSYNCED_BYTES_MAX`. Otherwise the kernel would write gigabytes of the file at once.
 const TEMP_CACHED_BYTES: u64 = 128 << 20;
 
 struct RealFile {

@@ -80,7 +80,7 @@ struct Inner {
     marks: Vec<State>,
     /// Value of `count` at each call of `history`.
     ticks: Vec<u64>,
-    /// Number of calls of all disks that share this counter.
+    /// Number of mutating calls of all disks that share this counter.
     count: Arc<AtomicU64>,
     /// Number of mutating calls, failed ones included.
     calls: u64,
@@ -317,7 +317,8 @@ impl FakeDisk {
         self.shared.inner.lock().foreign_locks.insert(path.to_owned(), level);
     }
 
-    /// Counts, runs and records a mutating call. With a planned fault, it fails part of the way.
+    /// Counts, runs and records a mutating call. With a planned fault the call fails, and may have
+    /// a partial effect.
     fn call(&self, op: Op) -> io::Result<Option<InodeId>> {
         let mut inner = self.shared.inner.lock();
         if matches!(op, Op::Sync { .. }) {

@@ -48,7 +48,8 @@ impl fmt::Display for Op {
 #[derive(Clone)]
 struct Change {
     what: What,
-    /// True when a sync covered this change. It stays listed because an earlier one is `given_up`.
+    /// True when a sync covered this change. The change stays in `Inode::changes`, because an
+    /// earlier change is `given_up` and a power cut must replay both in order.
     synced: bool,
     /// True when the sync of this change failed. No later sync covers the change.
     given_up: bool,

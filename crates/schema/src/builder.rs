@@ -195,8 +195,8 @@ impl Builder {
         self
     }
 
-    /// Sets this node's identity, so that the gate writes the node's row. By default the caller
-    /// writes the nodes' rows, except for the row of an unclustered node.
+    /// Sets this node's identity, so that the gate writes the node's row in `quire_nodes`. Without
+    /// it the gate adds only the row of an unclustered node, and the caller adds all other rows.
     pub fn registration(mut self, registration: Registration) -> Builder {
         self.parts.registration = Some(registration);
         self

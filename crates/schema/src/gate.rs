@@ -142,7 +142,8 @@ async fn check(own: &Own, current: u64, tx: &mut dyn Tx) -> Result<bool, Error> 
     }
     let mut levels = levels(tx).await.within("failed to fetch current nodes versions")?;
     if restarts {
-        // Ignores the nodes ahead: they cannot migrate until this node is upgraded.
+        // A restart without an upgrade ignores nodes with a higher level. They cannot migrate until
+        // this node is upgraded.
         levels.retain(|level| own.level.compare(level) != Some(Ordering::Less));
     }
     decide(&own.level, &levels)?;
@@ -224,7 +225,7 @@ async fn levels(tx: &mut dyn Tx) -> Result<Vec<Level>, Error> {
     Ok(rows.into_iter().map(level_of).collect())
 }
 
-/// Writes the level of the one node with this value in `column`, if the level differs.
+/// Writes the level into the only row with `value` in `column`, if the row's level differs.
 pub(super) async fn publish(
     tx: &mut dyn Tx,
     column: &str,

@@ -279,7 +279,8 @@ impl Cluster {
     async fn notify_nodes(&self, own: &Own) {
         let Some(notify) = &self.inner.parts.notify else { return };
         let read = async {
-            // [`Cluster::transaction`] would wait if the migrating caller holds the exclusive lock.
+            // Not through [`Cluster::transaction`], which would block if the migrating caller holds
+            // the exclusive lock.
             let database = self.database()?;
             run(&*database, self.deadline(), |mut tx| async move { nodes::all(&mut *tx).await })
                 .await

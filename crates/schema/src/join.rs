@@ -65,7 +65,7 @@ pub(super) async fn register(
     published.within("failed to update node version info")
 }
 
-/// Adds a row for a new node. The row's column `pending` is set until the node passes its gate.
+/// Adds a row for a new node. Its column `pending` is set until the node passes the schema gate.
 ///
 /// # Errors
 ///
@@ -134,8 +134,9 @@ async fn insert(
     write_detail(tx, own.id(), level).await
 }
 
-/// Completes this node's row after the check and any updates, in the same transaction. Clears the
-/// column `pending`. Other nodes ignore a new node that failed before this point.
+/// Completes this node's row after the check and any updates, in the same transaction. Inserts a
+/// missing row, or clears the column `pending`. If a new node fails before this point, other nodes
+/// ignore it.
 pub(super) async fn complete_own_row(
     tx: &mut dyn Tx,
     own: &Registration,

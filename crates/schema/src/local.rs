@@ -131,7 +131,8 @@ impl LocalTx {
         &mut self,
         work: impl FnOnce(&mut Connection) -> Result<T, DatabaseError> + Send + 'static,
     ) -> Result<T, DatabaseError> {
-        // The thread owns the transaction meanwhile. It rolls back if the caller has gone.
+        // The thread owns the transaction while `work` runs. If the caller drops this future, the
+        // transaction is dropped too, and so rolled back.
         let mut lent = LocalTx { connection: self.connection.take() };
         let done;
         (*self, done) = blocking(move || {

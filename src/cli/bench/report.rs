@@ -111,7 +111,7 @@ fn time(us: f64) -> String {
     }
 }
 
-/// Divisor of a ratio.
+/// Rate by which the cluster's rate is divided to get a ratio.
 #[derive(Clone, Copy, Debug)]
 enum Against {
     /// Rate of the same load on the local file.

@@ -32,8 +32,9 @@ impl Debts {
         Debts { published: connection.take_published(), seen, ..Debts::default() }
     }
 
-    /// Like [`Debts::of`], for a statement that was only prepared. SQLite describes it from a
-    /// schema that the connection may have read long ago.
+    /// Like [`Debts::of`], for a statement that was only prepared. SQLite may prepare it from a
+    /// cached schema, without reading. So the version that the connection last held is a debt too,
+    /// unless it is applied.
     pub(crate) fn of_description(connection: &Connection) -> Debts {
         let mut debts = Debts::of(connection);
         let link = connection.link();

@@ -1,6 +1,6 @@
-//! Requests of a session that are executed once. This module decides which statements may carry a
-//! request id. It also carries the id of a transaction from BEGIN to COMMIT.
-//! [`crate::sqlite::connection`] stores the results.
+//! Requests with an id, which are executed only once even if the client repeats them. This module
+//! decides which statements may carry a request id. It also carries the id of a transaction from
+//! BEGIN to COMMIT. [`crate::sqlite::connection`] stores the results.
 //!
 //! *Invariant*: a request id belongs to the next statement only. A statement that cannot carry the
 //! id is refused and does not run.

@@ -33,8 +33,8 @@ pub(crate) fn kind_of(sql: &str) -> Kind {
     }
 }
 
-/// Returns true for BEGIN IMMEDIATE, BEGIN EXCLUSIVE, VACUUM and a PRAGMA that writes. They need the
-/// write slot from their start, but SQLite may report them as read-only.
+/// Returns true for BEGIN IMMEDIATE, BEGIN EXCLUSIVE, VACUUM and a PRAGMA that writes. They need
+/// the write slot from their start, but SQLite may report them as read-only.
 pub(crate) fn begins_writing(sql: &str) -> bool {
     match Verb::of(sql) {
         Verb::Begin => {

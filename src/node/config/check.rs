@@ -1,6 +1,6 @@
 //! Checks a configuration beyond the types of its values.
 //!
-//! *Invariant*: the result depends on the configuration alone, not on files, names or sockets.
+//! *Invariant*: the result depends on the configuration alone, not on files, DNS or sockets.
 
 use std::time::Duration;
 

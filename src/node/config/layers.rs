@@ -2,7 +2,8 @@
 //! and values, and the lists are applied in order. Each value keeps its place (file, variable or
 //! flag), so an error can name that place.
 //!
-//! *Invariant*: a key that [`Config::default`] does not have is an error in every source.
+//! *Invariant*: a key that [`Config::default`] does not have is an error in every source. The one
+//! exception is an obsolete key in the file, which only causes a warning.
 
 use std::path::Path;
 

@@ -38,7 +38,7 @@ const CLUSTER: u64 = 77;
 /// Beginning of a command that the receiver does not know.
 const UNKNOWN: &[u8] = b"from next year";
 
-/// Answers appends at once, or when the test says so.
+/// Test double for consensus. Answers appends at once, or when the test says so.
 #[derive(Default)]
 struct Door {
     handed: Mutex<Vec<u64>>,

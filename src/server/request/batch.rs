@@ -7,7 +7,7 @@ use crate::server::sink::RowsSink;
 use crate::sqlite::{self, Cancel};
 use quire_client::wire::{BatchItem, Value};
 
-/// Returns the memory that a statement of a batch needs beside the request's frame.
+/// Returns the memory that a statement of a batch needs in addition to the request's frame.
 fn decoded_bytes(item: &BatchItem) -> usize {
     let fixed = size_of::<BatchItem>() + size_of::<sqlite::BatchStatement>();
     fixed + item.sql.as_bytes().len() + item.params.len() * size_of::<Value>()

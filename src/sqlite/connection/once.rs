@@ -56,7 +56,7 @@ pub struct Retention {
     pub bytes_max: u64,
     /// Age at which a row is deleted.
     pub kept_for: Duration,
-    /// Bytes of the newest rows that are kept longer than `kept_for`.
+    /// The newest rows, up to this many bytes, are kept even if they are older than `kept_for`.
     pub bytes_min: u64,
 }
 
@@ -85,7 +85,8 @@ pub struct Request {
 }
 
 /// Clock that tells whether a request's row may have been deleted. It runs only while a node leads,
-/// so it can be slow but never fast. So `now - age` is at or before the request's first attempt. If
+/// so it can be slow but never fast. Let `now` be the request's arrival on this clock, and `age`
+/// its [`Request::age`]. Then `now - age` is at or before the request's first attempt. If
 /// `now - age` is later than the time of the oldest kept row, a row of this request would still
 /// exist. The time of day on the machines does not matter.
 ///

@@ -124,7 +124,7 @@ unsafe impl VTabCursor for Cursor<'_> {
                 crate::sqlite::heap::unlimited(|| values.get(next))?;
             next += 1;
             if value == rusqlite::types::Value::Null {
-                // These arguments give no row.
+                // A NULL argument gives no rows, so this sets the empty series from 1 to 0.
                 (self.arguments, self.value) = ([1, 0, 1], 1);
                 return Ok(());
             }

@@ -314,7 +314,7 @@ async fn backup_before_a_patch_and_before_a_fresh_schema() {
     assert_eq!(alone.ensure(0).await, Ok(Status::Ready));
     assert!(alone.copied().contains(&"precious".to_owned()));
     assert!(!tables(&*alone.database).await.contains(&"precious".to_owned()));
-    // A database that is older than the gate.
+    // A database that has tables, but has never used the gate.
     let path = alone.path.with_extension("old");
     let old = Local::open(&path, Duration::ZERO).unwrap();
     execute(&old, "CREATE TABLE older(x)").await;
@@ -407,7 +407,7 @@ async fn transactions() {
     assert_eq!(put().await, Ok(1));
     assert_eq!((keys().await, sleeper.pauses().len()), (1, 1));
     execute(&*database, "DELETE FROM quire_config").await;
-    // The closure does not run again, because a repetition may be wrong.
+    // After an unknown outcome the closure does not run again: its changes may be committed.
     database.fail(On::Committed, 1, OutcomeUnknown, "no answer");
     assert_eq!(put().await, Err("no answer".to_owned()));
     assert_eq!((keys().await, sleeper.pauses().len()), (1, 1));

@@ -44,7 +44,7 @@ async fn new_from_map() {
 }
 
 /// Only an update's statements may take an hour. Past bug: a gate waited that long for a lost
-/// answer, so no node let clients in although all ran.
+/// answer, so clients were refused although all nodes were running.
 #[tokio::test]
 async fn only_an_update_is_waited_for_patiently() {
     const SHORT: Duration = Duration::from_secs(60);

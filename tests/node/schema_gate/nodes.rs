@@ -238,7 +238,8 @@ async fn start() {
     add_node(&*database, "a", (2, 1)).await;
     add_node(&*database, "b", (2, 1)).await;
     assert_eq!(starting(&database, "b").await.1, Ok(2));
-    // Without a row for the address, the gate fails. With a pending row, the later search fails.
+    // Without a row for the address, the gate fails. A pending row passes the gate, but then the
+    // lookup of the node's id fails.
     let error = starting(&database, "c").await.1.unwrap_err();
     let gate = "failed to ensure schema: failed to update node version info: \
                 updated 0 rows instead of 1";

@@ -280,7 +280,7 @@ pub async fn select(database: &dyn Database, sql: &str) -> Vec<String> {
     rows.rows.iter().map(|row| row.iter().map(shown).collect::<Vec<_>>().join("|")).collect()
 }
 
-/// Returns all tables except those of SQLite and Quire.
+/// Returns all tables except `sqlite_*` and `_quire*`. The gate's tables are included.
 pub async fn tables(database: &dyn Database) -> Vec<String> {
     let sql = "SELECT name FROM sqlite_master WHERE type = 'table' \
                AND name NOT LIKE 'sqlite%' AND name NOT LIKE '_quire%' ORDER BY name";

@@ -62,7 +62,7 @@ async fn a_greedy_client_is_refused_and_the_others_write_on() {
         }
         let refused = ask(&mut session, last).await.unwrap_err();
         assert!(is_out_of_memory(&refused), "{last}: {refused}");
-        // An open transaction still has the write slot.
+        // Frees the write slot, in case the transaction is still open.
         let _ = exec(&mut session, "ROLLBACK").await;
         let written = exec(&mut modest, "INSERT INTO t VALUES(randomblob(1000000))").await;
         assert!(written.is_ok(), "beside {last}: {written:?}");

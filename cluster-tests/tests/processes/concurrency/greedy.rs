@@ -37,7 +37,8 @@ async fn endless_queries_leave_threads_to_other_clients() -> Result<()> {
     assert_eq!(other.integer(&count_to(5_000)).await?, 5_000);
     let large = other.query(&format!("{NUMBERS} SELECT zeroblob(9000) FROM c LIMIT 50")).await?;
     ensure!(matches!(&large, Said::Rows(rows, 2..) if rows.len() == 50), "{:?}", large.failure());
-    // The last queries wait for a permit, and the first ones run.
+    // Only the first queries run. The last ones still wait for a thread, so they are interrupted
+    // first.
     for raw in endless.iter_mut().rev() {
         assert_eq!(raw.ask(&INTERRUPT).await?, Said::Message(Response::Empty));
     }
@@ -66,7 +67,8 @@ async fn endless_writes_leave_threads_to_other_clients() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a request of 60 MB became 500 MB of statements or values, which no account paid for.
+/// Past bug: a request of 60 MB was decoded into 500 MB of statements or values. That memory did
+/// not count towards `limits.memory`.
 #[tokio::test]
 async fn the_decoded_form_of_a_request_counts_as_memory() -> Result<()> {
     let cluster = Cluster::start_with(Options::new(1).set("limits.memory", "32MiB")).await?;

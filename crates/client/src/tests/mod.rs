@@ -175,6 +175,9 @@ async fn calls_that_cannot_be_right_are_refused_here() {
     }
     for error in [
         db.execute("SELECT '\0'", vec![]).await.unwrap_err(),
+        // Past bug: these two deleted all rows.
+        db.prepare("DELETE FROM t\0 WHERE id = 2").await.unwrap_err(),
+        db.batch([("DELETE FROM t\0 WHERE id = 2", ())]).await.unwrap_err(),
         db.execute("SELECT ?", params![vec![0_u8; 64 << 20]]).await.unwrap_err(),
     ] {
         assert!(matches!(error, DriverError::Invalid(_)), "{error}");

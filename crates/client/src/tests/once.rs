@@ -133,8 +133,8 @@ async fn an_attempt_that_sends_nothing_tells_nothing_of_those_before_it() {
 }
 
 /// Past bug: a prepared DROP TABLE with an id lost its answer. The client prepared it again, and
-/// got "no such table". Now the client sends a repeat as text, which the server reads only if it
-/// does not know the id.
+/// got "no such table". Now the client repeats the statement as SQL text. The server parses that
+/// text only if the id is new to it.
 #[tokio::test]
 async fn a_repeat_of_a_prepared_statement_is_not_prepared_again() {
     let fake = knowing().await;
@@ -156,7 +156,8 @@ async fn a_repeat_of_a_prepared_statement_is_not_prepared_again() {
 }
 
 /// A server assumes that an id is as old as the last answer on the connection. Past bug: on an idle
-/// connection a new id looked old enough to be forgotten.
+/// connection a new id looked old enough to be forgotten. Now the client first sends a Leader
+/// request, to get a recent answer.
 #[tokio::test]
 async fn an_id_on_an_idle_connection_goes_behind_a_fresh_answer() {
     let fake = knowing().await;

@@ -12,9 +12,9 @@ pub const ERROR: u64 = 1;
 pub const BUSY: u64 = 5;
 /// SQLITE_BUSY_SNAPSHOT: another transaction committed after this one's first read.
 pub const BUSY_SNAPSHOT: u64 = 517;
-/// Quire's own: the server has rolled the transaction back. SQLite's codes for this are unsafe:
-/// after them dqlite's Python client forgets its transaction. The client's `commit()` then succeeds
-/// without asking the server.
+/// Quire's own: the server has rolled the transaction back. SQLite's codes for a rollback are
+/// unsafe here: after them dqlite's Python client forgets its transaction. Its `commit()` then
+/// reports success without asking the server.
 pub const TRANSACTION_ENDED: u64 = 1 | 42 << 8;
 /// Code that earlier builds sent for [`TRANSACTION_ENDED`]; this build only reads it.
 pub const ABORT_ROLLBACK: u64 = 516;

@@ -50,7 +50,7 @@ pub enum WireError {
         kind: u8,
         /// Schema of the request.
         schema: u8,
-        /// True when the type has two schemas; the Failure then has another code.
+        /// True when the type has two schemas. The Failure then has the code `ERROR`, not `PARSE`.
         two_schemas: bool,
     },
     /// Batch with too many statements.

@@ -57,8 +57,8 @@ impl<'a> Fields<'a> {
         self.0.take(len).map_err(|_| WireError::Truncated(field))
     }
 
-    /// Reads `len` bytes and the padding that fills their last word. `before` bytes precede them in
-    /// the same word.
+    /// Reads `len` bytes and the padding that fills their last word. `before` is the number of
+    /// bytes of their first word that were already read.
     pub(super) fn padded(
         &mut self,
         len: usize,

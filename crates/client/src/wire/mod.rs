@@ -14,6 +14,7 @@
 //! | `frame` | headers, and whole frames out of a stream of bytes |
 //! | `value` | values and parameters; parameters are decoded later than their request |
 //! | `request`, `response` | the messages |
+//! | `schema`, `sessions` | the bodies of the responses SchemaOk and SessionsOk |
 //! | `files` | a dumped database, the one message that may exceed the memory |
 //! | `rows` | result rows, encoded without an allocation per value |
 //!

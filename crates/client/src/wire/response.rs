@@ -157,7 +157,7 @@ pub struct Status {
     pub members: Vec<StatusMember>,
     /// Reason why there is no leader, as a sentence; empty if there is one.
     pub why: Text,
-    /// Other reason why the node does not serve, as a sentence; or empty.
+    /// Reason why the node does not serve, other than a missing leader, as a sentence; or empty.
     pub wrong: Text,
 }
 
@@ -477,7 +477,7 @@ fn put_status(out: &mut BytesMut, status: &Status) {
         put_text(out, member.last_error.as_bytes());
     }
     put_text(out, why.as_bytes());
-    // Earlier builds do not read beyond `why`.
+    // The remaining fields come last because they are newer: earlier builds stop after `why`.
     put_text(out, wrong.as_bytes());
     for member in members {
         out.put_u64_le(member.missing_entries);

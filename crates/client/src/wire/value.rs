@@ -22,7 +22,7 @@ pub(super) const NULL: u8 = 5;
 pub(super) const UNIXTIME: u8 = 9;
 pub(super) const ISO8601: u8 = 10;
 pub(super) const BOOLEAN: u8 = 11;
-/// Text with a NUL, encoded as a blob. This code is Quire's own: dqlite cuts such a text.
+/// Text with a NUL, encoded as a blob. This code is Quire's own: dqlite cuts the text at the NUL.
 pub(super) const TEXT_WITH_NUL: u8 = 12;
 
 impl<'a> ValueRef<'a> {

@@ -116,9 +116,9 @@ pub(super) struct Versions {
 impl Versions {
     /// Reads the modules' versions in a database with `current` updates in all.
     ///
-    /// If `quire_schema_modules` is empty, the versions are derived from `current`. In a `fresh`
-    /// schema, the updates are assigned to the modules in their order. An older database has
-    /// updates of the first module only.
+    /// If `quire_schema_modules` is empty, the versions are derived from `current`. If the database
+    /// was new before this transaction (`fresh`), the updates are assigned to the modules in their
+    /// order. Otherwise all updates belong to the first module.
     pub(super) async fn read(
         tx: &mut dyn Tx,
         modules: &[Module],

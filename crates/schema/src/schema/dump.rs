@@ -1,8 +1,9 @@
 //! Flattened schema: one text with the definitions that all updates made. An empty database can run
 //! it instead of the updates.
 //!
-//! *Invariant*: the text has every definition, except for the tables of SQLite, the node and the
-//! engine. Formatting does not change what a definition means.
+//! *Invariant*: the text has every definition, except for internal ones: `sqlite_*`, `_quire_*`,
+//! the tables in `BOOKKEEPING` and the gate's view `nodes`. Formatting does not change what a
+//! definition means.
 
 use super::{Schema, book};
 use crate::database::{Database, Tx, end};

@@ -42,7 +42,8 @@ pub(super) const OWN_MODULE: &str = "quire";
 /// Timeout of a statement in or after an update. An update may build the index of a large table.
 const STATEMENT_MAX: Duration = Duration::from_secs(3600);
 
-/// Timeout of a statement before any update. Such a statement is fast unless its answer is lost.
+/// Timeout of a statement before any update. Such statements are fast, so a long wait means that
+/// the answer was lost.
 const BOOKKEEPING_MAX: Duration = Duration::from_secs(10);
 
 /// Check after the patch file and before the updates, called with the database's version.
@@ -244,7 +245,7 @@ impl Schema {
                 end(tx, Err(error)).await?
             }
         };
-        // After a crash before this line, the digest shows that the file has run.
+        // If a crash prevents the removal, the stored digest keeps the file from running again.
         if let Some(patch) = patch {
             patch.remove();
         }

@@ -1,5 +1,6 @@
 //! State that callers share with the lane, under one lock that is held briefly. Contains the queue,
-//! the newest entries, and the positions of older ones. The state includes all calls made so far.
+//! the newest entries, and the positions of older ones. A call changes this state at once, before
+//! the call is durable.
 //!
 //! *Invariant*: an entry that is not yet written is in the cache.
 

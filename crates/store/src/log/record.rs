@@ -236,7 +236,7 @@ pub(super) fn may_be_torn(segment: &[u8], at: usize) -> bool {
     if header.iter().filter(|byte| **byte != 0).count() <= 1 {
         return true;
     }
-    // If magic or length is wrong, the gap must begin before the end of the magic.
+    // A wrong magic or length must itself be torn, so the zeros must begin by the end of the magic.
     let claimed = RECORD_HEADER_BYTES + get_u32(header, 4) as usize;
     let is_plausible = header[MAGIC_AT] == RECORD_MAGIC && claimed <= rest.len();
     let bytes = if is_plausible { claimed } else { MAGIC_AT.end };
@@ -262,8 +262,8 @@ pub(super) fn single_changes(bytes: &[u8], segment: u64, offset: u64) -> Vec<(us
     let mut difference = get_u32(record, 0) ^ record_crc(record, segment, offset);
     // The stored checksum itself may have changed.
     changes.extend(difference.to_le_bytes().into_iter().enumerate());
-    // A CRC is linear, so `difference` is the CRC of the change alone. This runs that CRC backwards.
-    // At the changed byte, only the change is left.
+    // A CRC is linear, so `difference` is the CRC of the change alone. The loop undoes that CRC
+    // byte by byte from the end. At the changed byte, the remaining value is the XOR mask.
     for at in (8..record.len()).rev() {
         for _ in 0..8 {
             let carry = difference >> 31;

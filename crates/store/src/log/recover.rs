@@ -6,10 +6,10 @@
 //!
 //! A *group* is the records that share one sync. A *torn tail* is the rest of an interrupted write.
 //! In the head, the first bad record begins a torn tail, unless a later group was written. Then the
-//! bad record is damage. A later group has three signs: its record further on in the head, its
+//! bad record is damage. Each of these proves a later group: its record further on in the head, its
 //! record in a later segment with a bad header, or its number in the head's header. A record of the
-//! last group with one changed byte is restored. A bad record of the last group that no
-//! interrupted write explains is a *damaged tail*: the node may have acknowledged it.
+//! last group with one changed byte is restored. A bad record of the last group that no interrupted
+//! write explains is a *damaged tail*: the node may have acknowledged it.
 //!
 //! The last group may exist only in the page cache, because the earlier process may have died
 //! before its sync. Earlier groups are durable: each was synced before the next was written. So the
@@ -194,7 +194,7 @@ fn segments_before(
 ) -> Result<Vec<(SegmentHeader, Arc<dyn DiskFile>, u64)>, LogError> {
     let mut before = Vec::new();
     let mut next = head.header;
-    // A missing segment was purged. Recovered::apply_last_group checks that.
+    // A missing segment counts as purged. `apply_last_group` fails if its entries are still needed.
     while numbers.contains(&next.previous) && next.previous < next.segment {
         let file = disk.open(&segment_path(next.previous))?;
         let Some(header) = read_header(&*file, next.previous)? else {
@@ -254,7 +254,8 @@ fn read_head(
     recovered.group = tail.group;
     recovered.filled = Some((file.clone(), tail.end as u64));
     if kept_end == SEGMENT_HEADER_BYTES {
-        // Nothing of the head is needed, and its header may exist only in the page cache.
+        // The head has only the last group, and its header may exist only in the page cache. So the
+        // new segment replaces the head and follows the segment before it.
         recovered.previous = header.previous;
         recovered.previous_end = header.previous_end;
     } else {

@@ -8,7 +8,8 @@
 //! - a peer sends entries;
 //! - a search finds a single changed byte, a vote, or a record of the committed index.
 //!
-//! A search hashes at most [`SEARCH_BYTES_MAX`], so that a false match of 64 bits is very unlikely.
+//! A search hashes at most [`SEARCH_BYTES_MAX`]. With so few attempts, wrong records are very
+//! unlikely to match the 64 bits of the chain.
 //!
 //! Content without a proof is not repaired: a node that forgets its vote could vote twice. See
 //! docs/decisions/0011-a-damaged-log-is-repaired-by-proof.md.

@@ -137,7 +137,7 @@ pub(super) fn start(
         offset,
         spare: None,
         spare_failed_for: 0,
-        // One number for the copied last group, one for the header.
+        // The copied last group has the number `group`, and the segment's header has `group + 1`.
         group: group + 2,
         state,
         chain,

@@ -127,8 +127,9 @@ impl Store {
         true
     }
 
-    /// Marks the copy as damaged. Later deltas are then skipped. Without the mark, the fence would
-    /// refuse them.
+    /// Marks the copy as damaged because a committed delta could not be applied. Later deltas are
+    /// then skipped. Without the mark, the fence would refuse them, though other members apply
+    /// them.
     fn mark_apply_failure(&self, error: PagesError) -> PagesError {
         match error {
             PagesError::Io(_) | PagesError::SnapshotTooOld => {
@@ -369,7 +370,7 @@ impl Store {
                 before.version + 1
             )));
         }
-        // Transactions may have been executed here since the first part.
+        // Drops transactions that this node has executed on the old version since the first part.
         self.rewind();
         let point = Point {
             version: before.version + 1,

@@ -18,7 +18,7 @@ use quire_fake_disk::{FakeDisk, Fault};
 
 const PAGE: usize = 512;
 
-/// Databases of a node that may open only a few files.
+/// Names for a test with more databases than the node can keep open.
 const NAMES: [&str; 20] = [
     "a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m", "n", "o", "p", "q", "r", "s",
     "t",

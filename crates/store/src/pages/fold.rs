@@ -93,7 +93,8 @@ impl Store {
         Target { store: self.clone(), folded }
     }
 
-    /// Returns the version that the base has now.
+    /// Moves the base to `target`, unless the copy is damaged. Returns the base's version
+    /// afterwards.
     fn fold(&self, target: &Target) -> Result<u64, PagesError> {
         let _one_at_a_time = self.folding.lock();
         let point = target.folded.point;

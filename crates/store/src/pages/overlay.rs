@@ -133,7 +133,7 @@ impl Overlay {
         // Saves memory: most pages have one image, and a large transaction has many pages.
         let chain = self.chains.entry(page).or_insert_with(|| Vec::with_capacity(1));
         debug_assert!(chain.last().is_none_or(|(last, _)| *last < version));
-        // Counts the entries up to the last version in `keep`. A single entry is always needed.
+        // Only entries up to the last version in `keep` can be dropped, and the newest one stays.
         let prefix = keep.last().map_or(0, |last| chain.partition_point(|(at, _)| at <= last));
         if prefix > 1 {
             self.held.sub(prune(chain, prefix, keep));

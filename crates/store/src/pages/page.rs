@@ -30,7 +30,7 @@ pub fn page_hash(number: PageNo, content: &[u8]) -> u128 {
 #[derive(Clone)]
 pub enum Body {
     Heap(Arc<HeapPage>),
-    /// In an unlinked file that the pages of a transaction share.
+    /// In an unlinked file that many pages share.
     File {
         file: Arc<SpillFile>,
         /// Start of the page in the file, in bytes.

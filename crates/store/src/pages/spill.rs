@@ -235,7 +235,7 @@ impl Spill {
         Ok(Body::File { file, offset })
     }
 
-    /// Stores a page, and falls back to memory if the file fails. Committed pages must be applied.
+    /// Stores a page, in memory if the file fails. Applying a committed page must not fail.
     fn keep_or_use_memory(&mut self, content: &[u8]) -> Body {
         let kept = self.keep(content);
         kept.unwrap_or_else(|_| Body::Heap(HeapPage::new(&self.space, content)))

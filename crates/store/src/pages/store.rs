@@ -43,7 +43,7 @@ use super::spill::{PendingBytes, SharedSpill, SpillSpace};
 
 use snapshot::{Snapshot, StillValid};
 
-/// Number of rewinds remembered. A version seen before those counts as dropped.
+/// Number of rewinds that a store remembers. A version seen in an older epoch counts as dropped.
 const REWINDS_REMEMBERED: usize = 64;
 
 /// Result of a delta that Raft committed. All undamaged members get the same result.
@@ -165,8 +165,9 @@ impl State {
         }
     }
 
-    /// Marks the first pending delta that matches `which` as one that will never be applied. The
-    /// fence then refuses all later ones, too. Returns false if there is no such delta.
+    /// Clears `proposed` of the first pending delta that matches `which`, because that delta will
+    /// never be applied. Does the same for all later deltas, which the fence will refuse. Returns
+    /// false if no delta matches.
     fn mark_unappliable_from(&mut self, which: impl Fn(DeltaId) -> bool) -> bool {
         let Some(at) = self.pending.iter().position(|pending| which(pending.point.delta)) else {
             return false;
@@ -456,7 +457,7 @@ impl Store {
 
     /// Forbids publishing until the slot is opened again. Published deltas are still proposed.
     pub fn close_slot(&self) {
-        // Waits until a frozen delta is published.
+        // Taking the permit waits until a frozen delta is published or dropped.
         let _permit = self.take_permit();
         self.state.lock().open = None;
     }
@@ -496,8 +497,8 @@ impl Store {
         self.state.lock().open
     }
 
-    /// Opens the slot of a new database for the first time. This is safe because no rewind has
-    /// happened yet. Returns true if the slot is open in `term` now.
+    /// Opens the slot of a new database, but only in epoch 0. Such a store has never published, so
+    /// none of its deltas can be on the way. Returns true if the slot is open in `term` now.
     pub fn open_new(&self, term: u64) -> bool {
         if self.open_term() == Some(term) {
             return true;

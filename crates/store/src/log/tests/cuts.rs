@@ -363,7 +363,7 @@ fn a_cut_under_a_threaded_log_loses_nothing_acknowledged() {
                 Box::new(move |result| *acknowledged.lock() = result.ok().map(|()| index)),
             );
             if index == at {
-                // The order matters: acknowledged entries first, then the cut.
+                // Reads `acknowledged` before the cut, so that the cut disk must have that entry.
                 cut = Some((*now.lock(), disk.cut(Cut::Random(seed))));
             }
         }
