@@ -1,7 +1,7 @@
 //! Questions that any node answers: its leader, the members, and its status.
 //!
-//! Each question goes to one node, which need not lead. The driver would search for the leader
-//! instead. Health checks and the start of a cluster need this module.
+//! Each question goes to one node, which need not lead: there is no search for the leader. Health
+//! checks and the start of a cluster need this module.
 //!
 //! *Invariant*: a call waits at most the given time for a node's answer.
 

@@ -3,8 +3,8 @@
 //! SIGHUP makes it read its configuration again. `limits.disk_budget` changes at once, and all
 //! other changes wait for the next start.
 //!
-//! *Invariant*: the process ends within [`STOP_MAX`] after a signal. A second signal ends it at
-//! once.
+//! *Invariant*: the process ends within [`STOP_MAX`] after SIGTERM or SIGINT. A second such signal
+//! ends it at once.
 
 use std::os::fd::AsFd;
 use std::time::Duration;
@@ -210,7 +210,8 @@ async fn end_of(pipe: &mut pipe::Receiver) {
     while let Ok(1..) = pipe.read(&mut ignored).await {}
 }
 
-/// Reports the state to systemd (`Type=notify`) if it started this process. Only logs an error.
+/// Reports the state to systemd (`Type=notify`) if it started this process. A failure is logged and
+/// otherwise ignored.
 fn notify(state: &str) {
     use std::os::linux::net::SocketAddrExt;
     use std::os::unix::net::{SocketAddr, UnixDatagram};

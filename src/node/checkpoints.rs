@@ -43,8 +43,8 @@ pub(crate) async fn keep(
             _ = stopping.wait_for(|stop| *stop) => return,
             () = tokio::time::sleep(LOOK) => {}
         }
-        // The allocator keeps memory that sessions have freed, also after reads. Returns that
-        // memory to the operating system when usage has fallen far below its peak.
+        // The allocator keeps memory that sessions have freed. A checkpoint would release it, but
+        // reads cause none. So it is released here, when usage is far below its peak.
         let clients_bytes = member.memory().used_bytes();
         clients_peak_bytes = clients_bytes.max(clients_peak_bytes);
         if clients_peak_bytes - clients_bytes > limits::CLIENTS_MEMORY_LEFT_BYTES {
@@ -68,8 +68,8 @@ pub(crate) async fn keep(
         let short = member.catalog().room().is_short();
         if applied == member.catalog().recorded().last && !short {
             checkpointed = now;
-            // Purges again: the last purge may be older than this checkpoint, and followers may
-            // need fewer entries now.
+            // No checkpoint is needed, but the log may still be purged: followers may need fewer
+            // entries now, or no purge has followed the last checkpoint yet.
             if let Some(recorded) = member.catalog().recorded().last {
                 let (keep_bytes, held_bytes) = (limits.log_keep_bytes, limits::LOG_HELD_BYTES_MAX);
                 purge(&member, &log, &holds, recorded.index, keep_bytes, held_bytes).await;

@@ -1,7 +1,7 @@
 //! Reads a data directory while its node does not run, and recovers a cluster after a permanent
 //! quorum loss. [`Offline::take_over`] makes the node the only member of a cluster with a new id,
-//! so that old members are not admitted. The log keeps entries that may not be committed: some may
-//! be acknowledged writes.
+//! so that old members are not admitted. The whole log is kept, even entries that this node does
+//! not know to be committed: the old leader may have acknowledged them.
 //!
 //! *Invariant*: [`Offline::open`] changes no data. `take_over` first makes a durable copy of the
 //! log, `node.toml` and the checkpoint record. After a power cut `take_over` can be called again.

@@ -166,7 +166,8 @@ impl Core {
             let mut metrics = self.metrics.clone();
             while self.lease_needs_renewal(term) && metrics.changed().await.is_ok() {}
         };
-        // After this limit openraft refuses the command, so the command is certainly in no log.
+        // After a timeout the caller still submits the command. If the lease has run out by then,
+        // openraft refuses it, and the caller knows that it is in no log.
         let _ = tokio::time::timeout(limits::QUORUM_WAIT_MAX, renewed).await;
     }
 
@@ -233,8 +234,8 @@ impl Core {
         leads(&server).then_some(server.vote.leader_id.term)
     }
 
-    /// Voters other than this node. `None` unless this node leads in `term`, and while the voters
-    /// are being changed.
+    /// Voters other than this node. `None` if this node does not lead in `term`, or if a change of
+    /// the voters is under way.
     pub fn other_voters(&self, term: u64) -> Option<Vec<NodeId>> {
         let server = self.server.borrow_watched();
         let [voters] = &server.membership_config.membership().get_joint_config()[..] else {

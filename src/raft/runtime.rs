@@ -1,7 +1,8 @@
 //! Runtime of openraft: tokio's, with random numbers that can be seeded.
 //!
-//! openraft draws its election timeouts from the runtime type. So a simulation seeds the thread
-//! that runs all its nodes. Only simulations call [`seed_thread`].
+//! openraft gets the random numbers for its election timeouts from a static function. So the seed
+//! is per thread, not per node, and a simulation runs all its nodes on one thread. Only simulations
+//! call [`seed_thread`].
 //!
 //! *Invariant*: everything but the random numbers is tokio's, unchanged.
 

@@ -1,11 +1,11 @@
 //! Rules for the PRAGMAs of clients.
 //!
 //! Most programs begin with PRAGMAs such as `journal_mode = WAL`. The node decides such settings.
-//! So these PRAGMAs change nothing and answer with the value in force, as SQLite does for a fixed
-//! setting. They run on any connection.
+//! So these PRAGMAs succeed on any connection and change nothing. Only a small `cache_size` takes
+//! effect, on an unshared connection.
 //!
-//! Many PRAGMAs act while they are *prepared*, so SQLite must never prepare such a setting.
-//! [`replace`] turns some into a query for the current value. The authorizer ignores the others
+//! Many PRAGMAs act while they are *prepared*. If SQLite would answer with a row, [`replace`]
+//! substitutes a query for the value in force. Otherwise the authorizer ignores the PRAGMA
 //! ([`judge`]).
 //!
 //! *Invariant*: the functions are pure. Unknown PRAGMAs are denied.

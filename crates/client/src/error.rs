@@ -1,10 +1,10 @@
 //! Errors of the client, sorted by what the caller can do about them ([`DriverError::fate`]).
 //!
-//! *Invariant*: every error except [`DriverError::OutcomeUnknown`] means that nothing of the
-//! statement was kept. [`DriverError::Row`], [`DriverError::NotOneRow`] and
-//! [`DriverError::ResultTooLarge`] are exceptions: they concern the rows of a statement that ran.
-//! In a text of several statements, the statements before the failed one may be kept. A statement
-//! with `OR FAIL` keeps the rows that it changed before its error.
+//! *Invariant*: after an error, nothing of the statement was kept, except in these cases:
+//! - [`DriverError::OutcomeUnknown`]: it may have been executed.
+//! - [`DriverError::Row`], [`DriverError::NotOneRow`], [`DriverError::ResultTooLarge`]: it ran.
+//! - In a text of several statements, those before the failed one may be kept.
+//! - A statement with `OR FAIL` keeps the rows that it changed before its error.
 
 use std::fmt;
 use std::time::Duration;

@@ -26,6 +26,126 @@ impl Text {
     pub fn to_string_lossy(&self) -> std::borrow::Cow<'_, str> {
         String::from_utf8_lossy(&self.0)
     }
+}
+
+impl fmt::Debug for Text {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.to_string_lossy(), f)
+    }
+}
+
+impl fmt::Display for Text {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.to_string_lossy())
+    }
+}
+
+impl From<&str> for Text {
+    fn from(text: &str) -> Text {
+        Text(Bytes::copy_from_slice(text.as_bytes()))
+    }
+}
+
+impl From<String> for Text {
+    fn from(text: String) -> Text {
+        Text(text.into())
+    }
+}
+
+impl From<Vec<u8>> for Text {
+    fn from(text: Vec<u8>) -> Text {
+        Text(text.into())
+    }
+}
+
+impl From<&[u8]> for Text {
+    fn from(text: &[u8]) -> Text {
+        Text(Bytes::copy_from_slice(text))
+    }
+}
+
+impl From<Bytes> for Text {
+    fn from(text: Bytes) -> Text {
+        Text(text)
+    }
+}
+
+/// Owned value. The codes are those of the wire protocol.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Value {
+    /// Code 1.
+    Integer(i64),
+    /// Code 2.
+    Float(f64),
+    /// Code 3, or 12 when it contains a NUL.
+    Text(Text),
+    /// Code 4.
+    Blob(Bytes),
+    /// Code 5.
+    Null,
+    /// Code 9: seconds since 1970, from an integer in a column declared DATETIME, DATE or
+    /// TIMESTAMP. Occurs only in rows. A parameter is sent as [`Value::Integer`].
+    UnixTime(i64),
+    /// Code 10: text from a column declared DATETIME, DATE or TIMESTAMP.
+    Iso8601(Text),
+    /// Code 11: value of a column declared BOOLEAN.
+    Boolean(bool),
+    /// A parameter that SQLite cannot store, with the reason. The client refuses the statement.
+    /// This variant has no code and never occurs in rows.
+    Refused(&'static str),
+}
+
+impl Value {
+    /// Borrows the value.
+    pub fn as_ref(&self) -> ValueRef<'_> {
+        match self {
+            Value::Integer(value) => ValueRef::Integer(*value),
+            Value::Float(value) => ValueRef::Float(*value),
+            Value::Text(text) => ValueRef::Text(text.as_bytes()),
+            Value::Blob(blob) => ValueRef::Blob(blob),
+            Value::Null | Value::Refused(_) => ValueRef::Null,
+            Value::UnixTime(seconds) => ValueRef::UnixTime(*seconds),
+            Value::Iso8601(text) => ValueRef::Iso8601(text.as_bytes()),
+            Value::Boolean(value) => ValueRef::Boolean(*value),
+        }
+    }
+}
+
+/// Borrowed [`Value`].
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum ValueRef<'a> {
+    /// As [`Value::Integer`].
+    Integer(i64),
+    /// As [`Value::Float`].
+    Float(f64),
+    /// As [`Value::Text`].
+    Text(&'a [u8]),
+    /// As [`Value::Blob`].
+    Blob(&'a [u8]),
+    /// As [`Value::Null`].
+    Null,
+    /// As [`Value::UnixTime`].
+    UnixTime(i64),
+    /// As [`Value::Iso8601`].
+    Iso8601(&'a [u8]),
+    /// As [`Value::Boolean`].
+    Boolean(bool),
+}
+
+impl<'a> ValueRef<'a> {
+    /// Returns an owned copy of the value.
+    pub fn to_value(self) -> Value {
+        match self {
+            ValueRef::Integer(value) => Value::Integer(value),
+            ValueRef::Float(value) => Value::Float(value),
+            ValueRef::Text(text) => Value::Text(text.into()),
+            ValueRef::Blob(blob) => Value::Blob(Bytes::copy_from_slice(blob)),
+            ValueRef::Null => Value::Null,
+            ValueRef::UnixTime(seconds) => Value::UnixTime(seconds),
+            ValueRef::Iso8601(text) => Value::Iso8601(text.into()),
+            ValueRef::Boolean(value) => Value::Boolean(value),
+        }
+    }
 
     /// Value as SQLite stores it: integer, float, text, blob or NULL.
     pub fn stored(self) -> ValueRef<'a> {

@@ -1,9 +1,10 @@
 //! Level of a node: the updates and the API extensions of its program.
 //!
-//! Two levels are compared part by part. Modules are compared by version; a missing module counts
-//! as version 0. A list of extensions is higher than its prefix. If neither list is a prefix of the
-//! other, they are incomparable. The table `quire_nodes` has only a pair: the number of updates and
-//! of extensions. If one side has only a pair, the pairs are compared.
+//! Two levels are compared part by part. A *module* is a named list of schema updates. Modules are
+//! compared by their number of updates; a missing module has none. A list of extensions is higher
+//! than its prefix. If neither list is a prefix of the other, they are incomparable. The table
+//! `quire_nodes` has only a pair: the number of updates and of extensions. If one side has only a
+//! pair, the pairs are compared.
 //!
 //! *Invariant*: comparing has no side effects. A higher level is higher or equal in every part.
 

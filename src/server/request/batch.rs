@@ -30,7 +30,7 @@ impl Client {
             Ok(sqlite::BatchStatement { sql, params, changes: *changes })
         });
         let statements = statements.collect::<Result<Vec<_>, Refusal>>()?;
-        // Operators see only the first statement.
+        // `quire sessions` shows only the first statement of a batch.
         self.record.begin(statements.first().map_or("", |first| &first.sql));
         let sink = RowsSink::new(true, &self.account);
         let open = self.opened(request)?;

@@ -1,4 +1,5 @@
-//! Interface of the log. Calls return at once, and the lane makes them durable.
+//! Interface of the log. Calls that change it are queued and return at once. The writer's thread
+//! makes them durable.
 
 use std::io;
 use std::sync::Arc;

@@ -5,10 +5,11 @@
 //! - *rewind*: everything above applied is dropped.
 //! - *fold* (`fold.rs`): the base moves up.
 //!
-//! Locks are always taken in this order: stage, publish permit, overlay, state. The *publish
-//! permit* keeps rewinds out between the freeze and the publish of a delta. None of these locks is
-//! held during a write to the disk or a read of the base file. Raft also needs the state's lock, so
-//! no thread holds that lock while processing the pages of a transaction.
+//! Locks are always taken in this order: stage, publish permit, overlay, state. The *stage*
+//! collects a delta that arrives in several parts. The *publish permit* keeps rewinds out between
+//! the freeze and the publish of a delta. None of these locks is held during a write to the disk or
+//! a read of the base file. Raft also needs the state's lock, so no thread holds that lock while
+//! processing the pages of a transaction.
 //!
 //! *Invariant*: base <= applied <= head. `pending` contains exactly the versions above applied, in
 //! order. A snapshot is registered and its version read under one lock.
@@ -43,7 +44,8 @@ use super::spill::{PendingBytes, SharedSpill, SpillSpace};
 
 use snapshot::{Snapshot, StillValid};
 
-/// Number of rewinds that a store remembers. A version seen in an older epoch counts as dropped.
+/// Number of rewinds that a store remembers. If the rewind that ended an epoch is forgotten, all
+/// versions seen in that epoch count as dropped.
 const REWINDS_REMEMBERED: usize = 64;
 
 /// Result of a delta that Raft committed. All undamaged members get the same result.
@@ -124,7 +126,7 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Frees the memory of an empty queue. Returns true when the base is at the head.
+    /// Frees the capacity of `pending` if it is empty. Returns true when the base is at the head.
     pub(super) fn free_unused(&mut self) -> bool {
         if self.pending.is_empty() {
             self.pending = VecDeque::new();
@@ -165,9 +167,9 @@ impl State {
         }
     }
 
-    /// Clears `proposed` of the first pending delta that matches `which`, because that delta will
-    /// never be applied. Does the same for all later deltas, which the fence will refuse. Returns
-    /// false if no delta matches.
+    /// Marks the first pending delta that matches `which`, and all later ones, as certain not to be
+    /// applied: the fence refuses the later ones. Clears `proposed`, so that their waiters learn of
+    /// a definite failure, not of an unknown outcome. Returns false if no delta matches.
     fn mark_unappliable_from(&mut self, which: impl Fn(DeltaId) -> bool) -> bool {
         let Some(at) = self.pending.iter().position(|pending| which(pending.point.delta)) else {
             return false;
@@ -257,7 +259,7 @@ pub struct Store {
     pub(super) folding: Mutex<()>,
     /// Old images that folds have kept for readers.
     pub(super) preserved: Mutex<SharedSpill>,
-    /// Images of large deltas.
+    /// Temporary file for the page images of large deltas, which are moved out of memory.
     pub(super) moved: Mutex<SharedSpill>,
     /// Locked before the publish permit.
     pub(super) stage: Mutex<Option<Stage>>,
