@@ -18,6 +18,7 @@ PORT = 29001
 SERVERS = ",".join(f"127.0.0.1:{PORT + node}" for node in range(3))
 
 # Name: description, clients, and the flags of `quire bench`. Without flags, reads.go is the client.
+# In the case "apart" the nodes and the client each get half of the cores.
 CASES = {
     "insert": ("insert of one row", 1, "--workload insert"),
     "inserts": ("insert of one row", 64, "--workload insert"),
@@ -25,7 +26,10 @@ CASES = {
     "batch": ("the same as one batch", 8, "--workload batch100"),
     "lease": ("read of one row, lease", 8, "--workload select --read lease"),
     "go": ("linearizable read, go-dqlite", 64, None),
+    "apart": ("the same, client on its own core", 64, None),
 }
+
+CORES = sorted(os.sched_getaffinity(0))
 
 
 def output(*command, **options):
@@ -70,7 +74,12 @@ def most_switches(directory):
 def measure(quire, parent, case, seconds, reads):
     """Returns the rate, and the leader's context switches for each operation."""
     _, clients, flags = CASES[case]
+    # A process inherits the cores of this one.
+    half = len(CORES) // 2
+    of_nodes, of_client = (CORES[:half], CORES[half:]) if case == "apart" else (CORES, CORES)
+    os.sched_setaffinity(0, of_nodes)
     with cluster(quire, parent) as directory:
+        os.sched_setaffinity(0, of_client)
         if flags is None:
             bench(quire, directory, "--workload ping", 1, 0.05)
             rate = float(output(reads, SERVERS, seconds))
@@ -113,7 +122,7 @@ def main():
     args = parser.parse_args()
     with tempfile.TemporaryDirectory() as scratch:
         reads = f"{scratch}/reads"
-        if "go" in args.cases:
+        if {"go", "apart"} & set(args.cases):
             build_reads(reads)
         for case in args.cases:
             for files, parent in [("memory", "/dev/shm"), ("disk", args.disk)]:
