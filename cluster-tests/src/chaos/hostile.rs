@@ -362,7 +362,7 @@ pub async fn run(plan: Plan) -> Result<Counts> {
         status.term
     );
     let long_steps = mob.long_steps.load(Ordering::Relaxed);
-    ensure!(long_steps > 0, "no long step ran to its end");
+    ensure!(long_steps > 0 || plan.long_steps == 0, "no long step ran to its end");
     counts.insert("long steps", long_steps);
     let failed = std::mem::take(&mut *ordinary.failed.lock());
     ensure!(failed.is_empty(), "{} calls of ordinary clients failed: {}", failed.len(), failed[0]);
