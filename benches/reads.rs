@@ -1,13 +1,15 @@
 //! Compares point reads through the VFS with those of a plain SQLite file in WAL mode. There is one
 //! process with one thread and warm caches.
 //!
-//! `cargo bench --bench reads` prints medians of alternating rounds and their ratios, and then
-//! divan's figures. `-- --check` exits with 1 if a ratio is below its limit. With a filter, as in
-//! `-- quire`, only divan's figures are printed.
+//! `cargo bench --bench reads` measures Quire and plain SQLite in alternating rounds, and prints
+//! their median times and the ratio. Then it runs the benchmarks of the `divan` crate.
+//! With `-- --check` it skips these benchmarks, and exits with 1 if a ratio is below its limit.
+//! With a filter, as in `-- quire`, it runs only the `divan` benchmarks.
 //!
-//! `--check` uses a cache that holds the whole database. Each mode is also measured with a node's
-//! cache, which holds a sixth of the database. Rounds are measured in processor time of the thread,
-//! which excludes other work on the machine.
+//! Reads are measured in autocommit and inside a transaction, each with two sizes of SQLite's page
+//! cache. One size holds the whole database, and only its results count for `--check`. The other is
+//! the size that a node uses, which holds a sixth of the database. Rounds are measured in processor
+//! time of the thread, which excludes other work on the machine.
 
 use std::hint::black_box;
 use std::process::ExitCode;
@@ -26,13 +28,14 @@ use quire_store::pages::{Catalog, DeltaHeader, Place, Store};
 
 const ROWS: u64 = 100_000;
 const SCHEMA: &str = "CREATE TABLE bench(id INTEGER PRIMARY KEY, v TEXT NOT NULL)";
-/// Inserts some rows at a time, so that each delta fits into one log entry.
+/// Inserts the rows with ids from `?1` to `?2`. The table is filled in batches, so that each delta
+/// fits into one log entry.
 const FILL: &str = "WITH RECURSIVE c(i) AS (VALUES(?1) UNION ALL SELECT i+1 FROM c WHERE i < ?2)
      INSERT INTO bench SELECT i, hex(randomblob(50)) FROM c";
 const ROWS_AT_ONCE: u64 = 5_000;
 const SELECT: &str = "SELECT v FROM bench WHERE id = ?1";
 
-/// Cache of a reader on a node, and SQLite's default for a connection.
+/// Size of the page cache of a node's reading connection. This is also SQLite's default size.
 const CACHE_KIB: u32 = 2 << 10;
 /// Cache for the whole database.
 const CACHE_ALL_KIB: u32 = 64 << 10;
@@ -40,7 +43,7 @@ const CACHE_ALL_KIB: u32 = 64 << 10;
 const ROUNDS: usize = 21;
 const READS_IN_ROUND: u32 = 10_000;
 
-/// Smallest ratio of rates to plain SQLite, with a cache for the whole database.
+/// Lowest read rates that `--check` accepts, as a ratio of Quire's rate to plain SQLite's.
 const BAR_AUTOCOMMIT: f64 = 1.0;
 const BAR_IN_BEGIN: f64 = 0.9;
 
@@ -80,9 +83,9 @@ impl Side for Plain {
 }
 
 struct Quire {
-    /// Shared connection on the applied version, as a node reads in autocommit.
+    /// Reads the applied version, like the pooled connection that a node uses in autocommit.
     reader: Connection,
-    /// Session's own connection, as a node reads inside a transaction.
+    /// Reads at head, like the connection that a session has to itself inside a transaction.
     own: Connection,
     /// Created once, so that its cost is not measured.
     cancel: Cancel,
@@ -241,7 +244,7 @@ impl Load {
         black_box(self.side.read(key as i64))
     }
 
-    /// Returns the nanoseconds for one read, over one round.
+    /// Runs one round of reads, and returns the average nanoseconds per read.
     fn round(&self, mode: Mode) -> f64 {
         within(&*self.side, mode, || {
             let start = processor_time();

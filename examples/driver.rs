@@ -17,7 +17,7 @@ struct Item {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    // One address is enough: the client later stores all members in the file.
+    // The address of one member is enough: the client later saves all members in this YAML file.
     let store = Arc::new(YamlStore::new(std::env::temp_dir().join("quire-example.yaml")));
     if store.get().await?.is_empty() {
         store.set(vec![Server::at("127.0.0.1:9001")]).await?;
@@ -31,7 +31,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         (put, params!["salt", 5]),
     ])
     .await?;
-    // Retried after a conflict, or if the leader failed before the commit.
+    // The client runs this transaction again after a conflict, or if the leader failed before the
+    // commit.
     let options = TransactionOptions { retries_max: 3, ..TransactionOptions::default() };
     shop.transaction_with(options, |mut tx| async move {
         tx.execute("UPDATE item SET stock = stock - 1 WHERE name = ?", params!["tea"]).await

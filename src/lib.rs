@@ -2,8 +2,8 @@
 //! run on real SQLite at the leader, on a virtual file system. Raft replicates the bytes of the
 //! pages that they change: *the Raft log is the write-ahead log*.
 //!
-//! This crate is the node. It uses `quire-base`, `quire-disk`, `quire-store` (log and pages),
-//! [`client`] and [`schema`], which work without it.
+//! This crate is the node. It uses the crates `quire-base`, `quire-disk`, `quire-store` (log and
+//! pages), [`client`] and [`schema`]. None of them depends on this crate.
 //!
 //! A module uses only modules above it in this list:
 //!

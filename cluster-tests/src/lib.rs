@@ -3,7 +3,8 @@
 //! A [`Cluster`] runs `quire serve` processes on free ports of this machine, in a temporary
 //! directory. A test can kill, stop, pause and restart each of them.
 //!
-//! The program is `$QUIRE_BIN`. Without that variable, Cargo builds it with the tests' profile.
+//! `$QUIRE_BIN` names the `quire` program to test. Without that variable, Cargo builds the program
+//! with the same profile as the tests.
 //!
 //! A test waits for a condition until a generous deadline, and never for a fixed time.
 //!
@@ -38,7 +39,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::chaos::relay::Relay;
 
-/// Timeout of a step that usually takes a moment: this machine may be busy.
+/// Timeout of each wait in a test. It is long because the machine may be busy.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Limit of clusters that one test program runs at a time. More would overload the machine.
@@ -55,7 +56,8 @@ pub struct Options {
     /// Extra flags of `quire serve`, for every node.
     pub flags: Vec<String>,
     pub environment: Vec<(String, String)>,
-    /// Relay that carries all traffic to the nodes. Each node announces an address of the relay.
+    /// Proxy that carries all traffic to the nodes, so that a test can disturb the network. Each
+    /// node announces an address of the relay as its own.
     pub relay: Option<Arc<Relay>>,
     /// Limit of open files and sockets of each node. `None`: the limit of this process.
     pub files_max: Option<u32>,
@@ -95,7 +97,7 @@ impl Options {
     }
 }
 
-/// Returns the largest odd number up to `count`: the most voters among `count` members.
+/// Returns the largest odd number up to `count`. This many of `count` members can be voters.
 fn odd(count: usize) -> usize {
     (count - 1) / 2 * 2 + 1
 }
@@ -128,7 +130,8 @@ pub struct Cluster {
     options: Options,
     dir: Option<tempfile::TempDir>,
     nodes: Vec<Node>,
-    /// One of [`CLUSTERS_MAX`] places. `None` if the test called [`Cluster::launch`] directly.
+    /// One of the [`CLUSTERS_MAX`] permits to run a cluster. `None` if the test called
+    /// [`Cluster::launch`] directly.
     place: Option<SemaphorePermit<'static>>,
 }
 
@@ -136,7 +139,7 @@ struct Node {
     id: usize,
     /// Address that the node announces to the others.
     address: String,
-    /// Address at which the node listens, if it differs.
+    /// Address at which the node listens, if it differs from `address`.
     listen: Option<String>,
     dir: PathBuf,
     child: Option<Child>,
@@ -203,7 +206,7 @@ impl Cluster {
         node.listen.as_deref().unwrap_or(&node.address)
     }
 
-    /// Returns all addresses in the form that the client commands take.
+    /// Returns all addresses joined by commas, as `--server` takes them.
     pub fn servers(&self) -> String {
         self.addresses().join(",")
     }
@@ -227,7 +230,8 @@ impl Cluster {
         self.restart_as(id, id)
     }
 
-    /// Starts the member `member` with the directory and the address of node `id`.
+    /// Starts a process with `--id` set to `member`, but with the directory and the address of node
+    /// `id`.
     pub fn restart_as(&mut self, id: usize, member: usize) -> Result<()> {
         let (all, options) = (self.addresses(), self.options.clone());
         self.node_mut(id).spawn(member, all, &options)
@@ -238,7 +242,7 @@ impl Cluster {
         self.node_mut(id).end(Signal::KILL).map(drop)
     }
 
-    /// Kills all running nodes, and only then waits for their ends.
+    /// Sends SIGKILL to all running nodes first, and then waits until all have exited.
     pub fn kill_all(&mut self) -> Result<()> {
         for node in &self.nodes {
             node.signal(Signal::KILL)?;
@@ -274,8 +278,8 @@ impl Cluster {
         Ok(ended.with_context(|| format!("node {id}"))?.code())
     }
 
-    /// Pauses node `id` (SIGSTOP), and waits until each of its threads has stopped. Right after the
-    /// signal, threads can still answer for a moment.
+    /// Pauses node `id` (SIGSTOP), and waits until each of its threads has stopped. Without that
+    /// wait, the node could still answer for a moment after the signal.
     pub fn pause(&mut self, id: usize) -> Result<()> {
         let node = self.node_mut(id);
         node.signal(Signal::STOP)?;
@@ -331,8 +335,9 @@ impl Cluster {
         client.cluster().await.unwrap_or_default()
     }
 
-    /// Returns the roles of nodes 1, 2, ... that the leader lists: `V` voter, `S` stand-by, `-`
-    /// spare, blank for a node that is no member.
+    /// Returns one character for each of the nodes 1, 2, ..., with the role that the leader lists:
+    /// `V` for a voter, `S` for a stand-by, `-` for a spare, and a space for a node that is not a
+    /// member.
     pub async fn roles(&self) -> String {
         let members = self.members().await;
         let letter = |node: &Node| {
@@ -382,8 +387,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Gives each of these nodes the address of the next one from its next start. The last node
-    /// gets the address of the first.
+    /// Rotates the addresses of these nodes: each gets the address of the next node in `ids`, and
+    /// the last gets that of the first. A node uses its new address from its next start.
     pub fn trade_addresses(&mut self, ids: &[usize]) {
         let addresses: Vec<String> = ids.iter().map(|id| self.address(*id).to_owned()).collect();
         for (id, address) in ids.iter().zip(addresses.into_iter().cycle().skip(1)) {
@@ -410,7 +415,7 @@ impl Cluster {
         self.options = self.options.clone().set(key, value);
     }
 
-    /// Makes all nodes run the tested program from their next start.
+    /// Makes all nodes run the tested program instead of `Options::program`, from their next start.
     pub fn upgrade(&mut self) {
         self.options.program = None;
     }
@@ -431,7 +436,7 @@ impl Cluster {
         Ok(Client::new(self.addresses(), options)?)
     }
 
-    /// Opens `database` on a bare connection to the leader.
+    /// Opens `database` on a `Raw` connection to the leader.
     pub async fn raw(&self, database: &str) -> Result<raw::Raw> {
         let leader = self.wait_for_leader().await?;
         raw::Raw::open(self.address(leader), database).await
@@ -494,8 +499,9 @@ impl Drop for Cluster {
                 eprintln!("node {}: {error:#}", node.id);
             }
         }
-        // The harness hides this output when the test passes. A test that fails by returning an
-        // error cannot be recognized here, so every test prints.
+        // Prints the end of each node's log. `drop` cannot tell if a test has returned an error, so
+        // every test prints. Rust's test harness hides the output of tests that pass. Outside of
+        // tests, the logs are printed only after a panic.
         let in_test = std::thread::current().name().is_some_and(|name| name != "main");
         if !in_test && !std::thread::panicking() {
             return;
@@ -566,7 +572,8 @@ impl Node {
             command.args(["--join", &all.join(",")]);
         }
         command.args(&options.flags).args(&self.flags).envs(options.environment.iter().cloned());
-        // If this process is killed, the pipe closes and its nodes stop by themselves.
+        // With `--parent-pipe`, a node stops when its stdin closes. So the nodes stop even if this
+        // test process is killed.
         command.stdin(Stdio::piped()).stdout(duplicate(&log)?).stderr(duplicate(&log)?);
         self.child = Some(command.spawn().with_context(|| format!("node {}", self.id))?);
         self.paused = false;
@@ -576,12 +583,14 @@ impl Node {
     fn signal(&self, signal: Signal) -> Result<()> {
         let Some(child) = &self.child else { return Ok(()) };
         let pid = Pid::from_raw(i32::try_from(child.id())?).context("no process id")?;
-        // The system keeps the process id for the child until the child is reaped. If `has_ended`
-        // has reaped it, another process may have the id.
+        // The process id belongs to the child until the child is reaped. Note that `has_ended`
+        // reaps a child that has exited, but leaves `self.child` set. The id may then belong to
+        // another process.
         kill_process(pid, signal).with_context(|| format!("{signal:?} to node {}", self.id))
     }
 
-    /// Ends the node by `signal`. Returns its exit code, or `None` if there is none.
+    /// Sends `signal` and waits until the node exits. Returns its exit code, or `None` if the node
+    /// did not run or a signal killed it.
     fn end(&mut self, signal: Signal) -> Result<Option<i32>> {
         self.signal(signal)?;
         if self.paused {
@@ -641,7 +650,7 @@ pub fn quire_on(servers: &str, arguments: &[&str]) -> Result<Output> {
     let (names, rest) = arguments.split_at_checked(names).context("no quire command was given")?;
     command.args(names).args(["--server", servers]).args(rest);
     if names == ["health"] {
-        // A machine that runs tests may need more than the default.
+        // The default timeout of `quire health` may be too short on a busy machine.
         command.args(["--timeout", "30s"]);
     }
     Ok(command.stdin(Stdio::null()).output()?)
@@ -681,8 +690,8 @@ pub fn free_address() -> Result<String> {
     Ok(format!("127.0.0.1:{port}"))
 }
 
-/// Returns `count` free ports in a row, from a range that the system never picks by itself. The
-/// system could give a port outside this range to another test before the node has started.
+/// Returns `count` consecutive free ports from `PORTS`. Linux never assigns these ports by itself,
+/// so no outgoing connection takes one of them before the node has bound it.
 pub fn free_ports(count: usize) -> Result<Vec<u16>> {
     static TRIED: AtomicU32 = AtomicU32::new(0);
     // Each test program starts its search at another port.

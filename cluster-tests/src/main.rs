@@ -11,11 +11,11 @@ use cluster_tests::sim;
 use cluster_tests::soak::{Portion, Results, Rung, soak};
 use quire_base::planted::{self, Bug};
 
-/// The node's allocator. The simulation is faster with it.
+/// The same allocator as in the `quire` program. It makes the simulation faster.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Default file of the soak results.
+/// Default file for the results of the `soak` command.
 const RESULTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/soak/results.jsonl");
 
 #[derive(Parser)]

@@ -1,5 +1,5 @@
-//! A bare client: one socket, frames and bytes, without a driver. A test controls each byte and its
-//! timing, and can send what no honest client sends.
+//! A low-level client that sends and reads frames on one socket, and never retries. A test controls
+//! each byte and its timing, and can send what no correct client sends.
 //!
 //! *Invariant*: every wait for the server ends after [`PATIENCE`](crate::PATIENCE).
 
@@ -175,7 +175,8 @@ impl Raw {
         Ok(self.frame().await?.is_none())
     }
 
-    /// Waits for the end of the connection. Returns true if the server has reset it.
+    /// Waits for the end of the connection. Returns true if the server reset the connection, and
+    /// false if it closed the connection normally.
     pub async fn is_reset(&mut self) -> Result<bool> {
         Ok(timeout(PATIENCE, self.stream.read_to_end(&mut Vec::new())).await?.is_err())
     }

@@ -1,9 +1,11 @@
-//! Long runs: portions of all rungs in turn, each in its own process, until the time is over. A
-//! results file adds up the counts of all runs of one commit.
+//! A soak is a long test run. It runs small portions of all kinds of tests, each in its own
+//! process, until the time is over. A results file has one line for each portion. The counts of all
+//! lines of one commit are added up.
 //!
-//! A rung is a kind of test (docs/reliability.md). A [`Portion`] is a rung, a seed and a count. The
-//! next portion goes to the rung that is furthest behind its share of time. Its seed follows the
-//! last seed of that rung in the file.
+//! A *rung* is a kind of test. docs/reliability.md describes the rungs R3 to R7 that run here. A
+//! [`Portion`] is a rung, a seed and a count. Each rung should get a fixed share of the time. The
+//! next portion is of the rung that is furthest behind its share. Its seed is one more than the
+//! highest seed of that rung so far.
 //!
 //! *Invariant*: a line of the results is written whole, after its portion has ended. Only portions
 //! in the file count as done.
@@ -24,7 +26,7 @@ use crate::drills;
 use crate::sim::many::Many;
 use crate::storage::{cuts, damage, fails};
 
-/// A rung of the tests, or one of its sweeps.
+/// A kind of test. Some rungs of docs/reliability.md are split into several variants here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Rung {
@@ -57,7 +59,7 @@ pub enum Rung {
 }
 
 impl Rung {
-    /// Returns the count of one portion, and the rung's share of the time.
+    /// Returns [`Portion::count`] for this rung, and the rung's share of the time as a weight.
     fn portion(self) -> (u64, u32) {
         match self {
             Rung::Cuts => (1_000, 2),
@@ -81,20 +83,22 @@ impl Rung {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Portion {
     pub rung: Rung,
-    /// Seed. For the simulation and the drills, it selects a group of `count` cases.
+    /// Seed of the random choices. `Simulation`, `Files` and `Drills` number their cases: seed
+    /// 1 runs the first `count` cases, seed 2 the next `count`, and so on.
     pub seed: u64,
-    /// Number of cuts, damages, calls or seeds, or seconds of a nemesis.
+    /// Size of the portion. For `Nemeses` and `Hostile`, a number of seconds. For other rungs, a
+    /// number of cases, such as power cuts or seeds of the simulation.
     pub count: u64,
 }
 
 pub type Counts = BTreeMap<String, u64>;
 
 impl Portion {
-    /// Runs the portion in this process. `program` is this package's program.
+    /// Runs the portion in this process. `program` is the path of the `cluster-tests` executable.
     ///
     /// # Errors
     ///
-    /// A required property does not hold. A panic means the same.
+    /// The test found a violation. A test may also report a violation by a panic.
     pub fn run(&self, program: &Path, bug: Option<&str>) -> Result<Counts> {
         let Portion { seed, count, .. } = *self;
         let owned = |counts: BTreeMap<&'static str, u64>| {
@@ -131,7 +135,8 @@ impl Portion {
                     lasting,
                     compare: true,
                 };
-                // Past bug: with only slow readers, a node did not free its memory.
+                // First run with slow readers as the only hostile clients. In that case, a node
+                // once failed to free its memory.
                 let readers =
                     hostile::Plan { long_steps: 0, unfinished_frames: 0, compare: false, ..all };
                 let runtime = tokio::runtime::Runtime::new()?;
@@ -141,7 +146,7 @@ impl Portion {
         }
     }
 
-    /// Returns the arguments that repeat the portion.
+    /// Returns the command-line arguments that run this portion.
     pub fn words(&self) -> Vec<String> {
         let rung = self.rung.to_possible_value().map(|value| value.get_name().to_owned());
         let (seed, count) = (self.seed.to_string(), self.count.to_string());
@@ -150,7 +155,8 @@ impl Portion {
     }
 }
 
-/// Runs seeds one after the other. The soak already runs a portion on each processor.
+/// Runs `count` seeds of the simulation. They run one at a time, because the soak already runs a
+/// portion on each processor.
 fn simulate(program: &Path, seed: u64, count: u64, bug: Option<&str>) -> Result<Counts> {
     let mut counts = Counts::new();
     let mut violations = Vec::new();
@@ -173,7 +179,8 @@ fn simulate(program: &Path, seed: u64, count: u64, bug: Option<&str>) -> Result<
     Ok(counts)
 }
 
-/// Runs real processes once. The seed selects the workload, the nemesis and the number of nodes.
+/// Runs one test with nodes as real processes. The seed selects the workload, the nemesis (the kind
+/// of fault) and the number of nodes.
 fn nemesis(seed: u64, seconds: u64) -> Result<BTreeMap<&'static str, u64>> {
     let pick = |of: u64, every: u64| usize::try_from(seed / every % of).unwrap_or(0);
     let kinds = Nemesis::ALL.len() as u64;
@@ -269,7 +276,8 @@ impl Results {
     }
 }
 
-/// Returns the checked-out commit. The program must be built from the same tree.
+/// Returns the checked-out commit, with " and changes" if tracked files are modified. Assumes that
+/// this executable was built from the files that are checked out now.
 fn commit() -> Result<String> {
     let git = |args: &[&str]| -> Result<String> {
         let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/..");

@@ -1,9 +1,9 @@
 //! Draws a picture (SVG) of a run over time: operations with their outcomes, leaders and faults. A
 //! person looks at the picture when a run has failed.
 //!
-//! *Invariant*: the picture is well-formed for all labels, and at most a few megabytes large. With
-//! more than [`BARS_MAX`] operations, the picture shows a sample and says so. Refused and unknown
-//! operations go into the sample first.
+//! *Invariant*: the picture is well-formed XML for any label text, and has at most a few megabytes.
+//! With more than [`BARS_MAX`] operations, the picture shows a sample and says so. The sample
+//! prefers operations that were refused or have an unknown outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -13,10 +13,11 @@ use crate::check::{Event, Outcome};
 /// Limit of drawn operations.
 pub const BARS_MAX: usize = 5_000;
 
-/// Limit of the picture's rows ("lanes") for clients, and also of those for nodes.
+/// Maximum number of rows ("lanes") for clients. The same limit applies to the rows for nodes, and
+/// to the lines of the title.
 const LANES_MAX: usize = 64;
 
-/// Limit of drawn terms, and also of drawn faults.
+/// Maximum number of Raft terms that are drawn. The same limit applies to faults.
 const MARKS_MAX: usize = 2_000;
 
 /// Limit of a label, in characters.
@@ -44,7 +45,7 @@ pub struct Bar {
     /// Time of the answer, or the time when the client gave up.
     pub returned: u64,
     pub outcome: Outcome,
-    /// Description that appears under the pointer.
+    /// Description that appears as a tooltip.
     pub label: String,
 }
 
@@ -127,7 +128,7 @@ impl Drawing {
             writeln!(self.body, r#"<text x="{x:.1}" y="{y:.1}" font-size="{size}">{text}</text>"#);
     }
 
-    /// Draws a bar in the lane at `y`. The label appears under the pointer.
+    /// Draws a bar in the lane at `y`. The label appears as a tooltip.
     fn bar(&mut self, (from, until): (u64, u64), y: f64, height: f64, fill: &str, label: &str) {
         let x = self.x(from);
         let width = (self.x(until.max(from)) - x).max(1.0);
@@ -162,7 +163,7 @@ impl Drawing {
         self.y += LANE;
     }
 
-    /// Draws each fault in the first row that is free at that time.
+    /// Draws each fault in the first row where it overlaps no other fault, or else in the last row.
     fn faults(&mut self, faults: &[Fault]) {
         const ROWS_MAX: usize = 12;
         let shown = self.sample(faults, "faults");
@@ -227,7 +228,7 @@ impl Drawing {
         self.y += lanes.len() as f64 * LANE + 4.0;
     }
 
-    /// Returns the lanes to draw, at most [`LANES_MAX`].
+    /// Returns the sorted ids of the clients or nodes that get a lane, at most [`LANES_MAX`].
     fn lanes(&mut self, all: impl Iterator<Item = u64>, what: &str) -> Vec<u64> {
         let all: BTreeSet<u64> = all.collect();
         if all.len() > LANES_MAX {
@@ -268,7 +269,8 @@ impl Drawing {
         )
     }
 
-    /// Returns at most [`MARKS_MAX`] items, evenly spread. Notes an omission.
+    /// Returns at most [`MARKS_MAX`] items, evenly spread. If items are omitted, adds a note to
+    /// `left_out`.
     fn sample<'a, T>(&mut self, all: &'a [T], what: &str) -> Vec<&'a T> {
         let shown = spread(all, MARKS_MAX);
         if shown.len() < all.len() {

@@ -1,4 +1,4 @@
-//! See `src/config.rs`.
+//! Entry point for libFuzzer. The target is in `fuzz/src/config.rs`.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! See `src/delta.rs`.
+//! Entry point for libFuzzer. The target is in `fuzz/src/delta.rs`.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! See `src/peers.rs`.
+//! Entry point for libFuzzer. The target is in `fuzz/src/peers.rs`.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! See `src/record.rs`.
+//! Entry point for libFuzzer. The target is in `fuzz/src/record.rs`.
 
 #![no_main]
 

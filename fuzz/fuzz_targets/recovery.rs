@@ -1,4 +1,4 @@
-//! See `src/recovery.rs`.
+//! Entry point for libFuzzer. The target is in `fuzz/src/recovery.rs`.
 
 #![no_main]
 

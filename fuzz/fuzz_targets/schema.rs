@@ -1,4 +1,4 @@
-//! See `src/schema.rs`.
+//! Entry point for libFuzzer. The target is in `fuzz/src/schema.rs`.
 
 #![no_main]
 

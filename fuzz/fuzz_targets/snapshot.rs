@@ -1,4 +1,4 @@
-//! See `src/snapshot.rs`.
+//! Entry point for libFuzzer. The target is in `fuzz/src/snapshot.rs`.
 
 #![no_main]
 

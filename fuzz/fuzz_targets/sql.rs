@@ -1,4 +1,4 @@
-//! See `src/sql.rs`.
+//! Entry point for libFuzzer. The target is in `fuzz/src/sql.rs`.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! See `src/wire.rs`.
+//! Entry point for libFuzzer. The target is in `fuzz/src/wire.rs`.
 
 #![no_main]
 

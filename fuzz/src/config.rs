@@ -1,6 +1,7 @@
-//! Checks texts that people and other programs write: a node's configuration, its `node.toml`, and
-//! a client's list of servers. Each is read, or refused with a helpful error. Nothing panics, and a
-//! written copy reads back as the same value.
+//! Checks the parsing of a node's configuration, of the identity file `node.toml` in its data
+//! directory, and of a client's list of servers. Each text is either accepted, or refused with an
+//! error message. Nothing panics. An accepted configuration or list is written again, and must read
+//! back as the same value.
 
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -13,7 +14,7 @@ use quire_fake_disk::FakeDisk;
 
 use super::Input;
 
-/// Limit for the servers in a list.
+/// Largest number of servers that the client may return from its list.
 const SERVERS_MAX: usize = 64;
 
 pub fn one(data: &[u8]) {
@@ -98,7 +99,7 @@ fn value(input: &mut Input<'_>) -> String {
     }
 }
 
-/// A file of mostly known keys.
+/// Generates the text of a configuration file. Most of its keys are valid.
 fn made_up(input: &mut Input<'_>) -> String {
     let mut text = String::new();
     for _ in 0..input.below(6) {
@@ -108,7 +109,7 @@ fn made_up(input: &mut Input<'_>) -> String {
     text
 }
 
-/// Checks the environment and `--set`.
+/// Checks settings that come from environment variables and from the `--set` flag.
 fn check_settings(input: &mut Input<'_>) {
     let (mut environment, mut flags) = (Vec::new(), Vec::new());
     for _ in 0..1 + input.below(4) {

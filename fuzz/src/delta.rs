@@ -1,8 +1,10 @@
 //! Applies arbitrary deltas. A delta either changes nothing or makes the next version. That
 //! version's pages must be readable and match the digest. Nothing panics.
 //!
-//! The input generates deltas for a database of a few pages. The digests are correct at first, so
-//! that only the pages can be wrong. Then a field or some bytes change, or parts are missing.
+//! The input generates deltas for a database of a few pages. Each delta first gets the digest that
+//! matches its changed pages, even if those pages are invalid. Sometimes the delta is then damaged:
+//! a header field or some bytes change. A delta may also be split into several log entries
+//! (*parts*), and one part may be left out.
 
 use std::sync::Arc;
 
@@ -50,7 +52,7 @@ fn page(input: &mut Input<'_>, mut content: Vec<u8>) -> Vec<u8> {
     content
 }
 
-/// `patch(old, diff(old, new)) == new`.
+/// Checks that the encoded difference of two pages turns the old page into the new page.
 fn check_difference(input: &mut Input<'_>) {
     let old = page(input, vec![0; PAGE_SIZE]);
     let new = page(input, old.clone());
@@ -69,7 +71,8 @@ struct World {
     /// Applied pages.
     pages: Vec<Vec<u8>>,
     index: u64,
-    /// Encoded changed pages of the last delta, as the store got them. Parts may be missing.
+    /// Bytes of the last delta after its header, as the store received them. A part that was left
+    /// out is missing here too.
     given: Vec<u8>,
 }
 
@@ -114,7 +117,7 @@ impl World {
         }
     }
 
-    /// Applies one delta. False if it damaged the replica, which then serves nothing any more.
+    /// Generates and applies one delta. Returns false if the store is damaged afterwards.
     fn step(&mut self, input: &mut Input<'_>) -> bool {
         let mut made = self.make(input);
         self.add_up(&mut made);
@@ -194,7 +197,7 @@ impl World {
         at.and_then(|at| self.pages.get(at)).cloned().unwrap_or_else(|| vec![0; PAGE_SIZE])
     }
 
-    /// Sets the digest and the number of changes that an applying member computes.
+    /// Sets `digest_after` and `changed_count` in the header to the values that match the changes.
     fn add_up(&self, made: &mut Made) {
         let mut digest = self.store.applied().digest;
         let bytes = made.changes.concat();
@@ -303,7 +306,7 @@ impl Made {
     }
 }
 
-/// Usually changes nothing. Sometimes damages one part of the delta.
+/// Sometimes damages a header field or the changed pages of the delta. Usually changes nothing.
 fn spoil(made: &mut Made, input: &mut Input<'_>) {
     let header = &mut made.header;
     match input.below(32) {

@@ -1,4 +1,4 @@
-//! Turns the fuzzer's input into choices. After the end of the input, all bytes are zero.
+//! Turns the fuzzer's input into choices. When the input is used up, further numbers read as zero.
 
 pub struct Input<'a> {
     rest: &'a [u8],
@@ -47,7 +47,7 @@ impl<'a> Input<'a> {
         u64::from_le_bytes(self.array())
     }
 
-    /// Returns a number below `end`, which is at most 256.
+    /// Returns a number below `end`. Uses one byte of the input, so `end` must be at most 256.
     pub fn below(&mut self, end: usize) -> usize {
         usize::from(self.u8()) % end.max(1)
     }
@@ -56,7 +56,7 @@ impl<'a> Input<'a> {
         of[self.below(of.len())]
     }
 
-    /// True once in `many` times. Never true after the end of the bytes.
+    /// True in about one of `many` calls. Always false when the input is used up.
     pub fn rarely(&mut self, many: usize) -> bool {
         self.below(many) == many - 1
     }

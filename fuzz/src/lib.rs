@@ -1,10 +1,12 @@
-//! Bodies of the fuzz targets: functions of bytes that panic if something is wrong.
+//! The code of the fuzz targets. Each target is a function that takes bytes, and panics if it finds
+//! a bug.
 //!
-//! Each runs under libFuzzer (`fuzz_targets/`). On a stable toolchain, proptest runs it on a few
-//! inputs. `tests/allocations` includes this file. The bytes are the test data, or choose the steps
-//! of the test ([`Input`]).
+//! Each target runs under libFuzzer (`fuzz_targets/`). `tests/allocations` also includes this file,
+//! and runs the targets on random inputs with a stable toolchain. A target uses the bytes as test
+//! data, or to choose the steps of the test ([`Input`]).
 //!
-//! *Invariant*: a body depends only on its bytes. It uses no files except its own.
+//! *Invariant*: the result of a target depends only on its bytes. A target uses only files that it
+//! has created.
 
 pub mod config;
 pub mod delta;

@@ -1,6 +1,6 @@
-//! Checks any bytes from a peer or in an entry of the log. Nothing panics. A decoder trusts a count
-//! only if the input has enough bytes for it. A decoded value that is encoded again keeps its
-//! meaning.
+//! Checks the decoding of arbitrary bytes from a peer or in an entry of the log. Nothing panics. A
+//! decoder accepts a count of items only if the input has enough bytes for that many items. A
+//! decoded value that is encoded again keeps its meaning.
 //!
 //! The bytes are read as a stream of frames, and as the body of every kind of frame.
 
@@ -17,7 +17,7 @@ pub fn one(data: &[u8]) {
     check_body(&Bytes::copy_from_slice(data));
 }
 
-/// Checks the bodies of frames with correct checksums.
+/// Splits `stream` into frames and checks their bodies. Stops at the first invalid frame.
 fn check_stream(mut stream: &[u8]) {
     while let Some(header) = stream.first_chunk::<HEADER_BYTES>() {
         let Ok(header) = Header::parse(header, limits::PEER_FRAME_BYTES_MAX) else { return };

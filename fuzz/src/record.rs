@@ -1,6 +1,7 @@
-//! Checks a data directory with any bytes as its checkpoint record, install record or checkpoint
-//! file, even with a correct checksum. Opening may fail. If it succeeds, the directory can be read
-//! and written. Nothing panics, and a false length field reserves no memory.
+//! Opens a data directory with arbitrary bytes in three files: the checkpoint record, the record of
+//! an interrupted install, and a checkpoint file (`NAME.ckpt`). Their checksums are usually
+//! correct. Opening may fail. If it succeeds, the target reads the databases and makes a
+//! checkpoint. Nothing panics, and a wrong length field must not cause a large allocation.
 
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use quire_store::pages::{Catalog, newer_format};
 
 use super::Input;
 
-/// Size of the disk. Larger files fail as on a full disk.
+/// Size of the fake disk. Writes beyond this size fail as on a full disk.
 const DISK_BYTES: u64 = 1 << 20;
 
 pub fn one(data: &[u8]) {
@@ -41,7 +42,7 @@ fn write(disk: &FakeDisk, path: &str, bytes: &[u8]) {
     disk.create(path).expect("a file").write_at(bytes, 0).expect("room");
 }
 
-/// Opens the directory twice.
+/// Opens the directory and makes a checkpoint. If both succeed, a second opening must succeed too.
 fn check(disk: &FakeDisk) {
     let _ = newer_format(disk);
     let recorded = Catalog::recorded_on(disk);
@@ -73,7 +74,7 @@ fn check(disk: &FakeDisk) {
     }
 }
 
-/// Adds a checksum, usually the correct one.
+/// Appends a correct checksum. Sometimes damages `bytes` first, or adds bytes after the checksum.
 fn sealed(mut bytes: Vec<u8>, input: &mut Input<'_>) -> Vec<u8> {
     if input.rarely(8) && !bytes.is_empty() {
         let at = usize::from(input.u16()) % bytes.len();
@@ -113,7 +114,7 @@ fn page_size(input: &mut Input<'_>) -> u32 {
     if input.rarely(4) { input.odd_u32() } else { 512 }
 }
 
-/// Adds a position: version, page count, digest, delta, place.
+/// Appends the position of a database: version, page count, digest, delta id, place in the log.
 fn put_folded(out: &mut Vec<u8>, input: &mut Input<'_>) {
     out.extend_from_slice(&input.odd().to_le_bytes());
     let pages = if input.rarely(3) { input.odd_u32() } else { input.below(3) as u32 };

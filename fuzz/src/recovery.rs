@@ -1,10 +1,11 @@
 //! Checks a log with any bytes in its files. Opening may fail, but nothing panics. Every entry that
 //! the log returns was written at its index, with the same kind and bytes.
 //!
-//! There are four kinds of files. The first is a damaged real log. The second is damaged too, but
-//! its checksums are corrected, so that only the hash chain shows the damage. The third has made-up
-//! records that no log would write, with correct checksums and chain. The fourth has the raw bytes
-//! of the input.
+//! The log's files (*segments*) consist of records. Each record has a checksum, and a hash that
+//! also covers all earlier records (the *hash chain*). The input chooses one of four kinds of
+//! files. The first is a damaged real log. The second is damaged too, but its checksums are
+//! corrected, so that only the hash chain shows the damage. The third has made-up records that no
+//! log would write, with correct checksums and chain. The fourth has the raw bytes of the input.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
@@ -57,7 +58,7 @@ pub fn one(data: &[u8]) {
     check(&disk, written);
 }
 
-/// Identity of an entry.
+/// Id, kind and payload of an entry, for comparing entries.
 type Known = (LogId, u8, Vec<u8>);
 
 fn known(entry: &Entry) -> Known {
@@ -66,7 +67,7 @@ fn known(entry: &Entry) -> Known {
 
 type Files = Vec<(u64, Vec<u8>)>;
 
-/// A written log, and all entries that it ever had.
+/// The files of an undamaged log, and all entries that were ever appended to that log.
 struct Real {
     files: Files,
     written: BTreeSet<Known>,
@@ -82,7 +83,8 @@ fn put(disk: &FakeDisk, files: &Files) {
     }
 }
 
-/// Writes a log over some terms, with segments, groups, votes, truncations and a purge.
+/// Writes an undamaged log of four terms and several segments. The log has appends of different
+/// sizes, votes, truncations and a purge.
 fn real() -> &'static Real {
     static REAL: OnceLock<Real> = OnceLock::new();
     REAL.get_or_init(|| {
@@ -205,7 +207,8 @@ fn made_up(input: &mut Input<'_>) -> Files {
     files
 }
 
-/// Makes a header as in docs/format.md. Its state is empty or comes from `Input::odd`.
+/// Makes a segment header as in docs/format.md. The log's state in the header (vote, and committed,
+/// purged and last entry) is either empty or filled with arbitrary numbers.
 fn made_up_header(numbers: [u64; 5], input: &mut Input<'_>) -> Vec<u8> {
     let [number, previous, previous_end, group, chain] = numbers;
     let mut out = vec![0; HEADER];
@@ -266,14 +269,15 @@ fn made_up_record(
     record
 }
 
-/// Reads the log and opens it. Repairs it if it is damaged, and opens it again.
+/// Reads the log with `ReadOnlyLog`, opens it with `Log::open`, and compares the results. Then
+/// opens the log a second time, after a repair if the log is damaged.
 fn check(disk: &FakeDisk, written: Option<&BTreeSet<Known>>) {
     let _ = newer_format(disk);
     let _ = newest_membership(disk);
     let looked = ReadOnlyLog::at(disk, None).map(|look| (look.state(), look.indices()));
     let opened = Log::open(Arc::new(disk.clone()), Executor::Inline, OPTIONS);
     if matches!(opened, Err(LogError::EndLost { .. } | LogError::EndDamaged { .. })) {
-        // Only opening checks the end of the log.
+        // Only `Log::open` checks the end of the log, so `ReadOnlyLog` may have succeeded.
         return;
     }
     assert_eq!(looked.is_ok(), opened.is_ok(), "looking and opening find the same");
@@ -292,8 +296,9 @@ fn check(disk: &FakeDisk, written: Option<&BTreeSet<Known>>) {
     drop(log);
     let again = match Log::open(Arc::new(disk.clone()), Executor::Inline, OPTIONS) {
         Ok(again) => again,
-        // A made-up first header may describe an impossible earlier log. Opening fails once a
-        // second header repeats that state.
+        // The header of a made-up first segment may contain an impossible state of the log. The
+        // first opening accepts that state, and may copy it into the header of a new segment. The
+        // second opening then reports damage.
         Err(LogError::Damaged { .. }) if written.is_none() => return,
         Err(error) => panic!("it was opened once: {error}"),
     };
@@ -320,7 +325,8 @@ fn entries(log: &Log) -> Vec<Entry> {
     let Some(mut from) = state.purged.map_or(Some(0), |purged| purged.index.checked_add(1)) else {
         return all;
     };
-    // The first entry may have any index.
+    // A made-up log may begin at any index, even without a purge. If there is no entry 0, searches
+    // the last indices for the first entry.
     if state.purged.is_none()
         && log.read(from, from.saturating_add(1), 1).expect("reads").is_empty()
     {

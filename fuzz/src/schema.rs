@@ -1,6 +1,7 @@
-//! Checks a schema's files and the rows in the tables of the gate, where any client may write.
-//! Nothing panics, and an error changes nothing. The SQL in a file cannot begin or end a
-//! transaction. A second run of the updates changes nothing.
+//! Checks `quire-schema` with arbitrary update files, and with arbitrary rows in the gate's tables.
+//! Any client can write such rows. Nothing panics, and a failed update leaves the database
+//! unchanged. The SQL in a file cannot begin or end a transaction. A second run of the updates
+//! changes nothing.
 
 use std::sync::OnceLock;
 
@@ -10,7 +11,7 @@ use quire_schema::{Database, Local, Module, Schema, Tx, Update, nodes, script};
 use super::Input;
 
 /// Tables that record the schema updates, and tables of the gate. Most columns have no type, so
-/// that any value fits.
+/// that any value fits. The updates insert rows into `kept`, which shows if they took effect.
 const TABLES: &str = "CREATE TABLE kept(x);
     CREATE TABLE quire_schema(id INTEGER PRIMARY KEY, version, updated_at DEFAULT 0);
     CREATE TABLE quire_schema_modules(module, version, UNIQUE(module));
@@ -110,7 +111,7 @@ const KEPT: &str = "SELECT count(*) FROM kept";
 
 const TABLES_COUNT: &str = "SELECT count(*) FROM sqlite_master";
 
-/// Checks that a rollback undoes everything that the text did.
+/// Runs a generated SQL file in a transaction. Checks that a rollback undoes all its changes.
 async fn check_script(input: &mut Input<'_>) {
     let (local, mut tx) = prepared().await;
     let tables = number(&mut *tx, TABLES_COUNT).await;
@@ -157,7 +158,7 @@ fn value(input: &mut Input<'_>) -> Value {
     }
 }
 
-/// A number of updates or extensions, usually a valid one.
+/// Generates a count of schema updates or of API extensions. Usually the count is valid.
 fn number_of(input: &mut Input<'_>) -> Value {
     if input.rarely(8) { value(input) } else { Value::Integer(i64::from(input.u8() % 4)) }
 }
@@ -169,7 +170,7 @@ fn name(input: &mut Input<'_>) -> String {
     }
 }
 
-/// A value for `quire_node_levels`.
+/// Generates a value for a JSON column of `quire_node_levels`. The value may be invalid JSON.
 fn json(input: &mut Input<'_>) -> Value {
     let text = match input.below(8) {
         0 => return value(input),

@@ -1,7 +1,7 @@
-//! Checks the transfer of databases from another member, which may send anything in any order. The
-//! transfer, the process or the power may stop at any time. Nothing panics. The installed pages are
-//! exactly the described ones. Until then, and after any start, this member has its old databases
-//! or the new ones.
+//! Checks the transfer of databases from another member, which may send anything in any order. At
+//! any time the transfer may end, the process may stop, or the power may fail. Nothing panics. The
+//! installed pages must match the sender's description of the database. At all times, also after a
+//! restart, this member has its old databases or the new ones.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use super::Input;
 
 const PAGE_SIZE: usize = 512;
 
-/// Names by id. At first there are `a` and `b`.
+/// Names of the databases with the ids 1 to 4. At first only `a` and `b` exist.
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
 pub fn one(data: &[u8]) {
@@ -49,8 +49,8 @@ struct World {
     offered: Vec<Offered>,
     incoming: Option<Incoming>,
     version: u64,
-    /// False after made-up hashes were accepted. The installed pages may then differ from the
-    /// offer.
+    /// False after the receiver has accepted made-up hashes. The installed pages may then differ
+    /// from the pages in `offered`.
     whole: bool,
 }
 
@@ -109,7 +109,7 @@ impl World {
         }
     }
 
-    /// Offers some databases, sometimes with mistakes.
+    /// Begins a transfer of up to three databases. Sometimes their descriptions are wrong.
     fn begin(&mut self, input: &mut Input<'_>) {
         self.version += 1;
         let mut offered = Vec::new();
@@ -140,7 +140,8 @@ impl World {
                 self.offered = offered;
                 self.whole = true;
             }
-            // A failed offer may have ended the earlier transfer.
+            // A failed `Incoming::begin` may have ended the earlier transfer, so that one is
+            // dropped.
             Err(_) => self.incoming = None,
         }
     }
@@ -198,7 +199,8 @@ impl World {
             let rounds = self.offered[at].pages.len() * 2;
             for _ in 0..rounds {
                 let at = [at as u8];
-                // Input for hashes of four pages of database `at`, then for one page of it.
+                // These fixed inputs make `ask` send the hashes of the next four pages of database
+                // `at`, and make `send` send one lacking page of that database.
                 self.ask(&mut Input::new(&[&[3, 0], &at[..]].concat()));
                 self.send(&mut Input::new(&[&[0], &at[..]].concat()));
             }
@@ -248,19 +250,20 @@ impl World {
         self.check();
     }
 
-    /// Damages received bytes.
+    /// Changes one byte of a received file in `incoming/`.
     fn damage(&mut self, input: &mut Input<'_>) {
         let names = self.disk.list("incoming").unwrap_or_default();
         if let Some(name) = names.get(input.below(names.len())) {
             let path = format!("incoming/{name}");
             let at = u64::from(input.u16()) % 4096;
             let _ = self.disk.flip(&path, at, &[input.u8()]);
-            // Ends the transfer: damage in a received file is found only by a later start or read.
+            // Ends the transfer, because an install would not notice this damage. Only a later
+            // start or read would find it.
             self.incoming = None;
         }
     }
 
-    /// Checks that all databases of this member are sound.
+    /// Checks that all databases of this member match their hashes and have different names.
     fn check(&self) {
         let mut names = Vec::new();
         for store in self.catalog.all() {

@@ -1,8 +1,9 @@
-//! Checks any SQL that a client sends. Nothing panics. No file is touched, no named database is
-//! attached, and no result contains data from another file. The database stays sound for SQLite, on
-//! this member and on another that applies its deltas.
+//! Checks arbitrary SQL from a client. Nothing panics. The SQL cannot create, open or attach a
+//! file, and no result contains data from another file. The database passes SQLite's integrity
+//! check on a follower that applies the leader's deltas.
 //!
-//! The bytes are SQL, or they choose statements from a grammar that aims at the guard's rules.
+//! The bytes are SQL, or they choose statements from a grammar. The grammar tries to break the
+//! rules for SQL in `src/sqlite/guard.rs`.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -60,7 +61,8 @@ fn tame(sql: &str) -> String {
     out
 }
 
-/// Clock that advances at each reading, so that a statement ends after a number of steps.
+/// Clock that advances by 1 ms at each reading. So the time limit of a statement depends on the
+/// work done, not on real time.
 #[derive(Default)]
 struct Steps(AtomicU64);
 
@@ -74,7 +76,8 @@ impl Clock for Steps {
     }
 }
 
-/// Directory of real files, with names that appear in the SQL.
+/// Temporary directory on the real disk. The generated SQL tries to use files in this directory.
+/// Its file `decoy.db` contains `SECRET`.
 struct Sandbox {
     dir: PathBuf,
     _owned: tempfile::TempDir,
@@ -91,7 +94,7 @@ impl Sandbox {
     }
 }
 
-/// Visible state of the machine's files.
+/// The files in the sandbox, and the sandbox files that this process has open.
 #[derive(Debug, PartialEq, Eq)]
 struct Outside {
     names: BTreeSet<PathBuf>,
@@ -114,7 +117,7 @@ impl Outside {
     }
 }
 
-/// Sink that searches rows for the secret.
+/// Row sink that panics if a value contains `SECRET`.
 struct Looked {
     rows: usize,
 }
@@ -241,7 +244,7 @@ impl World {
         drop(shared);
     }
 
-    /// Checks that only databases without a name are attached.
+    /// Checks that no attached database has a file name.
     fn check_attached(&self, statement: &str) {
         let mut rows = Rows::default();
         let sql = "SELECT name, file FROM pragma_database_list WHERE name <> 'main'";
@@ -277,12 +280,13 @@ impl World {
             assert_eq!(verified.expect("every page is good"), applied, "{sql}");
         }
         let files = self.disk.list("databases").expect("a directory");
-        // Either file may be missing, because it is created only when needed.
+        // Only these two files may exist. Either may be missing: it is created only when needed.
         assert!(files.iter().all(|name| ["db.db", "db.sum"].contains(&&**name)), "{files:?} {sql}");
         let reader = connect(&self.follower, &self.space, View::Applied, false);
         let mut rows = Rows::default();
         let cancel = Cancel::default();
-        // The check may exceed the time limit of this connection.
+        // An error is tolerated, because the integrity check may exceed the connection's time
+        // limit.
         let ran =
             reader.run("PRAGMA integrity_check", &[], Surplus::Kept, &cancel, &mut rows).map(drop);
         let bad: Vec<&str> =
@@ -299,7 +303,8 @@ fn bad(line: &str) -> bool {
         && !line.starts_with("NULL value in")
         && !line.contains("fts5")
         && !line.contains("FTS5")
-        // PRAGMA case_sensitive_like may change the meaning of LIKE in an index.
+        // Valid SQL can cause this line too: `PRAGMA case_sensitive_like` changes the result of
+        // LIKE in the definition of an index.
         && !line.contains("missing from index")
 }
 

@@ -1,9 +1,9 @@
 //! Checks any bytes in the client protocol. Nothing panics, and a decoded message that is encoded
 //! again keeps its meaning.
 //!
-//! The first byte sets the size of the pieces in which the rest arrives. The rest is a stream of
-//! frames. `tests/allocations/noise.rs` runs this under proptest, and `fuzz_targets/wire.rs` under
-//! libFuzzer.
+//! The bytes after the first are a stream of frames. The first byte sets the size of the pieces in
+//! which the decoder gets that stream. `tests/allocations/noise.rs` runs [`check`] under proptest,
+//! and `fuzz_targets/wire.rs` runs it under libFuzzer.
 
 use bytes::BytesMut;
 use quire_client::wire::{
@@ -42,7 +42,7 @@ fn check_frame(frame: &Frame) {
     check_files(frame);
 }
 
-/// Reads the one frame in these bytes.
+/// Decodes `bytes`, which must contain exactly one frame.
 fn again(bytes: &[u8]) -> Frame {
     let mut decoder = FrameDecoder::new(4 * FRAME_BYTES_MAX);
     decoder.push(bytes);
@@ -84,7 +84,8 @@ fn check_response(response: &Response, dialect: Dialect) {
     assert_eq!(Response::decode_as(&again(&out), dialect).as_ref(), Ok(response), "said again");
 }
 
-/// Names, rows and end of a message with rows.
+/// Content of a message with rows: column names, rows, and the marker that says if more rows
+/// follow.
 type Table = (Vec<Vec<u8>>, Vec<Vec<Value>>, End);
 
 /// Reads the rows of a message; `None` if it is not a complete message with rows.

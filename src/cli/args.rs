@@ -22,7 +22,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(2);
 
 const TIMEOUT_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
 
-/// The configuration stores whole numbers as `i64`.
+/// Largest value of `--id`. The limit comes from the configuration, which stores integers as `i64`.
 const ID_MAX: u64 = i64::MAX as u64;
 
 #[derive(Clone, Debug, Default, Args)]
@@ -142,7 +142,7 @@ impl NodeArgs {
         self.load_without(&[], log)
     }
 
-    /// Same as [`NodeArgs::load`], without some variables of the environment.
+    /// Same as [`NodeArgs::load`], but ignores the environment variables named in `variables`.
     pub(crate) fn load_without(
         &self,
         variables: &[&str],
@@ -287,7 +287,8 @@ mod tests {
         node: NodeArgs,
     }
 
-    /// Applications in other languages choose ids of 62 bits and more.
+    /// Applications in other languages choose node ids of 62 bits and more, so `--id` must accept
+    /// such ids.
     #[test]
     fn an_id_may_be_large() {
         for id in ["1", "3297041220608546238", "9223372036854775807"] {

@@ -1,7 +1,7 @@
-//! Questions that any node answers: its leader, the members, and its status.
+//! Asks one node for the leader that it knows, for the members, or for its own status.
 //!
-//! Each question goes to one node, which need not lead: there is no search for the leader. Health
-//! checks and the start of a cluster need this module.
+//! Each request goes to the given node only, even if that node is not the leader. So the functions
+//! also work while a cluster has no leader, as in a health check or during the cluster's start.
 //!
 //! *Invariant*: a call waits at most the given time for a node's answer.
 

@@ -1,6 +1,7 @@
 //! `quire cluster`: lists the members and changes the membership.
 //!
-//! The leader makes the changes. Each member describes itself.
+//! Changes of the membership go to the leader. A request for a member's failure domain or weight
+//! goes to that member.
 //!
 //! *Invariant*: a change of the membership succeeds only after the leader has committed it.
 //! `recover` is the exception: it works without a leader.
@@ -21,10 +22,10 @@ use super::args::{LogArgs, ServerArgs, parse_timeout};
 use super::process::{CommandError, runtime, say};
 use super::{logging, recover, schema};
 
-/// Time that `list` waits for a member to describe itself.
+/// Time that `list` waits for a member to send its failure domain, weight and status.
 const DESCRIBE_MAX: Duration = Duration::from_secs(2);
 
-/// Pause before a change is asked for again.
+/// Pause between two attempts of a membership change, or two polls of the member list.
 const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug, Subcommand)]
@@ -193,7 +194,7 @@ impl Asked {
         Ok(self.server.client(options)?)
     }
 
-    /// Asks for a change, and repeats that while the leader answers "busy".
+    /// Requests a membership change with `ask`. Retries until the timeout if the answer is "busy".
     async fn change(&self, ask: impl AsyncFn(&Client) -> Result<(), DriverError>) -> Result<()> {
         let (client, deadline) = (self.client()?, Instant::now() + self.timeout);
         loop {
@@ -206,7 +207,8 @@ impl Asked {
         }
     }
 
-    /// Waits for a member without a vote, other than `old`. Tells the user how to start one.
+    /// Waits until a member other than `old` is not a voter, and so can replace `old`. If there is
+    /// no such member yet, tells the user how to start another node.
     async fn wait_for_spare(&self, client: &Client, old: u64) -> Result<()> {
         let (deadline, mut said) = (Instant::now() + self.timeout, false);
         loop {
@@ -228,7 +230,8 @@ impl Asked {
         }
     }
 
-    /// Lists all members, with the descriptions of those that answer in time.
+    /// Lists all members. The failure domain and weight of a member are included only if that
+    /// member answers within `DESCRIBE_MAX`.
     async fn list(&self) -> Result<Vec<MemberLine>> {
         let client = self.client()?;
         let leader = client.leader().await?.id;
@@ -236,7 +239,7 @@ impl Asked {
         let one = async |member: &quire_client::NodeInfo| {
             let mut line = MemberLine::new(member);
             line.leader = member.id == leader;
-            // The error is not needed: the member's line says "does not answer".
+            // An error is ignored. `table` shows "does not answer" for a line without a weight.
             let _ = tokio::time::timeout(DESCRIBE_MAX, line.ask_member(&client)).await;
             line
         };
@@ -246,7 +249,7 @@ impl Asked {
             client.status(),
         )
         .await;
-        // A dqlite server does not support the status request.
+        // A failed status request is ignored, because a dqlite server does not support it.
         for known in status.map(|status| status.members).unwrap_or_default() {
             if let Some(line) = lines.iter_mut().find(|line| line.id == known.id) {
                 line.behind = Some(known.missing_entries).filter(|behind| *behind != UNKNOWN);

@@ -1,6 +1,6 @@
 //! `quire config`: checks a configuration file, or shows the configuration in effect.
 //!
-//! *Invariant*: it reads files and writes none.
+//! *Invariant*: the command only reads files, and never writes a file.
 
 use std::path::PathBuf;
 

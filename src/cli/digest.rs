@@ -1,10 +1,11 @@
 //! `quire digest`: checks that all members have the same content of a database.
 //!
 //! Only digests of the same version can be compared. So the command waits until every member has
-//! reached the leader's version. It asks again while writes keep the members at different versions.
+//! reached the version that the leader had at the start. Further writes can put the members at
+//! different versions again. Then the command asks repeatedly, until it has answers to compare.
 //!
-//! *Invariant*: success means that every member was compared with the leader. The version of
-//! that comparison may differ from member to member.
+//! *Invariant*: success means that each member had the leader's digest at some version. That
+//! version may differ from member to member.
 
 use std::time::{Duration, Instant};
 
@@ -147,7 +148,8 @@ async fn compare(args: &DigestArgs) -> Result<(Vec<MemberDigest>, Comparison)> {
     let members: Vec<(u64, String)> =
         client.cluster().await?.iter().map(|n| (n.id, n.address.to_string())).collect();
 
-    // Polls without --deep until the members have caught up, because such requests are cheap.
+    // Polls until every member has reached the leader's version. Even with --deep, these requests
+    // ask only for the stored digests, which is cheap.
     let mut answers = ask(&client, &members, leader.id, &args.database, false).await?;
     let target = answers.iter().find(|a| a.leads).map_or(0, |a| a.digest.version);
     while answers.iter().any(|a| a.digest.version < target) {
@@ -160,8 +162,9 @@ async fn compare(args: &DigestArgs) -> Result<(Vec<MemberDigest>, Comparison)> {
     let mut history = History::default();
     let mut deadline = deadline;
     if args.deep {
-        // With --deep each member compares its pages with its own digest, at any version. The
-        // digests are compared below without --deep: fast answers more often have equal versions.
+        // With --deep each member reads all its pages and reports damage, which works at any
+        // version. These answers are slow, so under writes their versions rarely match. In that
+        // case the loop below compares the members by their stored digests.
         let options = Options { call_timeout: DEEP_MAX, ..options };
         let deep = args.server.client(options)?;
         answers = ask(&deep, &members, leader.id, &args.database, true).await?;
@@ -215,13 +218,15 @@ async fn ask(
     futures::future::try_join_all(members.iter().map(one)).await
 }
 
-/// All answers so far. Under writes two members rarely have the same version at the same moment.
+/// All answers so far. Under writes two members rarely have the same version at the same moment,
+/// so a new answer is also compared with the earlier answers.
 #[derive(Default)]
 struct History(Vec<MemberDigest>);
 
 impl History {
-    /// Adds a round of answers. Returns `Bad` as soon as a copy is damaged or differs. Otherwise
-    /// returns `None` until every member was compared with the leader.
+    /// Adds one answer of each member. Returns `Bad` if a copy is damaged, or if two copies differ
+    /// at the same version. Returns `Equal` if each member has matched the leader at some version.
+    /// Returns `None` if more answers are needed.
     fn judge(&mut self, answers: &[MemberDigest]) -> Option<Comparison> {
         if let Some(damaged) = answers.iter().find(|answer| answer.damaged()) {
             return Some(Comparison::Bad(format!("{} is damaged", damaged.name())));

@@ -66,7 +66,7 @@ async fn dump(args: &DumpArgs) -> Result<u64, CommandError> {
         }),
         Err(error) => Err(error.into()),
     };
-    // Removes the second name of the file, or the incomplete copy.
+    // After a success this removes only the temporary name. After a failure it removes the copy.
     let _ = fs::remove_file(&partial).await;
     placed?;
     sync_directory(&args.file).await?;
@@ -89,7 +89,7 @@ async fn write(dump: &mut Dump, path: &Path) -> Result<()> {
     file.sync_all().await.with_context(name)
 }
 
-/// Makes the file's name durable.
+/// Syncs the directory of `file`, so that the file's name survives a power loss.
 async fn sync_directory(file: &Path) -> Result<()> {
     let directory = match file.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,

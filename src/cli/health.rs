@@ -1,6 +1,8 @@
-//! `quire health`: checks that nodes serve, or only that they answer. Containers use it.
+//! `quire health`: checks that nodes can serve clients. With `--live` it checks only that they
+//! answer. The command is meant for the health probes of containers.
 //!
-//! *Invariant*: it succeeds only if *every* given address is healthy, and all name one leader.
+//! *Invariant*: the command succeeds only if *every* given node passes the check. Without `--live`,
+//! all nodes must also name the same leader.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -50,7 +52,8 @@ async fn check(addresses: &[String], live: bool, within: Duration) -> anyhow::Re
     Ok(())
 }
 
-/// Returns the text to print for a healthy node. All members of a cluster give the same text.
+/// Checks one node, and returns the text to print if the node is healthy. Nodes that know the same
+/// leader get the same text, so `check` finds different leaders by comparing the texts.
 async fn check_one(address: &str, live: bool, within: Duration) -> anyhow::Result<String> {
     if live {
         ask::leader(address, within).await?;

@@ -1,12 +1,14 @@
 //! A cluster on this machine. Each node is a child process of this executable. `quire up` and
-//! `quire bench` start, restart and stop the nodes here.
+//! `quire bench` use this module to start, restart and stop the nodes.
 //!
-//! A node writes its log to the file `node.log`, so it never waits for a reader. This process
-//! copies warnings from there to its own stderr. A node's standard input is a pipe from this
-//! process. When this process ends, the pipe ends, and the node stops (`serve --parent-pipe`).
+//! A node writes its log messages to the file `node.log`, not to a pipe that could fill up and
+//! block the node. This process copies warnings from that file to its own stderr.
 //!
-//! *Invariant*: signals go only to children of this process. None outlives this process by more
-//! than a graceful stop.
+//! A node's standard input is a pipe from this process. When this process ends, the pipe is closed,
+//! and the node stops (`serve --parent-pipe`).
+//!
+//! *Invariant*: signals go only to children of this process. After this process has ended, a node
+//! runs only for as long as its graceful stop takes.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -25,28 +27,29 @@ use super::ask::{self, ListedMember};
 use super::process::{CommandError, say};
 use quire_disk::create_private_dir;
 
-/// Time limit of a node's stop. After it the node is killed.
+/// Time that a node gets to stop. A node that takes longer is killed.
 const STOP_MAX: Duration = Duration::from_secs(10);
 
-/// First pause before a node is restarted. Each further pause is twice as long.
+/// First pause before a node is restarted. The pause doubles with each further restart.
 const RESTART_PAUSE_MIN: Duration = Duration::from_millis(100);
 
 /// Longest pause before a node is restarted.
 const RESTART_PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// A node that ran this long is restarted after the shortest pause again.
+/// If a node ran at least this long before it ended, its pause is reset to `RESTART_PAUSE_MIN`.
 const RAN_WELL: Duration = Duration::from_secs(2);
 
 /// Number of exits with code 2 in a row after which a node is not restarted. That code means that
 /// the operator must fix something.
 const REFUSALS_MAX: u32 = 3;
 
-/// Size from which a log is renamed to `node.log.old` when the cluster starts.
+/// A `node.log` above this size is renamed to `node.log.old` when the cluster starts.
 const LOG_BYTES_MAX: u64 = 64 << 20;
 
 const LOG_POLL: Duration = Duration::from_millis(200);
 
-/// Environment variables that the nodes do not inherit, because this process configures them.
+/// Environment variables that the nodes do not inherit, because this process chooses
+/// these settings for each node.
 const DECIDED_HERE: [&str; 8] = [
     "QUIRE_CONFIG",
     "QUIRE_DATA_DIR",
@@ -82,12 +85,13 @@ pub(crate) fn plan(dir: &Path, addresses: &[String], flags: &[String]) -> Vec<No
     (1..).zip(addresses).map(node).collect()
 }
 
-/// Checks the common configuration (`set`: keys with values) before any node starts.
+/// Checks the configuration that all nodes share, before any node starts. `set` holds the
+/// `KEY=VALUE` texts of the `--set` options.
 pub(crate) fn check_settings(set: &[String], log: &LogArgs) -> Result<(), CommandError> {
     NodeArgs { set: set.to_vec(), ..NodeArgs::default() }.load_without(&DECIDED_HERE, log).map(drop)
 }
 
-/// Returns the common configuration as flags of `serve`.
+/// Turns the `--set` values and the logging options into flags for `quire serve`.
 pub(crate) fn flags(set: &[String], log: &LogArgs) -> Vec<String> {
     let mut flags = log.as_flags();
     flags.extend(set.iter().flat_map(|text| ["--set".to_owned(), text.clone()]));
@@ -103,7 +107,7 @@ pub(crate) struct LocalCluster {
 }
 
 impl LocalCluster {
-    /// Starts all nodes without waiting for them. The caller must be on the runtime.
+    /// Starts all nodes without waiting for them. Must be called inside a Tokio runtime.
     pub(crate) fn start(nodes: Vec<NodePlan>) -> Result<LocalCluster> {
         let program = std::env::current_exe().context("cannot find this executable")?;
         let (stop, ended) = (CancellationToken::new(), CancellationToken::new());
@@ -122,8 +126,8 @@ impl LocalCluster {
         &self.addresses
     }
 
-    /// Waits until so many nodes have failed that no majority is left. Returns the reason. Until
-    /// then, failures of nodes are only printed.
+    /// Waits until so many nodes cannot be restarted that no majority is left. Returns the error of
+    /// the node that failed last. The errors of the nodes that failed earlier are only printed.
     pub(crate) async fn broken(&mut self) -> anyhow::Error {
         loop {
             match self.keepers.join_next().await {
@@ -205,12 +209,13 @@ impl NodePlan {
             command.env_remove(name);
         }
         command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log.try_clone()?);
-        // Ctrl-C on the terminal then reaches only this process, which stops its nodes.
+        // The node gets its own process group. So Ctrl-C on the terminal reaches only this process,
+        // which then stops the nodes.
         command.process_group(0).kill_on_drop(true);
         command.spawn().with_context(|| format!("cannot start node {}", self.id))
     }
 
-    /// Returns the last line of the log, for a message.
+    /// Returns the last non-empty line of `node.log`, for use in an error message.
     fn last_log_line(&self) -> String {
         const END_BYTES: u64 = 4096;
         let path = self.log_path();
@@ -222,7 +227,8 @@ impl NodePlan {
     }
 }
 
-/// Keeps one node running until `stop`. Returns an error if the node cannot be kept running.
+/// Starts one node, and restarts it whenever it ends, until `stop` is cancelled. Returns an error
+/// if the node cannot be started.
 async fn keep(program: PathBuf, node: NodePlan, log: File, stop: CancellationToken) -> Result<()> {
     let mut pause = RESTART_PAUSE_MIN;
     let mut refusals = 0;
@@ -279,17 +285,18 @@ fn write_pid(node: &NodePlan, child: &Child) -> Result<()> {
 }
 
 fn remove_pid(node: &NodePlan) {
-    // The file may be gone already.
+    // An error is ignored, because the file may be gone already.
     let _ = std::fs::remove_file(node.pid_path());
 }
 
-/// Stops a node by closing its standard input. That tells the node that the whole cluster stops, so
-/// it hands no leadership over. A node that still runs after [`STOP_MAX`] is killed.
+/// Stops a node by closing its standard input. The node takes the closed input to mean that the
+/// whole cluster stops, so it does not hand over leadership. A node that still runs after
+/// [`STOP_MAX`] is killed.
 async fn terminate(node: &NodePlan, child: &mut Child, parent_pipe: Option<ChildStdin>) {
     drop(parent_pipe);
-    // The child is not reaped yet, so no other process can have its id.
+    // The signal cannot reach another process: the child keeps its pid until it is reaped.
     if let Some(pid) = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)) {
-        // A paused process would not notice the end of its input.
+        // Resumes the node in case SIGSTOP paused it. A paused node cannot notice the closed input.
         let _ = kill_process(pid, Signal::CONT);
     }
     if tokio::time::timeout(STOP_MAX, child.wait()).await.is_err() {
@@ -332,7 +339,8 @@ fn read_from(path: &Path, offset: u64) -> std::io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Returns true for a warning, an error, or the last line of a failed process, in text or JSON.
+/// Returns true for a log line of level WARN or ERROR, in text or JSON. Also returns true for a
+/// panic message, and for the `quire: ...` line with which a failed node exits.
 fn is_warning(line: &str) -> bool {
     let level = line.split_whitespace().nth(1).unwrap_or_default();
     let head: String = line.chars().take(60).collect();

@@ -14,15 +14,16 @@ use super::process::CommandError;
 /// Starts logging. The caller does this once, before anything logs.
 pub(crate) fn start(log: &Log) -> Result<(), CommandError> {
     let wrong = || CommandError::Usage(format!("log.level: \"{}\" is not a level", log.level));
-    // Quire itself logs what operators need to know about consensus. openraft's own warnings appear
-    // only if the level names openraft.
+    // openraft's messages are off unless `log.level` mentions "openraft". Quire itself logs what
+    // operators need to know about consensus.
     let quiet = if log.level.contains("openraft") { "" } else { ",openraft=off" };
     let filter = EnvFilter::try_new(format!("{}{quiet}", log.level)).map_err(|_| wrong())?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal())
-        // The subscriber would report its errors by eprintln!, which panics if stderr is closed.
+        // Off, because the subscriber reports its own errors with `eprintln!`, which panics if
+        // stderr is closed.
         .log_internal_errors(false);
     // Only tests start logging twice. The second start is ignored.
     let _ = match log.format {

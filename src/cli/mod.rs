@@ -6,7 +6,8 @@
 //! stderr, and results to stdout.
 //!
 //! *Invariant*: only this module reads the command line and decides exit codes. Code outside `cli`
-//! prints nothing, with one exception: an embedded node without logging prints why it ended.
+//! prints nothing, with one exception: if an application embeds a node and has set up no logging,
+//! the node prints the reason of a fatal error.
 
 mod args;
 pub mod ask;
@@ -121,12 +122,13 @@ fn finish(outcome: Result<ExitCode, CommandError>) -> ExitCode {
     ExitCode::from(code)
 }
 
-/// Prints help and version unchanged, and any other message in one line.
+/// Prints the message of a `clap::Error`, and returns the exit code. Help and version texts are
+/// printed unchanged. Any other message is joined into one line.
 fn refuse(error: &clap::Error) -> ExitCode {
     use clap::error::ErrorKind;
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
-            // A closed pipe is not an error.
+            // A failed write is ignored, because the reader may close the pipe early (`| head`).
             let _ = error.print();
             ExitCode::SUCCESS
         }

@@ -1,4 +1,4 @@
-//! What each command needs from its process: a way to fail, standard output and a runtime.
+//! Helpers for all commands: the error type, printing to stdout, and the Tokio runtime.
 
 use std::io::Write;
 

@@ -1,12 +1,14 @@
-//! `quire cluster recover`: makes a cluster of one data directory after a permanent loss of quorum.
+//! `quire cluster recover`: makes a new cluster from one remaining data directory, after the old
+//! cluster has lost its quorum permanently.
 //!
-//! It shows the content of each directory and chooses the newest one (last term, then index). The
-//! node of that directory becomes the only member. The other nodes join again with new directories.
+//! The command shows the content of each given directory. It chooses the directory with the newest
+//! last log entry, comparing first the term and then the index. The node of that directory becomes
+//! the only member. The other nodes must join again with new directories.
 //!
 //! The command refuses to run while any member of the old cluster answers. If a quorum answers, no
-//! recovery is needed. Even a single member may have more data than the given directories.
+//! recovery is needed. If fewer members answer, they may have newer data than the directories.
 //!
-//! *Invariant*: it changes nothing before all checks have passed and the user has agreed.
+//! *Invariant*: nothing is changed before all checks have passed and the user has agreed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal, Write};
@@ -187,7 +189,8 @@ fn check_lost(chosen: &Offline, alive: &BTreeSet<NodeId>) -> Result<(), CommandE
     }))
 }
 
-/// Asks the user on a terminal. Without a terminal, or with `--json`, `--yes` is required.
+/// Asks the user to confirm the recovery, unless `--yes` is given. Fails instead of asking if stdin
+/// is not a terminal, or if `--json` is given.
 fn agree(args: &RecoverArgs, dir: &str, chosen: &Offline) -> Result<(), CommandError> {
     if args.yes {
         return Ok(());

@@ -1,7 +1,7 @@
-//! `quire salvage`: copies the databases of a stopped node to SQLite files. It also works on
-//! damaged databases that no other member has.
+//! `quire salvage`: copies the databases of a stopped node to SQLite files. The command also
+//! copies a damaged database. That is the last resort if no other member has a good copy.
 //!
-//! A damaged page becomes an empty page in the file. SQLite can read every table that has no such
+//! A damaged page is written as zeros. SQLite can still read every table that has no damaged
 //! page. To get all undamaged rows, use `.recover` of the sqlite3 shell on the file.
 //!
 //! *Invariant*: no existing file is changed, except to finish an interrupted checkpoint or install.

@@ -1,6 +1,7 @@
 //! `quire schema`: updates of an application's schema, and the state of each node's schema gate.
 //!
-//! *Invariant*: `check`, and `dump` without a database, work in memory. `new` overwrites no file.
+//! *Invariant*: `schema check` uses only a temporary database in memory. So does `schema dump`
+//! without `--database`. `schema new` never overwrites a file.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -22,7 +23,8 @@ use super::process::{CommandError, runtime, say};
 /// Time limit of a member's answer about its gate.
 const ASK_MAX: Duration = Duration::from_secs(2);
 
-/// Time limit of the search for a migrating node. It is short, because the asked nodes may be down.
+/// Time limit of each request in `ask_migrating`. The limit is short, because that function asks
+/// the nodes that are not listed as online, and they may be down.
 const ASK_MIGRATING_MAX: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, Subcommand)]
@@ -90,7 +92,7 @@ fn client(server: &ServerArgs) -> Result<Client> {
     Ok(server.client(Options::default())?)
 }
 
-/// Prints `text` with exactly one line end.
+/// Prints `text` with exactly one newline at the end.
 fn print(text: &str) -> Result<()> {
     say(text.trim_end());
     Ok(())
@@ -183,7 +185,8 @@ async fn status(client: &Client, json: bool) -> Result<()> {
     }
 }
 
-/// Asks the leader for the state of the gate, else any member. `None`: no member has a gate.
+/// Asks the leader for the state of the gate. If that request fails, asks all members and uses one
+/// of their answers. Returns `None` if no member reports a gate.
 pub(super) async fn ask(client: &Client) -> Result<Option<SchemaStatus>> {
     if let Ok(status) = client.schema().await {
         return Ok(Some(ask_migrating(client, &status).await.unwrap_or(status)));
@@ -196,8 +199,10 @@ pub(super) async fn ask(client: &Client) -> Result<Option<SchemaStatus>> {
     Ok(futures::future::join_all(asked).await.into_iter().flatten().next())
 }
 
-/// Returns the report of the node that migrates, if any. Other nodes see that node's level and
-/// heartbeats only after the migration commits.
+/// Looks for a node that is running a schema migration, and returns the status that it reports.
+///
+/// The other nodes see that node's new level and heartbeats only after the migration commits. So
+/// `known` may list the node as not online, and this function asks each such node directly.
 async fn ask_migrating(client: &Client, known: &SchemaStatus) -> Option<SchemaStatus> {
     let has = |node: &SchemaNode, status: NodeStatus| node.status.to_string() == status.to_string();
     let asked =

@@ -1,7 +1,7 @@
 //! `quire serve`: runs one node until a signal, the end of its parent process, or a fatal error.
 //!
-//! SIGHUP makes it read its configuration again. `limits.disk_budget` changes at once, and all
-//! other changes wait for the next start.
+//! On SIGHUP the process reads its configuration again. A new `limits.disk_budget` takes effect at
+//! once. All other changes take effect at the next start.
 //!
 //! *Invariant*: the process ends within [`STOP_MAX`] after SIGTERM or SIGINT. A second such signal
 //! ends it at once.
@@ -41,7 +41,7 @@ pub(crate) struct ServeArgs {
 pub(crate) fn run(args: &ServeArgs, log: &LogArgs) -> Result<(), CommandError> {
     let config = Config { accept_loss: args.accept_loss, ..args.node.load(log)? };
     logging::start(&config.log)?;
-    // One thread is enough, because the node has its own threads.
+    // This runtime mostly waits for signals, so one thread is enough. The node has its own threads.
     let runtime = Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| anyhow!("cannot wait for signals: {error}"))?;
     raise_file_limit();
@@ -91,7 +91,7 @@ async fn serve(
     notify("STOPPING=1");
     let stopped = async {
         match &ended {
-            // All nodes that the parent started stop now as well.
+            // The parent's other nodes are stopping too, so none of them can take over leadership.
             Ok(Why::ParentEnded) => node.stop_with_cluster().await,
             Ok(Why::Signal(_)) | Err(_) => node.stop().await,
         }
@@ -142,7 +142,7 @@ fn on(kind: SignalKind) -> Result<Signal, CommandError> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Why {
     Signal(&'static str),
-    /// The end of the parent process. All other processes that it started stop as well.
+    /// The parent process ended or closed the pipe. Its other nodes are stopping as well.
     ParentEnded,
 }
 
@@ -210,8 +210,8 @@ async fn end_of(pipe: &mut pipe::Receiver) {
     while let Ok(1..) = pipe.read(&mut ignored).await {}
 }
 
-/// Reports the state to systemd (`Type=notify`) if it started this process. A failure is logged and
-/// otherwise ignored.
+/// Sends `state` to systemd, if this process runs as a service of `Type=notify`. A failure is
+/// logged and otherwise ignored.
 fn notify(state: &str) {
     use std::os::linux::net::SocketAddrExt;
     use std::os::unix::net::{SocketAddr, UnixDatagram};

@@ -1,9 +1,9 @@
-//! `quire sessions`: lists the clients' sessions, and ends one on request.
+//! `quire sessions`: lists the clients' sessions, or ends one session.
 //!
 //! The command asks every member for that member's clients, so no leader is needed. A session's
 //! name is the member's id and the session's number on that member, such as 3.17.
 //!
-//! *Invariant*: `end` asks only the member in the session's name.
+//! *Invariant*: the request to end a session goes only to the member that has the session.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -26,11 +26,12 @@ use super::ask::{self, ListedMember};
 use super::logging;
 use super::process::{CommandError, runtime, say};
 
-/// Time limits of a member's answer. Ending a session takes up to 5 s, so that limit is longer.
+/// Time limit for connecting to a member, and for its list of members or sessions.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
+/// Time limit for ending a session. The member may first wait for the session's statement to stop.
 const END_MAX: Duration = Duration::from_secs(10);
 
-/// Longest part of a statement that the table shows.
+/// Maximum number of characters of a statement that the printed table shows.
 const STATEMENT_CHARS_MAX: usize = 60;
 
 #[derive(Clone, Debug, Args)]
@@ -97,7 +98,7 @@ pub(crate) fn run(args: &SessionsArgs, log: &LogArgs) -> Result<(), CommandError
     Ok(runtime()?.block_on(work)?)
 }
 
-/// Returns the member list of the first server that has one.
+/// Asks the servers in order for the cluster's members. Returns the first list that is not empty.
 async fn members(servers: &[String]) -> Result<Vec<ListedMember>> {
     let mut failure = anyhow!("no server is given");
     for server in servers {

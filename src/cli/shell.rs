@@ -1,8 +1,8 @@
 //! `quire sql`: runs statements from the command line, a file, standard input or a shell.
 //!
-//! A script runs in one session, so it can use BEGIN .. COMMIT. The first failed statement ends it
-//! with exit code 1, SQLite's message and the statement's line number. In the interactive shell a
-//! failed statement does not end the shell.
+//! A script runs in one session, so it can use BEGIN .. COMMIT. The script stops at the first
+//! failed statement. The command then prints SQLite's message and the statement's line number, and
+//! exits with 1. The interactive shell continues after a failed statement.
 //!
 //! *Invariant*: results go to standard output, everything else to standard error.
 
@@ -88,7 +88,7 @@ struct Shell<W> {
     session: Session,
     output: Output<W>,
     timer: bool,
-    /// Present nesting of `.read`.
+    /// Number of nested `.read` commands that are running now.
     depth: usize,
 }
 
@@ -194,7 +194,9 @@ impl<W: Write> Shell<W> {
         Ok(result.finish()?)
     }
 
-    /// Runs statements together. If one fails, runs them one by one.
+    /// Sends the statements in one request, inside a transaction or savepoint. If SQLite refuses a
+    /// statement, rolls the batch back and runs the statements one by one. That gives the line
+    /// number of the failing statement.
     async fn batch(&mut self, batch: &[Piece<'_>]) -> Result<(), ScriptEnd> {
         let text = script::join(batch);
         let (begin, end, undo) = if self.session.in_transaction() {
@@ -282,7 +284,8 @@ impl<W: Write> Shell<W> {
         Ok(())
     }
 
-    /// Returns the prompt's mark: `*` in a transaction, `!` if it was lost and needs a ROLLBACK.
+    /// Returns the mark that the prompt shows: `*` in a transaction. The mark is `!` if the server
+    /// has ended the transaction, and the user must still enter ROLLBACK.
     fn mark(&self) -> &'static str {
         match self.session.in_transaction() {
             true if self.session.is_lost() => "!",
@@ -366,7 +369,8 @@ async fn interactive<W: Write>(database: &str, mut shell: Shell<W>) -> anyhow::R
                 return Err(error).context("cannot write the results");
             }
             None => {
-                // The connection has an unread answer. Closing it also ends an open transaction.
+                // Ctrl-C interrupted a request, so its answer is unread and the connection cannot
+                // be reused. Closing the connection also rolls back an open transaction.
                 shell.session.abandon();
                 shell.depth = 0;
                 eprintln!(

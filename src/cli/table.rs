@@ -6,10 +6,11 @@
 //! | jsonl | `null` | a string of hexadecimal digits | a string |
 //! | csv (RFC 4180) | empty | hexadecimal digits | quoted where needed, `""` if empty |
 //!
-//! Bytes that are not UTF-8 appear as U+FFFD. The widths of a table depend on all its rows, so a
-//! table has at most [`TABLE_ROWS_MAX`] rows. The other modes write each row as it arrives.
+//! Bytes that are not UTF-8 appear as U+FFFD. The column widths of a table depend on all its rows,
+//! so the rows are kept in memory until the table is drawn. To limit that memory, a table has at
+//! most [`TABLE_ROWS_MAX`] rows. The other modes write each row as it arrives.
 //!
-//! *Invariant*: only [`Output`] writes results, and it holds at most one table of them.
+//! *Invariant*: only [`Output`] writes results. It keeps at most one table's rows in memory.
 
 use std::fmt::Write as _;
 use std::io::{self, Write};
@@ -158,7 +159,7 @@ fn printable(text: &str) -> String {
     })
 }
 
-/// Formats a number like SQLite, which shows a whole REAL with `.0`.
+/// Formats a float like SQLite does: a whole number ends with `.0`.
 fn float(value: f64) -> String {
     match value {
         f64::INFINITY => "Inf".to_owned(),
@@ -193,7 +194,8 @@ fn json_value(value: &Value) -> String {
     match value {
         Value::Null | Value::Refused(_) => "null".to_owned(),
         Value::Integer(value) | Value::UnixTime(value) => value.to_string(),
-        // JSON has no infinity. This number is read as infinity, and SQLite writes the same.
+        // JSON has no infinity. 9.0e999 is too large for a float, so parsers read it as infinity.
+        // SQLite's JSON functions write the same number.
         Value::Float(f64::INFINITY) => "9.0e999".to_owned(),
         Value::Float(f64::NEG_INFINITY) => "-9.0e999".to_owned(),
         Value::Float(value) if value.is_nan() => "null".to_owned(),

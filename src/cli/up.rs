@@ -1,7 +1,8 @@
 //! `quire up`: runs a whole cluster on this machine until Ctrl-C.
 //!
-//! Its directory has a data directory for each node (`1`, `2` and so on) and the file `up.toml`.
-//! The file has the number of nodes and the first port. It is locked while a cluster runs.
+//! The cluster's directory (`--dir`) has a data directory for each node (`1`, `2` and so on) and
+//! the file `up.toml`. That file has the number of nodes and the first port. The file is locked
+//! while the cluster runs.
 //!
 //! *Invariant*: nothing is written or removed before the directory and the ports have been checked.
 //! Files are removed only from a directory that has `up.toml`.
@@ -24,7 +25,7 @@ use quire_disk::create_private_dir;
 
 const MARK: &str = "up.toml";
 
-/// Format of the directory that this build reads and writes.
+/// Number of the directory format that this build reads and writes. Stored in `up.toml`.
 const FORMAT: u32 = 1;
 
 const NODES_DEFAULT: u16 = 3;
@@ -236,7 +237,8 @@ fn decide(args: &UpArgs, before: Option<Mark>) -> Result<Mark, CommandError> {
     Ok(mark)
 }
 
-/// Waits for the nodes of a killed `quire up`, which stop by themselves.
+/// Waits until the nodes of an earlier `quire up` have stopped. If that command was killed, its
+/// nodes stop by themselves, but they may still hold their ports for a while.
 fn wait_for_orphans(dir: &Path, mark: Mark) {
     let deadline = Instant::now() + ORPHANS_MAX;
     let alive = |id: u16| {
@@ -256,7 +258,8 @@ fn prepare(args: &UpArgs, mark: Mark, lock_before: Option<File>) -> Result<File,
         if !args.fresh {
             return Ok(lock);
         }
-        // `up.toml` is replaced last. So after a crash the directory still belongs to `quire up`.
+        // Keeps `up.toml`, which is replaced below. So after a crash here, the next `quire up`
+        // still recognizes the directory as its own.
         for entry in std::fs::read_dir(&args.dir).with_context(|| format!("{:?}", args.dir))? {
             let path = entry.context("cannot read the directory")?.path();
             if path.file_name().is_some_and(|name| name != MARK) {

@@ -1,7 +1,8 @@
 //! One database on this member: its write slot, and pools of connections that sessions borrow.
 //!
 //! *Invariant*: a connection returns to a pool only without an open transaction and without state
-//! of a session. A connection on the head is reused only in the epoch in which it was opened.
+//! of a session. A connection that works on the head version is reused only in the epoch in which
+//! it was opened.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,8 +20,8 @@ use quire_store::pages::Store;
 use super::MemberOptions;
 use super::write::WriteSlot;
 
-/// Set of statement shapes. A shape is the hash of a statement's text without its literals. On a
-/// collision the newer shape replaces the older one.
+/// Set of statement shapes. A shape is the hash of a statement's text without its literals. The set
+/// is a table of fixed size: if two shapes map to the same index, the newer replaces the older.
 struct Shapes {
     places: Box<[AtomicU64]>,
     /// True once any shape was added.
@@ -60,9 +61,9 @@ pub struct Database {
     readers: Pool,
     own: Pool,
     published: Arc<Notify>,
-    /// Statements that were fast in a transaction at their last run.
+    /// Shapes of the statements that were fast the last time they ran in a transaction.
     quick: Shapes,
-    /// Statements that ran too long on a thread that serves sockets.
+    /// Shapes of the statements that ran too long on a thread that serves sockets.
     slow: Shapes,
     /// Memory account of the connections that no client uses.
     idle: Arc<Account>,
@@ -93,10 +94,10 @@ impl Pool {
 }
 
 pub struct Borrowed {
-    /// In a box, because the futures of a request move it many times.
+    /// Boxed so that moves are cheap: the futures of a request move the connection many times.
     pub connection: Box<Connection>,
-    /// Epoch in which a connection on the head was opened, the only one in which it is valid.
-    /// Always 0 for a reader.
+    /// Epoch in which the connection was opened. A connection on the head version is valid only in
+    /// that epoch. Always 0 for a reader, because a reader is valid in every epoch.
     pub epoch: u64,
 }
 
@@ -160,8 +161,8 @@ impl Database {
         self.quick.has(shape)
     }
 
-    /// Returns true if a statement of this shape ran too long on a thread that serves sockets.
-    /// `shape` is called only if any statement was ever that slow.
+    /// Returns true if a statement of this shape ran too long on a thread that serves sockets. To
+    /// save work, the closure `shape` is called only if some statement was ever marked as slow.
     pub fn is_slow(&self, shape: impl FnOnce() -> u64) -> bool {
         self.slow.any.load(Ordering::Relaxed) && self.slow.has(shape())
     }
@@ -179,19 +180,22 @@ impl Database {
         self.published.notify_one();
     }
 
-    /// Returns the handle that wakes the proposer from another thread.
+    /// Returns a handle with which another thread can wake the proposer, the task that appends
+    /// deltas to the log.
     pub fn proposer(&self) -> Arc<Notify> {
         self.published.clone()
     }
 
-    /// Borrows a reader of the applied version. `account` pays for its memory until its return.
+    /// Borrows a connection that reads the applied version. The connection's memory is charged to
+    /// `account` until [`Database::return_reader`].
     pub fn reader(&self, account: &Arc<Account>) -> Result<Borrowed, SqlError> {
         // Readers see applied versions only, so they stay valid in every epoch.
         let options = ConnectionOptions { view: View::Applied, ..self.options.clone() };
         self.borrow(&self.readers, 0, &options, account)
     }
 
-    /// Borrows a connection on the head for one session. `account` pays for it until its return.
+    /// Borrows a connection on the head version, for the use of one session alone. The connection's
+    /// memory is charged to `account` until [`Database::return_own`].
     pub fn own(&self, account: &Arc<Account>) -> Result<Borrowed, SqlError> {
         let options = ConnectionOptions { shared: false, ..self.options.clone() };
         self.borrow(&self.own, self.store.epoch(), &options, account)
@@ -218,13 +222,15 @@ impl Database {
         self.readers.put(borrowed.epoch, borrowed.connection);
     }
 
-    /// Takes back a connection that has no state of a session any more.
+    /// Takes back a connection that [`Database::own`] lent, and rolls back any open transaction.
+    /// The connection must have no other state of its session, such as temporary tables.
     pub fn return_own(&self, borrowed: Borrowed) {
         let Borrowed { connection, epoch } = borrowed;
         connection.roll_back();
         connection.link().allow_write(false);
         connection.put_aside();
-        // If the rollback failed, the connection is closed together with its transaction.
+        // If the rollback failed, the transaction is still open. The connection then does not go
+        // into the pool: it is dropped, which ends the transaction.
         if epoch == self.store.epoch() && connection.is_autocommit() {
             self.own.put(epoch, connection);
         }

@@ -1,9 +1,11 @@
 //! Reasons why there is no leader, for clients and for this node's log.
 //!
-//! A follower that hears no leader, or a leader that hears no quorum, asks all other members once a
-//! second. This module keeps the results. While there is a leader it asks no member.
+//! If a follower hears no leader, or a leader hears no quorum, the node pings all other members
+//! once a second. This module keeps the results of these pings. At all other times it sends no
+//! pings.
 //!
-//! *Invariant*: this module decides nothing. A reason is logged only when it changes.
+//! *Invariant*: this module only reports, and never acts on the cluster. A reason is logged only
+//! when it changes.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -30,23 +32,27 @@ const SILENCE_MIN: Duration = Duration::from_secs(1);
 /// Interval between checks for a leader.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// Interval between questions to the members, and the time limit of an answer.
+/// Interval between pings of the members, and the time limit of an answer.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
 /// A follower is not healthy if its copy is older than this: see [`CopyAge`].
 const BEHIND_MAX: Duration = Duration::from_secs(5);
 
-/// Age of this node's copy. The lag is measured in time, because log entries differ in size.
+/// Age of this node's copy of the data: how far it lags behind the cluster's commits. The lag is
+/// measured in time and not in log entries, because entries differ in size.
 #[derive(Debug, Default)]
 struct CopyAge {
-    /// A committed index that is not applied here yet, and the time when this node saw it.
+    /// A log index that is committed but not applied here yet, and the time when this node first
+    /// noted that index.
     awaited: Option<(u64, Instant)>,
-    /// Latest time up to which all commits are applied on this node.
+    /// Everything that was known to be committed at this time is applied on this node. The age of
+    /// the copy counts from this time.
     level_at: Option<Instant>,
 }
 
 impl CopyAge {
-    /// Notes the current indices. Returns true when the copy is too old, or has never caught up.
+    /// Notes the current applied and committed log indices. Returns true if the copy is older than
+    /// [`BEHIND_MAX`], or has never caught up.
     fn is_too_old(&mut self, applied: u64, committed: u64, now: Instant) -> bool {
         if applied >= committed {
             *self = CopyAge { awaited: None, level_at: Some(now) };
@@ -63,7 +69,7 @@ impl CopyAge {
 #[derive(Clone, Debug)]
 struct Contact {
     answered: Option<Instant>,
-    /// Error of the last question, if it failed.
+    /// Error of the last ping of the member, if that ping failed.
     trouble: Option<String>,
 }
 
@@ -88,13 +94,15 @@ pub struct MemberStatus {
     pub id: NodeId,
     pub address: String,
     pub role: Role,
-    /// Time since the member last answered this module, or `None` if it never did.
+    /// Time since the member last answered a ping, or `None` if it never did. Members are pinged
+    /// only while there is no leader.
     pub answered: Option<Duration>,
-    /// Error of the last question, if it failed.
+    /// Error of the last ping of the member, if that ping failed.
     pub trouble: Option<String>,
     /// Number of log entries that the member lacks. Only the leader knows this.
     pub behind: Option<u64>,
-    /// Free bytes beyond the reserve on the member's disk. A follower knows only its own.
+    /// Free bytes on the member's disk, not counting the space that the member keeps in reserve. A
+    /// follower knows this number only for itself.
     pub room_bytes: Option<u64>,
 }
 
@@ -108,7 +116,7 @@ pub struct ClusterStatus {
     pub members: Vec<MemberStatus>,
     /// Reason why there is no leader, if there is none.
     pub why: Option<String>,
-    /// Another reason why this node does not serve, if any.
+    /// Reason why this node does not serve, other than a missing leader. Example: a full disk.
     pub wrong: Option<String>,
 }
 
@@ -145,13 +153,14 @@ impl Member {
         ClusterStatus { term: view.term, leader, heard, members, why, wrong }
     }
 
-    /// Returns false while this node is silent. A silent node gives no reason for a missing leader:
-    /// other members may be silent too, so their answers prove nothing.
+    /// Returns false while this node is silent, that is, may have forgotten its votes. A silent
+    /// node does not explain a missing leader. Other members may be silent too: they would answer
+    /// pings but not vote, so an explanation based on pings would mislead.
     fn speaks(&self) -> bool {
         self.network.promises().check(self.id).is_ok()
     }
 
-    /// Returns the reason why this node does not serve, even if there is a leader.
+    /// Returns the reason why this node does not serve, other than a missing leader.
     fn what_is_wrong(&self) -> Option<String> {
         let silent = || self.network.promises().check(self.id).err().map(|why| why.to_string());
         let removed = self.check_belongs().err().map(|failure| failure.to_string());
@@ -251,7 +260,7 @@ impl Member {
         });
         let answers = futures::future::join_all(ask).await;
         let mut contacts = self.diagnosis.contacts.lock();
-        // Removed members are dropped.
+        // Forgets the members that were removed from the cluster.
         contacts.retain(|id, _| view.members.iter().any(|member| member.id == *id));
         for (id, trouble) in answers {
             let answered = match trouble {
@@ -263,7 +272,7 @@ impl Member {
     }
 }
 
-/// Describes the error of a question. A refusal counts as an answer.
+/// Describes the error of a ping. Returns `None` if the member answered, even with a refusal.
 fn trouble(error: Option<CallError>) -> Option<String> {
     let error = match error? {
         CallError::Refused(_) => return None,
@@ -288,7 +297,7 @@ pub(super) fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
         let mut logged: Option<String> = None;
         loop {
             look.tick().await;
-            // Keeps the copy's age up to date.
+            // Called only for its side effect: it updates `copy_age`.
             member.entries_behind();
             let view = member.core.view();
             if !member.is_leaderless(&view) || !member.speaks() {
@@ -300,7 +309,7 @@ pub(super) fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
             }
             member.ask_around(&view).await;
             let why = member.why(&view);
-            // A leader may have been elected meanwhile.
+            // Checks again, because a leader may have been elected during the pings.
             if member.is_leaderless(&member.core.view()) && logged.as_ref() != Some(&why) {
                 tracing::warn!(node = member.id, term = view.term, "{why}");
                 logged = Some(why);

@@ -1,6 +1,6 @@
 //! Admission of clients to this member. A node with a schema gate admits no clients before the gate
-//! is open. Until then it replicates and votes, and opens databases only for the gates of other
-//! members. It leads only if no other voter admits clients.
+//! is open. Until then the node replicates and votes. It opens a database only for the schema check
+//! that the gate of another member makes. It stays leader only if no other voter admits clients.
 //!
 //! *Invariant*: after [`Member::admit_clients`] a member admits clients until it stops.
 
@@ -36,7 +36,8 @@ impl Member {
         }
     }
 
-    /// Hands leadership to a voter that admits clients, if this node admits none. True if it did.
+    /// If this node admits no clients, hands leadership to a voter that does admit them. Returns
+    /// true if the handover succeeded.
     pub(super) async fn hand_over_to_serving_voter(self: &Arc<Member>) -> bool {
         if self.admits_clients() {
             return false;

@@ -1,4 +1,4 @@
-//! Reasons why a request fails, and what its client may do then.
+//! Reasons why a request fails, and what the client may do after each failure.
 
 use crate::sqlite::SqlError;
 use quire_base::Fate;
@@ -12,7 +12,7 @@ pub enum Failure {
     /// This node does not lead. The request was not executed.
     #[error("not leader")]
     NotLeader,
-    /// This node lost leadership meanwhile. The request may have been executed.
+    /// This node lost leadership while the request ran. The request may have been executed.
     #[error(
         "leadership was lost while the request ran: it may have been executed or not; check that \
          before you repeat it"
@@ -24,7 +24,7 @@ pub enum Failure {
     /// The session waited longer than the busy timeout for the write slot or run-ahead window.
     #[error("database is locked")]
     Busy,
-    /// The cluster has this number of databases already, which is the limit.
+    /// No database can be created, because the limit is reached. Holds the number of databases.
     #[error(
         "there are {0} databases, as many as limits.databases allows: raise it on every node, or \
          use a database that exists"
@@ -40,7 +40,8 @@ pub enum Failure {
     /// The client or an operator cancelled the request.
     #[error("interrupted")]
     Interrupted,
-    /// The request id cannot be used here. The text says why.
+    /// The client sent a request id, so that a retry is executed only once, but this request cannot
+    /// use that id. The text says why.
     #[error("{0}")]
     Once(&'static str),
     /// Answer to BEGIN: a transaction with this request id was committed before.
@@ -54,7 +55,8 @@ pub enum Failure {
     /// This member's copy of the database is damaged, so it answers nothing from that copy.
     #[error("{0}; it is being repaired: retry later, or ask another member")]
     Damaged(String),
-    /// The node is stopping or broken.
+    /// The node cannot serve: for example, it is stopping, has failed or was removed. The text says
+    /// why.
     #[error("{0}")]
     Stopped(String),
 }

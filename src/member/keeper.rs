@@ -1,8 +1,10 @@
-//! Keeper of roles: a task that changes the members' roles, one at a time. On the leader it asks
-//! the members for their descriptions. [`super::roles`] then chooses the next change.
+//! Keeper of roles: a task that changes the members' roles, one at a time. On the leader, the task
+//! asks each member for its [`Description`], which has its failure domain and its weight.
+//! [`super::roles`] then chooses the next change.
 //!
-//! A node that has asked to join is promoted as soon as it has caught up. Every other change waits
-//! some seconds. So an operator can add a member and then set its role by hand.
+//! A node that has asked to join is promoted (made a voter or a stand-by) as soon as it has caught
+//! up. Every other change waits some seconds. So an operator who adds a member has time to set its
+//! role by hand.
 //!
 //! *Invariant*: the keeper changes roles only on the leader, and only if `roles.automatic` is on.
 
@@ -24,10 +26,11 @@ use quire_base::{MemberInfo, NodeId, Role};
 /// Interval between two checks of the members.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// Interval while a new member waits for its promotion.
+/// Interval between two checks while a new member waits for its promotion.
 const LOOK_AT_JOINED: Duration = Duration::from_millis(50);
 
-/// Delay of a change. The change must stay needed, and the members unchanged, for this long.
+/// Delay before a role is changed. During this time the change must stay needed, and the list of
+/// members must stay the same.
 const SETTLE: Duration = Duration::from_secs(5);
 
 /// A member can be promoted only if it answered within this time.
@@ -39,7 +42,8 @@ const READY_LAG_MAX: u64 = 5000;
 /// Time without an answer from a member after which a warning is logged.
 const AWAY_AFTER: Duration = Duration::from_secs(5);
 
-/// Pause before a member that did not catch up is considered again.
+/// If a promotion failed because the member did not catch up, the keeper does not try to promote
+/// that member for this long.
 const STALLED_FOR: Duration = Duration::from_secs(60);
 
 /// State of the keeper between two checks.
@@ -49,11 +53,12 @@ struct Memory {
     leads: Option<(u64, Duration)>,
     /// Current members, and the time when the list last changed.
     members: (Vec<MemberInfo>, Duration),
-    /// Next change that is needed, and since when.
+    /// Next change of a role that is needed, and the time when it became needed.
     wanted: Option<(Next, Duration)>,
     /// Last logged error.
     last_logged: Option<String>,
-    /// Members that did not catch up, and when. Other members are preferred for a while.
+    /// Members that did not catch up for a promotion, and the time of each failure. They are not
+    /// promoted for [`STALLED_FOR`].
     stalled: BTreeMap<NodeId, Duration>,
     /// Members that were logged as not answering.
     away: BTreeSet<NodeId>,
@@ -95,13 +100,15 @@ impl Memory {
         if member.hand_over_to_serving_voter().await {
             return;
         }
-        // The survey also tells the members what each voter has promised. So it must run even
-        // without automatic roles.
+        // `survey` asks the members for their descriptions. Its question also tells them each
+        // voter's promise, which they must remember. So `survey` must run even if `roles.automatic`
+        // is off.
         let mut known = member.survey(self.led_for(now)).await;
         if !member.options.roles.automatic {
             return member.keeper.joined.lock().clear();
         }
-        // A role may have changed during the survey. The keeper must not undo that.
+        // An operator may have changed a role while `survey` ran. Then `known` is out of date, and
+        // a change based on it could undo the operator's change.
         let roles = member.core.view().members.into_iter().map(|of| (of.id, of.role));
         if !roles.eq(known.iter().map(|of| (of.id, of.role))) {
             return;
@@ -198,7 +205,8 @@ impl Memory {
     }
 }
 
-/// Describes the effect on writes when `answering` of `voters` voters answer.
+/// Returns a text for the log that says how many more voters may fail before writes stop. `voters`
+/// is the number of all voters, and `answering` the number of voters that answer.
 fn describe_write_safety(voters: usize, answering: usize) -> String {
     match answering.checked_sub(voters / 2 + 1) {
         None => format!("writes have stopped: only {answering} of {voters} voters answer"),
@@ -214,7 +222,8 @@ impl Traits {
 }
 
 impl Keeper {
-    /// Notes a new member. If it is needed, it is promoted as soon as it has caught up.
+    /// Notes a new member. If the cluster needs another voter or stand-by, the keeper promotes the
+    /// member as soon as the member has caught up.
     pub(crate) fn joined(&self, id: NodeId) {
         self.joined.lock().insert(id);
         self.wake.notify_one();
@@ -244,10 +253,12 @@ impl Member {
         self.keeper.joined(id);
     }
 
-    /// Collects the data for the choice of the next change.
+    /// Returns what [`next_change`] needs to know about each member. Asks the members that are
+    /// reachable for their descriptions.
     async fn survey(&self, led_for: Duration) -> Vec<Known> {
         let (silences, lags) = (self.core.silences(), self.core.lags());
-        // The core's list is newer than the published leadership.
+        // Takes the members from the Raft core, because the list in `self.leadership` is updated
+        // later and may be out of date.
         let members = self.core.view().members;
         let descriptions = self.descriptions(&members, &silences).await;
         let remembered = self.keeper.note_described(&members, &descriptions);
@@ -266,10 +277,12 @@ impl Member {
                 role: member.role,
                 online: match silence {
                     Some(silence) => silence <= offline_after,
-                    // After an election the voters get time to answer.
+                    // The member has not answered this leader yet. A voter still counts as online
+                    // for `offline_after` after the election, so that it has time to answer.
                     None => member.votes() && led_for <= offline_after,
                 },
-                // A member that does not describe itself may have just stopped.
+                // Requires a description from this survey: a member that sent none may have just
+                // stopped.
                 ready: answers && described && lag.is_some_and(|lag| *lag <= READY_LAG_MAX),
                 failure_domain: traits.map(|traits| traits.failure_domain),
                 weight: traits.map_or(0, |traits| traits.weight),
@@ -302,13 +315,14 @@ impl Member {
     }
 
     /// On the leader: makes another member vote instead of `leaver`, which is about to stop.
-    /// Returns true if there is such a member.
+    /// Returns false if no member can replace `leaver`, or if `roles.automatic` is off.
     pub(super) async fn replace(&self, leaver: NodeId) -> Result<bool, ChangeFailure> {
         if !self.options.roles.automatic {
             return Ok(false);
         }
         let Some(successor) = self.find_successor_of(leaver).await else { return Ok(false) };
-        // A leader keeps its vote until it has handed leadership over.
+        // If the leader itself stops, it only adds the successor as a voter here. The leader must
+        // keep its own vote until it has handed leadership over.
         match leaver == self.id {
             true => self.core.assign(successor, Role::Voter, ChangeTurn::Wait).await?,
             false => self.core.swap(leaver, successor, ChangeTurn::Wait).await?,
@@ -337,8 +351,9 @@ mod tests {
         }
     }
 
-    /// Past bug: a member of failure domain 2 missed one question. The keeper assumed domain 0 for
-    /// it, and promoted another member to cover domain 2. The next answer undid that.
+    /// Past bug: the only voter in failure domain 2 once did not send its description. The keeper
+    /// assumed domain 0 for that voter, and promoted another member to have a voter in domain 2.
+    /// When the description arrived again, the keeper undid the promotion.
     #[test]
     fn a_member_that_does_not_answer_for_once_is_what_it_was() {
         let member = |id| MemberInfo { id, address: format!("a:{id}"), role: Role::Voter };

@@ -2,12 +2,13 @@
 //! earlier log entries. When another node leads or a newer term begins, pending transactions are
 //! dropped.
 //!
-//! Slots open and close on the apply worker. Such a change may wait for a writer that publishes a
-//! version, and consensus must not wait for that writer. The task here waits for each change, so
-//! the changes keep their order.
+//! Slots are opened and closed on the apply thread. Opening or closing a slot may block until a
+//! writer has published its version, and the consensus thread must never block. The task in this
+//! module awaits each such change before it starts the next, so the changes keep their order.
 //!
-//! *Invariant*: a write slot opens only after two conditions hold. A quorum has confirmed the
-//! leadership by a round that began in that term. Everything committed before is applied here.
+//! *Invariant*: a write slot opens in a term only after two conditions hold. First, a quorum has
+//! confirmed the leadership, in answer to a request that was sent in that term. Second, everything
+//! committed before that confirmation is applied here.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -47,7 +48,7 @@ pub(crate) fn spawn(member: &Arc<Member>) -> JoinHandle<()> {
     })
 }
 
-/// Starts the task that stops the core when another part of the node has failed.
+/// Starts the task that stops the Raft core after a fatal error anywhere in the node.
 pub(crate) fn spawn_ender(member: &Arc<Member>) -> JoinHandle<()> {
     let member = member.clone();
     tokio::spawn(async move {
@@ -56,8 +57,8 @@ pub(crate) fn spawn_ender(member: &Arc<Member>) -> JoinHandle<()> {
     })
 }
 
-/// Opens or closes the write slots to match `view`. Returns true if the task must check again at
-/// once.
+/// Opens or closes the write slots to match `view`. Returns true if the leadership could not be
+/// confirmed. The caller then calls again without waiting for a new view.
 async fn follow(member: &Arc<Member>, core: &Core, view: &CoreView) -> bool {
     if !view.leads {
         member.close(view).await;
@@ -71,7 +72,8 @@ async fn follow(member: &Arc<Member>, core: &Core, view: &CoreView) -> bool {
         if member.are_slots_settled(view.term).await {
             return false;
         }
-        // A slot was closed, because a delta of another epoch was applied.
+        // A slot is closed although this node still leads: its database was rewound, for example
+        // because a delta of another epoch was applied. The leadership must be confirmed again.
         member.reconfirm(view.term);
     }
     member.close(view).await;
@@ -84,7 +86,8 @@ async fn follow(member: &Arc<Member>, core: &Core, view: &CoreView) -> bool {
 }
 
 /// Returns true once a quorum has confirmed the leadership and this node has applied its whole log.
-/// The log may contain entries that this node appended before a rewind in the same term.
+/// Waiting for the committed entries is not enough. After a rewind in the same term, the log may
+/// still hold uncommitted deltas of this node, and new writes must build on them.
 async fn confirm(member: &Arc<Member>, core: &Core) -> bool {
     let limit = member.options.commit_timeout;
     let Ok(Ok(_)) = tokio::time::timeout(limit, core.read_index()).await else { return false };
@@ -95,7 +98,7 @@ async fn confirm(member: &Arc<Member>, core: &Core) -> bool {
 }
 
 impl Member {
-    /// Runs `change` on `stores` on the apply worker and returns its result. If `change` panics,
+    /// Runs `change` on `stores` on the apply thread and returns its result. If `change` panics,
     /// the node ends and the result is `false`.
     pub(super) async fn change_slots(
         &self,
@@ -155,7 +158,8 @@ impl Member {
         if opened {
             tracing::info!(term, node = self.id, "this node leads");
         }
-        // The proposer may have to discard parts of a dropped delta.
+        // A rewind may have dropped a large delta after some of its parts were in the log. Wakes
+        // the proposer, which tells the replicas to discard these parts.
         self.published.notify_one();
     }
 
@@ -222,12 +226,14 @@ impl Member {
     pub async fn wait_for_leader(&self, limit: Duration) {
         let mut leadership = self.watch_leadership();
         let known = leadership.wait_for(|now| now.leader.is_some());
-        // The caller checks the result itself.
+        // A timeout is no error here: the caller looks up the leader afterwards.
         let _ = tokio::time::timeout(limit, known).await;
     }
 
-    /// Closes the slots after a proposal of `term` failed, or after apply met a delta from another
-    /// leader. They open again only after a new confirmation, even in the same term.
+    /// Makes this node refuse writes, and wakes the task in this module, which closes the slots.
+    /// Called after a proposal of `term` failed, or after the state machine rewound a database. The
+    /// slots open again only after a quorum has confirmed the leadership again, even in the same
+    /// term.
     pub(super) fn reconfirm(&self, term: u64) {
         let closed = self.leadership.send_if_modified(|now| {
             let mine = now.open_term == Some(term);

@@ -1,8 +1,8 @@
 //! Changes of the membership on request. The requests come from clients, from nodes that join or
 //! have moved, and from nodes that are about to stop.
 //!
-//! A leader does not remove or demote itself. It hands leadership over and asks its successor to do
-//! it. So a leader can be removed like any other member.
+//! A leader does not remove or demote itself. The leader hands leadership over, and then asks the
+//! new leader to make the change. So a leader can be removed like any other member.
 //!
 //! *Invariant*: when a request succeeds, the leader's membership contains the change. A removed
 //! node neither leads nor serves.
@@ -23,27 +23,30 @@ use crate::raft::{ChangeFailure, ChangeTurn};
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{MemberInfo, NodeId, Role, address};
 
-/// First byte of [`Question::Change`].
+/// Values of the first byte of a [`Question::Change`]. The sender asks the leader to remove the
+/// sender, to assign it a role, or to replace it because it is stopping.
 const REMOVE: u8 = 1;
 const ASSIGN: u8 = 2;
 const STOPPING: u8 = 3;
 
-/// Time limit of a handover. After a timeout this node stays the leader.
+/// Time limit of a handover of leadership. After a timeout this node stays the leader.
 pub(crate) const TRANSFER_MAX: Duration = Duration::from_secs(3);
 
-/// Time limit until the new leader is known here and ready.
+/// After a handover: longest wait until this node knows the new leader, and the new leader accepts
+/// writes.
 const SUCCESSION_MAX: Duration = Duration::from_secs(5);
 
 /// Time limit of a change that a member asks of the leader.
 const CHANGE_MAX: Duration = Duration::from_secs(20);
 
-/// Largest number of entries that a successor may lack. The successor gets them while writes pause.
+/// Largest number of log entries that a voter may lack when it is chosen as the next leader. Writes
+/// are paused while that voter receives the missing entries.
 const SUCCESSOR_LAG_MAX: u64 = 1000;
 
 /// Time limit of a member's answer to [`Question::Describe`] or [`Question::Ping`].
 const ANSWER_MAX: Duration = Duration::from_millis(500);
 
-/// Time limit of the leader's question to a node that asks to join.
+/// Time limit of the leader's ping of a node that asks to join.
 const JOINER_MAX: Duration = Duration::from_secs(2);
 
 /// Interval between checks that the new leader is ready.
@@ -52,14 +55,14 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// Pause before a retry when the leader does not accept membership changes yet.
 const ASK_PAUSE: Duration = Duration::from_millis(50);
 
-/// Interval between checks that a member may lead.
+/// Pause before the leader asks the voters again if they can take over leadership.
 const FITNESS_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Description {
     /// True while the member leads and accepts writes.
     pub leads: bool,
-    /// True if the member takes over leadership on request.
+    /// True if the member would accept a handover of leadership.
     pub may_lead: bool,
     /// True if the member admits clients.
     pub lets_in: bool,
@@ -96,17 +99,18 @@ pub(crate) fn decode_description(bytes: &[u8]) -> Result<Description, Malformed>
     })
 }
 
-/// History of a node that asks to be a member.
+/// History of a node that asks to be a member, as that node reports it. Here a "vote" is a Raft
+/// vote that the node has stored on its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Past {
     /// The node has a log or a vote, but has never seen itself in a membership.
     Unknown,
     /// The node has no log and no vote.
     Fresh,
-    /// The node has no log and no vote, but a leader has called it a member.
+    /// The node has no log and no vote, but a leader has told the node that it is a member.
     Told,
     /// The node has seen itself in a membership. Or the node has a log or a vote, and a leader has
-    /// called it a member.
+    /// told the node that it is a member.
     Member,
     /// The node is a member that may have forgotten its votes or acknowledgements.
     Forgot,
@@ -115,17 +119,18 @@ pub enum Past {
 /// Answer to a node that asks to be a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JoinAnswer {
-    /// The node is a member at its address.
+    /// The node is a member, and the membership lists the address that the node gave.
     Member {
-        /// Number of entries that the leader has applied. A leader of an earlier build gives 0.
+        /// Number of log entries that the leader has applied. 0 if the leader runs an older build
+        /// of Quire, which does not send this number.
         entries: u64,
     },
     /// The node was a member and was removed.
     Removed,
     /// The node is not a member, for this reason.
     Refused(String),
-    /// Another process runs as this member at this address. The asking node runs on a copy of the
-    /// member's data directory.
+    /// Another process already runs as this member, at the address in this variant. So the asking
+    /// node runs on a copy of the member's data directory.
     Runs(String),
 }
 
@@ -149,7 +154,8 @@ impl Member {
         self.removed.load(Ordering::Acquire)
     }
 
-    /// Stores the leader's answer: this node is removed, or is not. Logs when the answer changes.
+    /// Records if this node was removed from the cluster, as the leader has reported. Logs each
+    /// change.
     pub fn note_removed(&self, removed: bool) {
         match (self.removed.swap(removed, Ordering::AcqRel), removed) {
             (false, true) => tracing::error!(
@@ -174,7 +180,8 @@ impl Member {
         self.leading_term().map(drop).map_err(|_| ChangeFailure::NotLeader)
     }
 
-    /// Adds a member as a spare. Its node need not run yet.
+    /// Adds a member with the role "spare", which has no vote. The new node need not be running
+    /// yet.
     pub async fn add_member(&self, id: NodeId, address: &str) -> Result<(), ChangeFailure> {
         self.check_leads()?;
         if id == 0 {
@@ -206,8 +213,9 @@ impl Member {
         Ok(())
     }
 
-    /// Refuses to remove voter `id` if writes would then be on too few disks. Too few means: fewer
-    /// than now, and fewer than a majority of the setting `roles.voters`.
+    /// Refuses to remove voter `id` if writes would then be on too few disks. A write is on the
+    /// disks of a majority of the voters. The removal is refused if that majority would shrink, and
+    /// would also be smaller than a majority of the setting `roles.voters`.
     fn check_disks_without(&self, id: NodeId) -> Result<(), ChangeFailure> {
         let members = self.core.view().members;
         let voters: Vec<NodeId> =
@@ -247,7 +255,8 @@ impl Member {
         self.core.remove(old, ChangeTurn::Wait).await
     }
 
-    /// Hands leadership to the voter `to`, or to any voter for 0, and waits until it leads.
+    /// Hands leadership to the voter `to`, and waits until that voter leads. If `to` is 0, chooses
+    /// a voter.
     pub async fn transfer_to(self: &Arc<Member>, to: NodeId) -> Result<(), ChangeFailure> {
         self.check_leads()?;
         let mut candidates = self.core.successors();
@@ -270,12 +279,13 @@ impl Member {
         }
     }
 
-    /// Returns the first of `candidates` that may lead, and prefers those that admit clients. The
-    /// error says why there is none. The candidates are asked again until `limit` has passed,
-    /// because a member may have just started. If no candidate answers, fails at once.
+    /// Returns the first of `candidates` that may lead, and prefers candidates that admit clients.
+    /// If no candidate may lead, asks them again until `limit` has passed: a member that has just
+    /// started may not lead yet. If no candidate answers, fails at once. The error is a text that
+    /// says why no candidate was chosen.
     ///
-    /// This check is necessary: a node that may not lead, or lacks much of the log, ignores a
-    /// handover. Then there is no leader until the next election.
+    /// Call this before a handover. A node that may not lead, or lacks much of the log, ignores a
+    /// handover. The cluster would then have no leader until the next election.
     pub(super) async fn find_successor(
         &self,
         candidates: &[NodeId],
@@ -380,8 +390,8 @@ impl Member {
         }
     }
 
-    /// Before a stop: hands leadership over if another member can take it. Returns true if this
-    /// node was the only voter, and promoted another member for the handover.
+    /// Before a stop: hands leadership over if another member can take it. If this node is the only
+    /// voter, it first tries to make another member a voter. Returns true if it made such a voter.
     pub async fn leave_leadership(self: &Arc<Member>) -> bool {
         if self.leading_term().is_err() {
             return false;
@@ -409,7 +419,8 @@ impl Member {
             }
         };
         if self.hand_over(to, TRANSFER_MAX).await {
-            // Waits only until the new leader is known here, because `leave_role` asks it next.
+            // Waits until this node knows the new leader, because `leave_role` sends its request
+            // there next. The new leader need not accept writes yet.
             let mut leadership = self.watch_leadership();
             let other = |leader: &Option<(NodeId, String)>| {
                 leader.as_ref().is_some_and(|(id, _)| *id != self.id)
@@ -422,8 +433,9 @@ impl Member {
         made_voter
     }
 
-    /// Before a stop: makes another member vote instead of this one, if possible. `made_voter` is
-    /// the result of [`Member::leave_leadership`]: another member votes already.
+    /// Before a stop: asks the leader to make another member vote instead of this node, if
+    /// possible. `made_voter` is the result of [`Member::leave_leadership`]. If it is true, the
+    /// replacement already votes, and this node only gives up its own vote.
     pub async fn leave_role(&self, made_voter: bool, limit: Duration) {
         let leadership = self.leadership();
         let own = leadership.members.iter().find(|member| member.id == self.id);
@@ -440,7 +452,7 @@ impl Member {
             let left = deadline.saturating_duration_since(Instant::now());
             match self.ask_leader(word, Role::Spare, left).await {
                 Ok(()) => return,
-                // The new leader does not take changes in its first moments.
+                // Retries, because a new leader refuses membership changes for a short time.
                 Err(failure) if failure.is_temporary() && Instant::now() + ASK_PAUSE < deadline => {
                     tokio::time::sleep(ASK_PAUSE).await;
                 }
@@ -464,7 +476,8 @@ impl Member {
         let done = match (word, role) {
             (REMOVE, _) => self.core.remove(from, ChangeTurn::Wait).await,
             (ASSIGN, Some(role)) => self.core.assign(from, role, ChangeTurn::Wait).await,
-            // The change is completed even if the asking node has stopped by then.
+            // Runs in a task of its own, so that the change is completed even if the asking node
+            // stops and its connection closes.
             (STOPPING, _) => {
                 let member = self.clone();
                 let replaced = tokio::spawn(async move { member.replace(from).await }).await;
@@ -476,13 +489,15 @@ impl Member {
             .map_err(|failure| PeerRefusal { reason: failure.to_string(), fate: failure.fate() })
     }
 
-    /// Answers [`Question::Describe`]. The question also brings the voters' promises.
+    /// Answers [`Question::Describe`]. The body of the question has the voters' promises as the
+    /// leader knows them, and this node remembers them.
     pub fn answer_describe(&self, promises: &[u8]) -> Bytes {
         self.network.promises().take_in(self.id, promises);
         encode_description(self.description())
     }
 
-    /// Answers [`Question::Ping`] with the random number that this node chose at its start.
+    /// Answers [`Question::Ping`] with `run`, a random number that this node chose at its start.
+    /// The number tells two processes with the same node id apart.
     pub fn answer_there(&self) -> Bytes {
         Bytes::copy_from_slice(&self.run.to_le_bytes())
     }
@@ -491,13 +506,15 @@ impl Member {
     /// leader cannot be sure that a quorum agrees with the answer.
     pub async fn admit_node(&self, id: NodeId, past: Past, address: &str) -> Option<JoinAnswer> {
         let members = self.leadership().members;
-        // A voter without a log or vote has lost entries that it had acknowledged.
+        // True if the node's data directory has no log and no stored vote. If such a node is listed
+        // as a voter, it has lost entries that it had acknowledged.
         let is_empty = matches!(past, Past::Fresh | Past::Told);
         let changed = match members.iter().find(|member| member.id == id) {
             None if matches!(past, Past::Member | Past::Told | Past::Forgot) => {
                 return self.is_certainly_not_member(id).await.then_some(JoinAnswer::Removed);
             }
-            // Any node may ask for any id, so the leader first pings that id at `address`.
+            // A request can name any id and any address. So the leader adds the node only if a node
+            // with that id answers a ping at `address`.
             None if !self.answers_at(id, address).await => {
                 return Some(JoinAnswer::Refused(format!(
                     "node {id} does not answer at {address}: set its `address` to one that the \
@@ -510,7 +527,8 @@ impl Member {
                     self.note_joined(id);
                     Ok(())
                 }
-                // The node asked twice at the same moment.
+                // The node sent two requests at the same moment, and the other request has added
+                // the node.
                 Err(ChangeFailure::IdInUse) => Ok(()),
                 Err(failure) => Err(failure),
             },
@@ -541,7 +559,8 @@ impl Member {
         }
     }
 
-    /// Returns true if the node answers at `address`, even with a refusal by an earlier build.
+    /// Returns true if the node answers a ping at `address`. A refusal counts as an answer, because
+    /// an older build of Quire may refuse the ping.
     async fn answers_at(&self, id: NodeId, address: &str) -> bool {
         let asked =
             self.network.call_address(id, address, Question::Ping, Bytes::new(), JOINER_MAX);
@@ -553,13 +572,15 @@ impl Member {
         let ask = |address| {
             self.network.call_address(known.id, address, Question::Ping, Bytes::new(), ANSWER_MAX)
         };
-        // An earlier build answers a ping without the random `run` number.
+        // Each process answers with its own random `run` number. An older build of Quire sends an
+        // empty answer, so the processes cannot be told apart and the result is false.
         let (listed, here) = tokio::join!(ask(&known.address), ask(to));
         listed.is_ok_and(|run| !run.is_empty() && here.is_ok_and(|other| other != run))
     }
 
-    /// Removes the vote of a member that may have forgotten its promises. A majority without that
-    /// member confirms the removal. Then the member takes part again and receives missing entries.
+    /// Removes the vote of a member that may have forgotten its promises. A majority of the voters
+    /// must commit the removal without that member's help. After that the member is no longer
+    /// silent, and receives the entries that it lacks.
     async fn remove_vote(&self, known: &MemberInfo, address: &str) -> Result<(), ChangeFailure> {
         let voters = self.core.view().members.iter().filter(|member| member.votes()).count();
         self.core.take_vote(known.id, address).await?;
@@ -572,8 +593,9 @@ impl Member {
         self.network.promises().release(known.id);
         self.network.learn(&self.core.view().members);
         self.note_joined(known.id);
-        // The keeper gives the vote back only with automatic roles, and only if the number of
-        // voters becomes odd. In the other cases the task below does it.
+        // The member should vote again once it has caught up. The task in `keeper.rs` arranges that
+        // only if `roles.automatic` is on, and only if the number of voters was odd before the
+        // removal. In the other cases the task below gives the vote back.
         if known.votes() && (!self.options.roles.automatic || voters.is_multiple_of(2)) {
             let (core, id) = (self.core.clone(), known.id);
             tokio::spawn(async move {
@@ -587,8 +609,9 @@ impl Member {
         Ok(())
     }
 
-    /// Stores a member's new address. If two members moved at once, the address may still be listed
-    /// for the other one. In that case the moving member must answer at the new address.
+    /// Stores a member's new address, `to`. If two members have moved at the same time, `to` may
+    /// still be listed for the other member. In that case the address is stored only if the member
+    /// `known` answers a ping at `to`.
     async fn move_member(
         &self,
         members: &[MemberInfo],
@@ -614,17 +637,20 @@ impl Member {
         self.core.set_address(id, to).await
     }
 
-    /// Returns true if the applied membership contains the node. An applied membership is final.
+    /// Returns true if the applied membership contains the node. Unlike the newest membership in
+    /// the log, the applied membership is committed and cannot be undone.
     pub async fn has_applied(&self, id: NodeId) -> bool {
-        // On another thread: apply may hold the membership's lock while it reads pages.
+        // Runs on a thread that may block: the apply thread may hold the lock of the applied
+        // membership while it reads pages from the disk.
         let catalog = self.catalog.clone();
         let members = self.env.executor.blocking(move || applied_members(&catalog)).await;
         members.unwrap_or_default().iter().any(|member| member.id == id)
     }
 
     /// On the leader: returns true if the node is certainly not a member. A quorum must confirm
-    /// this leader first, because a deposed leader may have an outdated member list. The applied
-    /// membership counts as well, because a removal in progress may fail.
+    /// this leader first, because a deposed leader may have an outdated member list. The node must
+    /// be missing from both the newest and the applied membership, because a removal that is not
+    /// committed yet may still fail.
     async fn is_certainly_not_member(&self, id: NodeId) -> bool {
         let confirmed = self.confirm_by_quorum().await.is_ok();
         let named = self.core.view().members.iter().any(|member| member.id == id);
@@ -636,8 +662,9 @@ impl Member {
         self.core.set_address(self.id, address).await
     }
 
-    /// Makes this node dial a member at `address`, even if the membership does not list that yet.
-    /// Does nothing if another process still answers as that member at its listed address.
+    /// Makes this node connect to member `id` at `address`, even if the membership does not list
+    /// that address yet. Does nothing if another process still answers as that member at the listed
+    /// address.
     pub async fn note_moved(&self, id: NodeId, address: &str) {
         let members = self.core.view().members;
         let Some(listed) = members.iter().find(|member| member.id == id) else { return };

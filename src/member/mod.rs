@@ -6,7 +6,7 @@
 //! | `start`, `state` | the start of all tasks; values that they share |
 //! | [`mod@write`] | the write slot of a database |
 //! | `propose` | the task that appends deltas to the log |
-//! | `read`, `rounds` | quorum rounds and the lease |
+//! | `read`, `rounds` | checks that this node still leads, before a read |
 //! | `room` | free disk space for writes |
 //! | `lead` | gain and loss of leadership |
 //! | [`membership`] | requests to add, remove and change members |
@@ -15,7 +15,7 @@
 //! | [`diagnosis`] | reasons why there is no leader |
 //! | `options`, `failure` | settings; reasons why a request fails |
 //! | `entry` | admission of clients |
-//! | `places`, `sql_threads` | shares of the threads: for short statements; for all others |
+//! | `places`, `sql_threads` | limits on the threads that short and other statements use |
 //! | [`database`] | slot and connections of one database |
 //! | [`session`] | statements, transactions and answers of one client |
 //!
@@ -93,20 +93,22 @@ pub struct Member {
     memory: Arc<Memory>,
     /// Memory account of the connections that no client uses.
     idle: Arc<Account>,
-    /// Clock that measures the age of request ids.
+    /// Clock that measures the age of request ids. A client sends such an id with a write, so that
+    /// a retry of the write is not executed twice.
     requests: Arc<RequestClock>,
     /// Start of this node's leadership, in ms of the monotonic clock.
     leads_since_ms: AtomicU64,
-    /// Databases that sessions use or used lately. Each keeps connections open. So unused ones are
-    /// dropped when there are too many.
+    /// Databases that sessions use now or have used lately. Each database keeps connections open,
+    /// so the unused databases are dropped when the map has too many entries.
     databases: Mutex<BTreeMap<DatabaseId, Arc<Database>>>,
-    /// Wakes the proposer.
+    /// Wakes the proposer, the task that appends deltas to the log.
     published: Arc<Notify>,
     proposer_looks: AtomicU64,
     leadership: watch::Sender<Leadership>,
     /// Wakes the task in `lead`, which then checks leadership again.
     reconfirmation: Arc<Notify>,
-    /// Runs applies and changes of the write slots, one after the other.
+    /// The apply thread. It applies log entries and opens and closes write slots, one job at a
+    /// time.
     apply: Worker,
     /// Set while this node hands leadership over. The slots stay closed.
     paused: AtomicBool,
@@ -158,7 +160,8 @@ impl Member {
         &self.catalog
     }
 
-    /// Returns how often the proposer checked a database for deltas. One INSERT causes one check.
+    /// Returns how many times the proposer has checked a database for new deltas. A single INSERT
+    /// should add only 1, however many databases there are.
     pub fn proposer_looks(&self) -> u64 {
         self.proposer_looks.load(Ordering::Relaxed)
     }
@@ -201,8 +204,8 @@ impl Member {
         let (space, published) = (&self.space, &self.published);
         let (idle, requests) = (&self.idle, &self.requests);
         let database = Database::new(store, env, &self.options, space, published, idle, requests);
-        // Replaces the entry of an older store with the same id, if any. The old connections close
-        // with their sessions.
+        // The map may have an entry with this id for a store that was replaced, for example by a
+        // repair. That entry is overwritten. Its connections close when their sessions end.
         databases.insert(id, database.clone());
         // Releases the lock before the unused databases close their connections.
         drop(databases);
@@ -210,14 +213,15 @@ impl Member {
         Some(database)
     }
 
-    /// Returns the holder and the queue of each write slot.
+    /// Returns, for each write slot, the session that holds the slot and the queue of waiting
+    /// writers.
     pub fn write_slots(&self) -> Vec<write::SlotUse> {
         self.databases.lock().values().map(|database| database.slot().used_by()).collect()
     }
 
-    /// Opens a database on the leader, and creates a missing database through the log. Only this
-    /// function checks `databases_max`: replicas apply what is in the log. Clients that create
-    /// databases at the same moment may exceed the limit by one each.
+    /// Opens a database on the leader. A missing database is created by a log entry. Only this
+    /// function checks `databases_max`: a replica applies such an entry without a check. So clients
+    /// that create databases at the same moment may exceed the limit by one database each.
     pub async fn open_database(&self, name: &DatabaseName) -> Result<Arc<Database>, Failure> {
         let term = self.leading_term()?;
         if self.catalog.by_name(name).is_none() {
@@ -244,14 +248,15 @@ impl Member {
         }
     }
 
-    /// Stops the log. Blocks.
+    /// Drops the cached databases and stops the log. Blocks the calling thread until the log has
+    /// stopped.
     pub fn release(&self) {
         self.databases.lock().clear();
         self.log.stop();
     }
 
-    /// Stops writes before a handover of leadership, and waits until all executed ones are applied.
-    /// A transaction that commits meanwhile fails with `NotLeader`.
+    /// Stops writes before a handover of leadership, and waits until all pending versions are
+    /// applied. A transaction that tries to commit during the pause fails with `NotLeader`.
     pub async fn pause_writes(&self) {
         self.paused.store(true, Ordering::Release);
         self.stop_leading();
@@ -268,8 +273,8 @@ impl Member {
         }
     }
 
-    /// Closes the slots of `stores` if writes are paused, and returns true then. Every caller that
-    /// opens slots calls this afterwards, because a pause may have begun meanwhile.
+    /// If writes are paused, closes the slots of `stores` and returns true. Every function that
+    /// opens slots calls this afterwards, because a pause may have begun while it opened them.
     async fn closed_again(&self, stores: Vec<Arc<Store>>) -> bool {
         let paused = self.paused.load(Ordering::Acquire);
         if paused {
@@ -288,7 +293,8 @@ impl Member {
         self.reconfirmation.notify_one();
     }
 
-    /// Copies all applied pages into the base files. Returns the last log index that this covers.
+    /// Copies all applied pages into the base files. Returns the index of the last log entry that
+    /// the checkpoint includes.
     pub async fn checkpoint(&self) -> Result<Option<u64>, Failure> {
         let (catalog, log) = (self.catalog.clone(), self.log.clone());
         let checkpoint = move || catalog.checkpoint_after_log_sync(&|| wait_durable(&log));

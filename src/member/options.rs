@@ -8,9 +8,11 @@ use super::roles::Targets;
 pub struct MemberOptions {
     /// Longest wait for the write slot.
     pub busy_timeout: Duration,
-    /// Time that other writers wait for an idle transaction. Then the node rolls it back.
+    /// Longest time that an idle transaction may keep other writers waiting. After this time the
+    /// node rolls the transaction back.
     pub idle_writer_max: Duration,
-    /// Total time that other writers wait for any transaction before the node rolls it back.
+    /// Longest total time that a transaction, idle or not, may keep other writers waiting. After
+    /// this time the node rolls the transaction back.
     pub transaction_max: Duration,
     pub statement_max: Option<Duration>,
     pub databases_max: usize,
@@ -22,7 +24,8 @@ pub struct MemberOptions {
     /// Length of the leader's lease after a quorum's last answer. The allowed clock drift is
     /// already subtracted.
     pub lease: Duration,
-    /// Time limit of a commit or a quorum round. After it the outcome is unknown.
+    /// Longest wait for a commit, or for a quorum to confirm the leadership. If a commit takes
+    /// longer, its outcome is unknown.
     pub commit_timeout: Duration,
     pub roles: RoleOptions,
     /// Number of the failure domain. Nodes with the same number can fail together.

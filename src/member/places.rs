@@ -1,5 +1,6 @@
-//! A place is a permit to run a short statement on a thread that serves clients. There are fewer
-//! places than threads. So a thread is left for the sockets even when statements are slow.
+//! A place is a permit to run a short statement on a thread that serves clients. There is one place
+//! for each core, and there is one thread more than that. So even when statements are slow, one
+//! thread is left to read and write the sockets.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

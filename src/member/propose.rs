@@ -1,8 +1,10 @@
-//! The *proposer*: the one task that appends published deltas. A second task handles outcomes.
+//! The *proposer*: the only task that appends deltas to the log. A second task,
+//! [`watch_proposals`], waits for the outcome of each appended entry.
 //!
-//! Databases take turns, with one bounded entry each. An entry has several small deltas, or one
-//! part of a large delta. Only a few parts are in flight at a time. So a large transaction neither
-//! fills the memory nor delays the other databases.
+//! Databases take turns, with one log entry of limited size each. An entry has several small
+//! deltas, or one *part* (a piece) of a large delta. Only a few parts are *in flight* (proposed but
+//! not applied) at a time. So a large transaction neither fills the memory nor delays the other
+//! databases.
 //!
 //! *Invariant*: one task appends. A database's deltas are appended in order, each in the term of
 //! its epoch. At most [`limits::PARTS_IN_FLIGHT_MAX`] parts are proposed and not applied.
@@ -68,7 +70,8 @@ impl Proposer {
         let mut any = false;
         for store in stores {
             let in_flight = if store.next_is_part() {
-                // The task wakes again when a part in flight has been applied.
+                // If too many parts are in flight, skips this database for now. `watch_proposals`
+                // wakes the proposer again when one of these parts has been applied or has failed.
                 let Ok(permit) = self.parts.clone().try_acquire_owned() else {
                     store.note_outgoing();
                     continue;
@@ -127,8 +130,9 @@ impl Proposer {
         }
     }
 
-    /// Tells the replicas that the remaining parts of a dropped delta will not come. Without this,
-    /// the log could not be purged until the next write to the database.
+    /// Tells the replicas to discard the first parts of a large delta that a rewind has dropped.
+    /// The log keeps the entries of an incomplete delta. So without the discard entry, the log
+    /// could not be purged until the next write to the database.
     async fn discard_abandoned(&mut self, store: &Arc<Store>) {
         let Some((id, _)) = store.stage() else { return };
         let Some(term) = store.open_term() else { return };
@@ -172,7 +176,8 @@ async fn watch_proposals(member: Arc<Member>, mut receiver: mpsc::Receiver<Propo
             member.published.notify_one();
         }
         let Err(failure) = applied else { continue };
-        // A later epoch has other deltas. Only the epoch of the failed delta is rewound.
+        // Rewinds only if a delta of the failed entry is still pending. Otherwise the database was
+        // rewound already, and its pending deltas belong to a later epoch and must stay.
         let Some(id) = ids.iter().find(|id| store.is_pending(**id)) else { continue };
         member.reconfirm(id.term);
         let rewind = move |stores: &[Arc<Store>]| {

@@ -1,7 +1,11 @@
-//! Checks of the read levels. *Linearizable*: a quorum round confirms the leadership. Reads share
-//! rounds, and each read waits for a round that began after it arrived. *Lease*: a quorum answered
-//! so recently that no other leader can exist, if clock drift is bounded. If the lease has run out,
-//! a round confirms the leadership.
+//! Checks of the read levels. In a *quorum round*, the leader asks the voters, and a quorum
+//! confirms that it still leads. The round's *index* is a log index that covers every commit before
+//! the round.
+//!
+//! *Linearizable*: a read waits for a round that began after the read arrived. Reads share rounds.
+//!
+//! *Lease*: a read needs no round if a quorum answered so recently that no other leader can exist.
+//! This assumes that clock drift is bounded. If the lease has run out, the read waits for a round.
 //!
 //! *Invariant*: a linearizable read depends on no clock.
 
@@ -28,7 +32,8 @@ use quire_base::{DatabaseName, Freshness, ReadLevel};
 /// Time limit of [`Member::try_to_catch_up`].
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 
-/// Time that a round waits only for the voters' terms. After it, openraft's round starts as well.
+/// Time that [`round`] waits for the cheap round, which only asks voters for their term. After this
+/// time, openraft's round runs as well.
 const TERMS_ALONE_MAX: Duration = Duration::from_millis(10);
 
 /// Starts the task that runs the quorum rounds. `runtime` is the runtime of the clients, so that a
@@ -42,7 +47,9 @@ pub(crate) fn spawn_rounds(member: &Arc<Member>, runtime: &Handle) -> JoinHandle
             let waiting = member.reads.gather(last).await;
             last = waiting.len();
             let limit = member.options.commit_timeout;
-            // A read on a follower waits for the commit index. Only openraft's round sends that.
+            // Skips the cheap round if a read of a follower is waiting. That follower must learn
+            // the commit index before it can apply entries and answer. Only openraft's round sends
+            // the commit index to followers.
             let terms = (!waiting.iter().any(|reader| reader.is_remote)).then_some(&mut terms);
             let index = timeout(limit, round(&member, terms)).await.ok().flatten();
             for reader in waiting {
@@ -74,8 +81,8 @@ async fn round(member: &Member, terms: Option<&mut TermRounds>) -> Option<u64> {
     member.core.wait_applied(index, member.options.commit_timeout).await.then_some(index)
 }
 
-/// Starts the task that waits until everything applied before the last stop is applied again.
-/// Before that, a local read could return older data than the node has served.
+/// Starts the task that waits until everything applied before the last stop is applied again. Until
+/// then, a local read could return older data than the node served before the stop.
 pub(crate) fn spawn_recovery(member: &Arc<Member>) -> JoinHandle<()> {
     let member = member.clone();
     tokio::spawn(async move {
@@ -109,8 +116,9 @@ impl Member {
         self.reads.join(Reader { tell, is_remote });
         self.reads.expect_the_crowd();
         let confirmed = receiver.await;
-        // The hint to the scheduler holds only for one thread and one sleep. During the wait, the
-        // thread may have slept, or the task may have moved to another thread.
+        // When many clients read, `expect_the_crowd` gives the operating system's scheduler a hint
+        // for the next sleep of this thread. The hint must be given again here: during the wait,
+        // the thread may have slept, or the task may have moved to another thread.
         self.reads.expect_the_crowd();
         confirmed.unwrap_or(Err(Failure::NotLeader))
     }
@@ -122,7 +130,8 @@ impl Member {
         Ok(Bytes::copy_from_slice(&term.to_le_bytes()))
     }
 
-    /// On a follower: asks the leader for a new quorum round, and waits until its index is applied.
+    /// On a follower: asks the leader for a new quorum round, and waits until the round's index is
+    /// applied on this node.
     pub async fn confirm_by_leader(&self) -> Result<(), Failure> {
         let Some((id, address)) = self.leadership().leader.filter(|(id, _)| *id != self.id) else {
             return Err(Failure::NotLeader);
@@ -141,8 +150,8 @@ impl Member {
         }
     }
 
-    /// Finds a database for reads at `level`. The answer "no such database" must meet `level` too.
-    /// The entry that creates the database may be acknowledged but not yet applied here.
+    /// Finds a database for reads at `level`. If the database is missing here, checks `level` and
+    /// looks again: the entry that creates the database may be committed but not yet applied here.
     pub async fn find_on_follower(
         &self,
         name: &DatabaseName,
@@ -154,7 +163,8 @@ impl Member {
         Ok(self.find_database(name))
     }
 
-    /// Checks what the read level requires of this node now.
+    /// Waits until this node may answer a read at `level`. Fails if this node cannot meet the
+    /// level.
     pub async fn check_level(&self, level: Freshness) -> Result<(), Failure> {
         match level.level {
             ReadLevel::Local => self.confirm_local(level.staleness_max).await,
@@ -173,7 +183,8 @@ impl Member {
         if self.leading_term().is_ok() {
             self.confirm_by_quorum().await.map(drop)
         } else {
-            // Without the box, the future of every read on the leader would be larger.
+            // The future is boxed because it is large. Without the box it would enlarge the future
+            // of every read, even on the leader.
             Box::pin(self.confirm_by_leader()).await
         }
     }

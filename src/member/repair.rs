@@ -1,14 +1,14 @@
 //! Repair of a damaged copy of a database from other members.
 //!
 //! A leader with a damaged copy first hands leadership over. A follower with a damaged copy
-//! campaigns only if there is no leader. The member fetches the pages that differ from a healthy
-//! member's copy, all of one version. The member installs them, follows the log from there, and may
-//! lead again. If every copy is damaged, each missing page comes from any member that has it
-//! intact.
+//! campaigns only if there is no leader. The damaged member compares its copy with one version of a
+//! healthy member's copy, and fetches the pages that differ. It installs these pages, applies the
+//! log entries after that version, and may then lead again. If every member's copy is damaged, each
+//! damaged page is fetched from any member that has that page intact.
 //!
-//! The member's log stays intact, so it votes, acknowledges entries and serves its other databases.
-//! The member that sends the pages keeps a *view* (one fixed version of the database) as long as it
-//! is asked for them.
+//! The damaged member's log stays intact, so the member still votes, acknowledges entries and
+//! serves its other databases. The healthy member keeps a *view* (one fixed version of the
+//! database) as long as requests for its pages keep coming.
 //!
 //! *Invariant*: every installed page matches its hash, and every installed copy matches its digest.
 //! A member sends pages of a damaged copy only if the asking member knows their hashes.
@@ -40,11 +40,12 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Shortest pause after a failed repair when this node is the only member.
 const PAUSE_ALONE: Duration = Duration::from_secs(60);
 
-/// Time limit of a comparison with the leader's copy, and the pause after one that failed.
+/// Time limit of a comparison with the leader's copy.
 const COMPARE_MAX: Duration = Duration::from_secs(1);
+/// Pause after a comparison that failed.
 const COMPARE_PAUSE: Duration = Duration::from_secs(10);
 
-/// Pause after a handover of leadership that the other member did not take.
+/// Pause before the next handover of leadership, if no other member became leader in time.
 const HANDOVER_PAUSE: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
@@ -65,16 +66,18 @@ struct Lent {
     used: Duration,
 }
 
-// ---- the member that is asked
+// ---- the member that sends pages for a repair
 
 impl Member {
-    /// Returns true if this member takes over leadership on request. It refuses while a copy is
-    /// damaged here, or while a lease that it granted before its restart may still be valid.
+    /// Returns true if this member would accept a handover of leadership. The member refuses while
+    /// a copy is damaged here, or while a lease that it granted before its restart may still be
+    /// valid.
     pub fn may_lead(&self) -> bool {
         !self.has_damaged_copy() && self.lease.check().is_ok()
     }
 
-    /// Returns true if a copy was damaged here at the last check.
+    /// Returns true if this member has stopped being a candidate for leadership because one of its
+    /// copies is damaged. The only voter of a cluster never stops being a candidate.
     pub fn has_damaged_copy(&self) -> bool {
         self.repairs.stood_down.load(Ordering::Acquire)
     }
@@ -232,7 +235,8 @@ impl Watch {
             match member.repair(&store).await {
                 Ok(()) => drop(self.last_logged.remove(&store.id())),
                 Err(why) => {
-                    // Failed repairs of a large copy must not keep the disk busy.
+                    // Failed repairs of a large copy must not keep the disk busy. So the pause
+                    // grows by four times the duration of the attempt.
                     let after = member.env.clock.monotonic();
                     let alone = member.core.view().members.len() <= 1;
                     let pause = if alone { PAUSE_ALONE } else { PAUSE };
@@ -248,7 +252,8 @@ impl Watch {
         true
     }
 
-    /// Compares each copy that has refused a delta with the leader's copy.
+    /// Compares each copy in which the fence has refused a delta with the leader's copy. The
+    /// refusal may mean that the two copies differ.
     async fn settle_doubts(&mut self, member: &Member) {
         if member.env.clock.monotonic() < self.compare_after {
             return;
@@ -321,9 +326,10 @@ impl Watch {
 
 /// Source of the pages of a repaired copy.
 enum PageSource {
-    /// View of another member's copy.
+    /// All pages that differ come from one view (a fixed version) of another member's copy.
     View { id: NodeId, address: String, view: u64 },
-    /// This member's own base file. The other members send the pages that are damaged here.
+    /// The intact pages come from this member's own base file. Each damaged page comes from any of
+    /// `members` that has the page intact.
     Pieces { store: Arc<Store>, members: Vec<MemberInfo> },
 }
 
@@ -339,7 +345,8 @@ impl Member {
         !members.iter().any(|member| member.id != self.id && member.votes())
     }
 
-    /// Hands leadership to `to` after it has received all writes. True once another node leads.
+    /// Pauses writes, waits until `to` has all log entries, and hands leadership to `to`. Returns
+    /// true if this node stopped leading within `limit`.
     pub async fn hand_over(self: &Arc<Member>, to: NodeId, limit: Duration) -> bool {
         let handed = async {
             self.pause_writes().await;
@@ -351,8 +358,10 @@ impl Member {
         tokio::time::timeout(limit, handed).await.is_ok()
     }
 
-    /// Marks the copy as damaged if it has refused the last delta that the leader applied. `None`
-    /// if the comparison is not possible now.
+    /// Checks that this node's copy has applied the last delta that the leader's copy has applied.
+    /// If this node has processed that log entry and the copy still lacks the delta, the fence has
+    /// refused the delta. Then the copy is marked as damaged. Returns `None` if the check is not
+    /// possible now.
     async fn compare_with_leader(&self, store: &Arc<Store>) -> Option<()> {
         let (id, address) = self.core.view().leader?;
         if id == self.id {
@@ -378,7 +387,8 @@ impl Member {
             return self.readmit(store).await;
         }
         let of = store.clone();
-        // An error of reading the file counts as damage, too.
+        // Perhaps only the file of page hashes is damaged, so first tries to rebuild that file. If
+        // that fails, even with a read error, the pages count as damaged.
         if self.aside(move || of.remake_hashes()).await.unwrap_or(false) {
             tracing::info!(database = %store.name(),
                 "all pages are undamaged; the damaged file of page hashes was rebuilt");
@@ -417,7 +427,8 @@ impl Member {
         Err(why)
     }
 
-    /// Opens the store again on its base file. The new store follows the log from there.
+    /// Opens a new store on the base file of `store`. The new store must still apply the log
+    /// entries after the base's version.
     async fn reopen(&self, store: &Arc<Store>) -> Result<Arc<Store>, String> {
         let (catalog, old) = (self.catalog.clone(), store.clone());
         self.aside(move || Ok(catalog.reopen(&old))).await
@@ -464,7 +475,8 @@ impl Member {
         if described.name != *store.name() || described.page_size != store.page_size() {
             return Err("its database with this id has another name or page size".to_owned());
         }
-        // The entries after the view must still be in this member's log.
+        // After the repair, this member applies the log entries that are newer than the view. So
+        // these entries must not have been purged from its log.
         if self.log.state().purged.is_some_and(|purged| index < purged.index) {
             return Err("its copy is older than this member's log".to_owned());
         }
@@ -573,7 +585,8 @@ impl Member {
         let body = Bytes::from(body);
         for member in members {
             let asked = self.ask(member.id, &member.address, Question::Page, body.clone()).await;
-            // After an error, asks the next member. An older build may not know this question.
+            // After an error, asks the next member. An older build of Quire may not know
+            // `Question::Page`.
             if let Some(content) = asked.ok().filter(|content| !content.is_empty()) {
                 return Ok(content);
             }

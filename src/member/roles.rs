@@ -1,13 +1,14 @@
 //! Choice of the next change of a role, by the rules of dqlite's role management.
 //!
-//! A cluster grows to an odd number of voters, up to the target and the number of members. Of two
-//! members one votes: with two votes the cluster would stop when either member fails. The next
-//! members become stand-bys up to their target, and the rest are spares.
+//! A cluster grows to an odd number of voters, at most the target ([`Targets`]). Of two members
+//! only one votes: with two votes the cluster would stop when either member fails. Further members
+//! become *stand-bys*, up to their target, and the rest are *spares*. Both get the log, but do not
+//! vote. Stand-bys are the first choice for a new voter.
 //!
 //! A demotion never takes the number of voters below the target, even if members are offline or
 //! removed. Otherwise a write would be on fewer disks. Another member replaces an offline voter in
-//! one change. Voters are spread over failure domains, and lower weights are preferred within a
-//! domain.
+//! one change. Voters are spread over *failure domains* (racks or zones). After that, members with
+//! a lower configured *weight* are preferred.
 //!
 //! [`super::keeper`] finds out which members are online, and makes the change.
 //!
@@ -25,7 +26,7 @@ pub(crate) struct Known {
     pub online: bool,
     /// True if the member answers and has nearly the whole log, so it can be promoted at once.
     pub ready: bool,
-    /// Number of the failure domain, or `None` until the member has described itself.
+    /// Id of the member's failure domain, or `None` until the member has reported it.
     pub failure_domain: Option<u64>,
     /// Weight for the choice of voters. Lower weights are preferred.
     pub weight: u64,
@@ -91,8 +92,8 @@ pub(crate) fn successor_of(leaver: NodeId, members: &[Known]) -> Option<NodeId> 
     best.map(|known| known.id)
 }
 
-/// Returns the number of voters to reach, which is odd. An offline member counts only if it is a
-/// voter.
+/// Returns the number of voters to reach: the largest odd number that exceeds neither the target
+/// nor the number of members. An offline member counts as a member only if it is a voter.
 fn voters_wanted(members: &[Known], targets: Targets) -> usize {
     let counted = |known: &&Known| known.online || known.role == Role::Voter;
     let most = members.iter().filter(counted).count().min(targets.voters);
@@ -121,8 +122,8 @@ impl InRole {
         known.failure_domain.and_then(|of| self.domains.get(&of)).copied().unwrap_or_default()
     }
 
-    /// Returns the first member to demote. Members that are not ready come first, then members of
-    /// the largest failure domain, then the highest weight.
+    /// Returns the online member to demote first, never `leader`. Prefers a member that is not
+    /// ready, then the failure domain with the most members in this role, then the highest weight.
     fn worst_but(&self, leader: NodeId) -> Option<Known> {
         let others = self.online.iter().filter(|known| known.id != leader);
         let key = |known: &&Known| (!known.ready, self.in_domain(known), known.weight, known.id);
@@ -130,16 +131,17 @@ impl InRole {
     }
 }
 
-/// Returns the first member to promote. Prefers a failure domain that has no member in `there`,
-/// then the lowest weight.
+/// Returns the best ready member that has one of the roles in `from`. Prefers a failure domain that
+/// has no online member in `there`, then the lowest weight.
 fn best_candidate(members: &[Known], from: &[Role], there: &InRole) -> Option<Known> {
     let candidates = members.iter().filter(|known| known.ready && from.contains(&known.role));
     let key = |known: &&Known| (there.in_domain(known) > 0, known.weight, known.role, known.id);
     candidates.min_by_key(key).copied()
 }
 
-/// Returns a candidate from a failure domain without a voter, if another domain has several.
-/// Returns `None` while an online voter's domain is unknown: it may be the candidate's domain.
+/// Returns a member to promote from a failure domain without a voter, if another domain has several
+/// voters. Returns `None` while an online voter's domain is unknown, because that voter may be in
+/// the candidate's domain.
 fn of_another_domain(members: &[Known], voters: &InRole) -> Option<Known> {
     let crowded = voters.domains.values().any(|count| *count > 1);
     let domains_known = voters.online.iter().all(|known| known.failure_domain.is_some());

@@ -1,14 +1,16 @@
-//! Free space on the disks. Writes stop before a disk is full, because all replicas may fill up
-//! together. A node that cannot write its log has to stop.
+//! Free space on the disks. A node that cannot write its log has to stop, and the disks of all
+//! nodes may fill up at the same time. So writes are refused early: a disk counts as *full* when
+//! only its *reserve* is free, the space that the node needs to keep running.
 //!
 //! Each node checks its own disk, and followers report their free space with each acknowledgement.
-//! The leader refuses writes while its own disk is full up to the reserve. It also refuses them
-//! when fewer than a majority of the voters have free space.
+//! The leader refuses writes while its own disk is full. It also refuses them when fewer than a
+//! majority of the voters have free space.
 //!
 //! One full follower does not stop writes. It accepts entries until its reserve is nearly used up,
 //! and catches up once it has free space. A leader with a full disk hands leadership over.
 //!
-//! *Invariant*: only one task checks the disks, and a writer reads only one flag.
+//! *Invariant*: only one task measures the free space. A write just reads the flag that this task
+//! sets.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -29,10 +31,12 @@ const LOOK: Duration = Duration::from_millis(100);
 /// A voter that has not answered for this long is ignored in the check of free space.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 
-/// Time until a leader with a full disk hands over. By then it knows the voters' free space.
+/// Time that a leader with a full disk waits before it hands leadership over. The wait lets the
+/// other voters report their free space.
 const FULL_MAX: Duration = Duration::from_secs(1);
 
-/// Least free space of a successor. With less it would be full a moment later.
+/// Least free space that a voter needs to take over leadership. With less space, the new leader's
+/// disk would be full a moment later.
 const ROOM_TO_LEAD_BYTES: u64 = 4 * limits::LOG_SEGMENT_BYTES;
 
 /// Last logged state: the nodes with full disks, and whether writes are refused.
@@ -115,12 +119,13 @@ impl Member {
             short.nodes.extend(full);
         }
         self.short_of_room.store(short.refuses, Ordering::Relaxed);
-        // Only a leader logs that writes are refused. A full follower does not stop them.
+        // The result is only for the log message. A follower must not log that writes are refused,
+        // because one full follower does not stop writes.
         short.refuses &= leads;
         Some(short)
     }
 
-    /// Returns the other voters that answered recently and have free bytes that `such` accepts.
+    /// Returns the other voters that answered recently, if `such` is true for their free bytes.
     fn others_with(&self, such: impl Fn(u64) -> bool) -> Vec<NodeId> {
         let mut others = self.core.heard_lately(SILENCE_MAX);
         others.retain(|id| such(self.network.room_bytes(*id).unwrap_or(u64::MAX)));
@@ -132,7 +137,8 @@ impl Member {
         of * 2 > voters
     }
 
-    /// Hands leadership over if this node's disk alone stops the writes.
+    /// Hands leadership to another voter, if the other voters with enough free space are a
+    /// majority.
     async fn lead_elsewhere(self: &Arc<Member>) -> Result<(), ChangeFailure> {
         let others = self.others_with(|room_bytes| room_bytes >= ROOM_TO_LEAD_BYTES);
         if self.leading_term().is_err() || !self.is_majority(others.len()) {

@@ -1,5 +1,6 @@
-//! Queue of the reads that wait for the next quorum round. Also holds the timestamps for reads that
-//! need no round. In a round, a quorum confirms the leader. The module `read` runs the rounds.
+//! Queue of the reads that wait for the next *round*. In a round, a quorum confirms that this node
+//! still leads. The module `read` runs the rounds. This module also holds the state for lease reads
+//! and local reads, which need no round of their own.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -36,9 +37,10 @@ pub(crate) struct Rounds {
     wake: Notify,
     /// True while at least [`CROWD_MIN`] clients read.
     is_crowded: AtomicBool,
-    /// True once everything applied before the last stop is applied again.
+    /// True once this node has again applied all entries that it had applied before its restart.
     pub recovered: watch::Sender<bool>,
-    /// Start of the last confirmation for a local read with a maximum age, on the monotonic clock.
+    /// Time when a local read last began a successful check with the leader, on the monotonic
+    /// clock. A later local read skips that check if this time is within the read's maximum age.
     pub fresh_at: Mutex<Option<Duration>>,
     pub awake: Mutex<Awake>,
 }
@@ -48,15 +50,18 @@ pub(crate) struct Rounds {
 pub(crate) struct Awake {
     /// Total time that the machine has been suspended.
     slept: Duration,
-    /// End of the last suspension, on the monotonic clock.
+    /// Time when the last suspension was noticed, on the monotonic clock.
     since: Duration,
 }
 
-/// Shorter suspensions are ignored: the system's two clocks are not read at the same moment.
+/// Shorter suspensions are ignored. The suspended time is the difference between two system clocks.
+/// These clocks are not read at the same moment, so the difference varies a little.
 const SLEEP_MIN: Duration = Duration::from_millis(10);
 
 impl Awake {
-    /// True if the machine was awake for the last `age`. Leases run out while it is suspended.
+    /// Returns true if the machine was not suspended during the last `age`. `slept` is its total
+    /// suspended time. A lease can expire during a suspension, while the monotonic clock stands
+    /// still.
     pub(crate) fn for_the_last(&mut self, age: Duration, slept: Duration, now: Duration) -> bool {
         if slept > self.slept + SLEEP_MIN {
             *self = Awake { slept, since: now };
@@ -89,9 +94,10 @@ impl Rounds {
         self.waiting.lock().wanted = 0;
     }
 
-    /// Takes the readers of the next round. `last` is the size of the round that has just ended. A
-    /// round costs as much processor time as several reads. So if many clients read, this function
-    /// waits a moment for most of them. It does not wait for all: the cores would then be idle.
+    /// Takes the readers of the next round. `last` is the number of readers in the previous round.
+    /// A round costs as much processor time as several reads. So if many clients read, this
+    /// function waits a moment until most of them have queued a read. It does not wait for all
+    /// clients, because the cores would be idle meanwhile.
     pub(crate) async fn gather(&self, last: usize) -> Vec<Reader> {
         let crowd = last + self.waiting.lock().readers.len();
         self.is_crowded.store(crowd >= CROWD_MIN, Ordering::Relaxed);

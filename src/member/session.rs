@@ -1,14 +1,17 @@
 //! One client's session with one database.
 //!
-//! A statement runs on a pooled *reader*, in the *write slot*, or on the session's *own*
-//! connection. A session has its own connection while a transaction is open. It keeps that
-//! connection if the client has set state on it (a temp table, `PRAGMA foreign_keys = ..`).
+//! A statement runs on one of three SQLite connections: a *reader* from the pool, the connection of
+//! the write slot, or the session's *own* connection. A session has its own connection while a
+//! transaction is open. It keeps that connection afterwards if the client has set state on it (a
+//! temp table, `PRAGMA foreign_keys = ..`).
 //!
-//! A version above applied that a statement read or made is a *debt* ([`Debts`]). An answer leaves
-//! when its debts are settled. If a version was dropped, an error replaces the answer.
+//! A version above applied that a statement read or made is a *debt* ([`Debts`]). To *settle* a
+//! debt is to wait until its version is applied. If the version is dropped instead, an error
+//! replaces the answer.
 //!
-//! A large result is read slice by slice. [`Session::query`] returns [`Answer::More`] when the sink
-//! is full, and [`Session::next_rows`] reads the next slice. Between slices no thread is held.
+//! A query writes its rows to a *sink* ([`RowSink`]). A large result is read in *slices*, each of
+//! which fills the sink. [`Session::query`] returns [`Answer::More`] when the sink is full, and
+//! [`Session::next_rows`] reads the next slice. Between slices no thread is held.
 //!
 //! *Invariant*: no answer leaves before its debts are settled. After every statement, also a failed
 //! one, SQLite's autocommit flag decides if the session keeps its slot and connection. Only the
@@ -47,7 +50,7 @@ use once::OnceTransaction;
 use route::{Kind, begins_writing};
 use work::Work;
 
-/// Sink for requests that expect no rows. It refuses them.
+/// Sink for requests that expect no rows. A row causes an error.
 struct NoRows {
     /// Set for a PRAGMA that sets something. Its rows are ignored.
     of_setting: bool,
@@ -96,7 +99,8 @@ enum Attempt<S> {
     Elsewhere(Where, Work<S>),
 }
 
-/// Connection of one session. The field order closes the connection before the slot is released.
+/// A session's own connection. `borrowed` is declared first, so that a drop closes the connection
+/// before it releases the slot.
 struct Own {
     borrowed: Borrowed,
     slot: Option<SlotGuard>,
@@ -109,7 +113,7 @@ enum Reading {
 }
 
 pub struct Session {
-    /// Number of the session for operators, or 0 if it has none.
+    /// Number that identifies the session in `quire sessions`, or 0 if the session has no number.
     number: u64,
     member: Arc<Member>,
     database: Arc<Database>,
@@ -124,14 +128,16 @@ pub struct Session {
     believed: ClientTransaction,
     /// Set after state of the client (temp tables, pragmas) was lost with its connection.
     state_lost: bool,
-    /// Set after a transaction failed with `SQLITE_BUSY_SNAPSHOT`. The next BEGIN takes the slot.
+    /// Set after a transaction failed with `SQLITE_BUSY_SNAPSHOT`, because another session wrote
+    /// first. The next BEGIN then takes the write slot, so that a retry cannot fail the same way.
     begins_with_slot: bool,
-    /// Set after a slow statement in the open transaction. Its COMMIT may be slow, too.
+    /// Set after a slow statement in the open transaction. The COMMIT may be slow too, so it runs
+    /// on a thread for SQL.
     is_long: bool,
     /// Set while the open transaction has no time limits.
     is_exempt: bool,
     reading: Option<Reading>,
-    /// Request id of the present or next statement.
+    /// Request id of the running or next statement. The id lets the node detect a client's retry.
     request: Option<Request>,
     /// Request id of the open transaction.
     once: Option<OnceTransaction>,
@@ -163,7 +169,7 @@ impl Session {
         }
     }
 
-    /// Makes `account` pay for the client's memory from now on.
+    /// Charges the client's memory to `account` from now on.
     pub fn set_account(&mut self, account: Arc<Account>) {
         self.account = account;
     }
@@ -184,8 +190,8 @@ impl Session {
         self.own.as_ref().is_some_and(|own| own.slot.is_some())
     }
 
-    /// True if `sql` may be retried after it was not executed. That needs a single statement
-    /// outside a transaction.
+    /// Returns true if the caller may retry `sql` after a failure that executed nothing. `sql` must
+    /// be a single statement, and the session must have no transaction and no own connection.
     pub fn may_repeat(&self, sql: &str) -> bool {
         self.own.is_none() && self.believed.is_none() && only_statement(sql).is_ok()
     }
@@ -201,8 +207,9 @@ impl Session {
         self.is_exempt
     }
 
-    /// Waits until the open transaction has delayed other sessions for too long. `idle` is the
-    /// value of [`Session::waited`] after the client's last statement.
+    /// Waits until the open transaction has delayed other sessions for too long, in total or while
+    /// its client is idle. `idle` is the value that [`Session::waited`] had when the client's last
+    /// statement ended.
     pub async fn blocks_others_too_long(&mut self, idle: Duration) {
         let options = self.member.options();
         match self.own.as_ref().and_then(|own| own.slot.as_ref()) {
@@ -214,7 +221,8 @@ impl Session {
         }
     }
 
-    /// Returns true if other sessions have waited for the open transaction beyond its total limit.
+    /// Returns true if other sessions have waited for the open transaction for `transaction_max` or
+    /// longer.
     pub fn is_overdue(&self) -> bool {
         self.holds_write_slot()
             && !self.is_exempt
@@ -240,14 +248,15 @@ impl Session {
         true
     }
 
-    /// Sets the reason that the client gets after an operator interrupted a statement. Returns true
-    /// if the interrupt ended the open transaction.
+    /// Sets the reason that the client gets if an operator's interrupt has ended its transaction.
+    /// Returns true if the node has ended the transaction.
     pub fn explain_interrupt(&mut self, why: &str) -> bool {
         self.believed.explain(why)
     }
 
     /// Runs all statements of `sql` until one fails. Each statement takes as many values from
-    /// `params` as it has parameters. Returns the counters after the last statement.
+    /// `params` as it has parameters. Returns `last_insert_rowid()` and `changes()` as they are
+    /// after the last statement.
     pub async fn exec(
         &mut self,
         sql: &str,
@@ -369,15 +378,16 @@ impl Session {
         settled.and(result).map_err(|failure| debts.for_client(failure))
     }
 
-    /// Ends a transaction if its debts could not be settled. Otherwise its later answers would have
-    /// no debts, and could show the client uncommitted data.
+    /// Ends the open transaction if its debts could not be settled. Each debt is recorded only
+    /// once. So later answers of the transaction would not wait, and could show uncommitted data.
     fn abandon_unsettled(&mut self, settled: &Result<(), Failure>) {
         if settled.is_err() && self.in_transaction() {
             self.drop_own();
         }
     }
 
-    /// Closes a connection that may have seen dropped versions. Its transaction and state are lost.
+    /// Closes the own connection, for example because it may have seen dropped versions. The
+    /// transaction and the client's state on that connection are lost.
     fn drop_own(&mut self) {
         self.state_lost |= self.keeps;
         (self.own, self.keeps, self.once, self.reading) = (None, false, None, None);
@@ -392,7 +402,8 @@ impl Session {
         Ok(statement)
     }
 
-    /// Changes to the new store after a snapshot or a repair has replaced the old one.
+    /// Switches to the new copy of the database, if a Raft snapshot or a repair has replaced the
+    /// old copy.
     fn follow_replacement(&mut self) {
         if !self.database.store().is_retired() {
             return;
@@ -404,7 +415,8 @@ impl Session {
 
     // ---- one statement
 
-    /// Runs one statement. Its first words suggest a connection, and SQLite can overrule that.
+    /// Runs one statement. Its first words select the connection. The statement moves to another
+    /// connection if SQLite finds that it writes, or that it needs the own connection.
     async fn run<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Work<S>,
@@ -442,7 +454,8 @@ impl Session {
         mut work: Work<S>,
         debts: &mut Debts,
     ) -> Result<Attempt<S>, Failure> {
-        // The statement must see what earlier statements of the same request changed.
+        // A reader sees only applied versions. So wait until the changes of this request's earlier
+        // statements are applied.
         debts.settle(&self.member, self.database.store(), self.level).await?;
         self.member.check_level(self.level).await?;
         let (described, reader) = self.reader_for(&work.sql).await?;
@@ -450,8 +463,9 @@ impl Session {
             Ok(described) if described.needs_own_connection => Some(Where::Own),
             Ok(described) if !described.readonly => Some(Where::Slot),
             Ok(_) => None,
-            // The first run of a repeated request may have changed the schema, so that preparing
-            // fails now. In the slot, the stored result is looked up first.
+            // This may be a retry of a request that has changed the schema, so that preparing fails
+            // now. The slot's connection looks for the request's stored result before it prepares
+            // the statement.
             Err(_) if work.request.is_some() => Some(Where::Slot),
             Err(error) => {
                 self.database.return_reader(reader);
@@ -561,9 +575,10 @@ impl Session {
             return Ok(Answer::Done(ran?, work.sink));
         }
         work.request = work.request.filter(|_| writes && !begins);
-        // Only statements that were fast before run on this thread. A slow one cannot move to
-        // another thread, because interrupting it would end the whole transaction. It would also
-        // keep this thread from receiving the client's request to stop.
+        // This thread also serves sockets, so it runs only statements that were fast before. Here a
+        // statement that turns out slow cannot be interrupted and restarted on another thread,
+        // because an interrupt would end the whole transaction. And while the statement runs, this
+        // thread cannot receive the client's request to stop it.
         let shape = work.shape();
         let is_quick = if writes { self.database.is_quick(shape) } else { !self.is_long };
         let is_quick = is_quick && work.is_small();
@@ -592,7 +607,8 @@ impl Session {
         Ok(Answer::Done(done.result?, work.sink))
     }
 
-    /// Updates settings, debts and transaction after a statement on the own connection.
+    /// Updates the session's settings and transaction state, and `debts`, after a statement on the
+    /// own connection.
     fn after_own(&mut self, sql: &str, error: Option<&SqlError>, debts: &mut Debts) {
         let Some(own) = &self.own else { return };
         let connection = &own.borrowed.connection;
@@ -608,14 +624,17 @@ impl Session {
         self.believed.follow(sql, self.in_transaction(), error);
         if !self.in_transaction() {
             if error.is_none() && Verb::of(sql) == Verb::Commit {
-                // The next writer can use the connection while this answer waits for the quorum.
+                // Return the connection now, so that the next writer can use it while this answer
+                // waits for the quorum.
                 self.give_back();
             }
             self.give_back_slot();
-            // The next BEGIN of the same script begins another transaction.
+            // Reset the transaction's state now: a later statement of this request may begin
+            // another transaction.
             (self.once, self.is_long, self.is_exempt) = (None, false, false);
         } else if overtaken {
-            // This transaction can never write, so it must not keep the slot.
+            // Another session has written since this transaction's snapshot. So this transaction
+            // can never write, and must not keep the slot.
             self.give_back_slot();
         }
     }
@@ -631,7 +650,8 @@ impl Session {
         let writes = self.will_write(work).await?;
         let Some(own) = &self.own else { return Err(Failure::NotLeader) };
         let after_refusal = work.verb == Verb::Begin && std::mem::take(&mut self.begins_with_slot);
-        // A transaction that might only read can begin even if the disks are full.
+        // The retry after `SQLITE_BUSY_SNAPSHOT` takes the slot at BEGIN. If the disks are full, it
+        // begins without the slot instead of failing, because it might only read.
         let takes_slot = writes || after_refusal && self.member.check_room().is_ok();
         // An overtaken transaction reads a version below the head. SQLite refuses its writes, so
         // waiting for the slot would be useless.
@@ -641,9 +661,9 @@ impl Session {
         Ok(writes)
     }
 
-    /// Waits for room in the run-ahead window and for the write slot. A session without a
-    /// connection takes its connection only after that wait. So it gets the connection of the last
-    /// writer, with a cache that is up to date.
+    /// Waits for room in the run-ahead window and for the write slot. A session without an own
+    /// connection takes one from the pool only after that wait. By then the previous writer has
+    /// returned its connection, which has an up-to-date page cache, and this session gets it.
     async fn take_slot(
         &mut self,
         verb: Verb,
@@ -652,7 +672,8 @@ impl Session {
     ) -> Result<(), Failure> {
         self.room(cancel).await?;
         let slot = self.database.slot().take(self.number, self.busy_timeout, cancel);
-        // The quorum round runs during the wait for the slot, so it delays no other session.
+        // Checking the read level may need an answer from a quorum. The check runs during the wait
+        // for the slot, so that it delays other sessions as little as possible.
         let checked = async {
             match verb {
                 Verb::Begin => debts.check_level(&self.member, self.level).await,
@@ -706,7 +727,8 @@ impl Session {
             return;
         }
         if !self.in_transaction() {
-            // `after_own` has handled COMMIT and ROLLBACK. Any other end means a failed statement.
+            // If the client still believes in an open transaction, a failed statement has ended it.
+            // `after_own` has already recorded an end by COMMIT or ROLLBACK.
             self.believed.end("a statement in it failed");
             self.once = None;
             if self.own.is_some() {
@@ -719,13 +741,15 @@ impl Session {
         }
     }
 
-    /// Takes a permit to run `work` on this thread, unless such a statement was too slow before.
+    /// Takes a place to run `work` on this thread, which also serves sockets. Returns `None` if no
+    /// place is free, or if the statement is marked as slow.
     fn place_for<S: RowSink>(&self, work: &Work<S>) -> Option<Place> {
         if self.database.is_slow(|| work.shape()) { None } else { self.member.places.take() }
     }
 
-    /// Notes a statement that blocked this thread for too long. SQLite stops only between two
-    /// steps, and one step can take seconds.
+    /// Marks the statement as slow if it blocked this thread for too long. That can happen despite
+    /// the time limit for short statements: SQLite checks the limit only between two of its
+    /// instructions, and one instruction can take seconds.
     fn note_held_up<S: RowSink>(&self, work: &Work<S>, began: Duration) {
         let took = self.member.env().clock.monotonic().saturating_sub(began);
         if took > limits::SOCKETS_HELD_UP_MAX {
@@ -770,7 +794,8 @@ impl Session {
     fn count(&mut self, sql: &str, ran: Option<Ran>) {
         let Some(ran) = ran else { return };
         self.counters.last_insert_rowid = ran.last_insert_rowid;
-        // DROP TABLE also counts deleted rows, if a foreign key may reference the table.
+        // The second condition is for DROP TABLE. If a foreign key may reference the table, SQLite
+        // first deletes the rows, and counts them as changes.
         if Verb::of(sql).counts_changes() || ran.total_changes > 0 {
             self.counters.changes = ran.changes;
             self.counters.total_changes += ran.total_changes;

@@ -1,8 +1,8 @@
 //! Divides the threads for SQL among the statements. SQLite cannot pause a statement, so an endless
-//! one keeps its thread.
+//! statement would keep its thread.
 //!
 //! A statement is *long* once it has run for [`limits::LONG_STATEMENT_AFTER`]. Then it needs a
-//! permit. Without one it is *displaced*: SQLite stops it at the next check.
+//! permit to continue. If no permit is free, the statement is *displaced*: SQLite interrupts it.
 //!
 //! *Invariant*: long statements never hold all threads. Queries always leave threads for writers.
 
@@ -44,8 +44,9 @@ impl SqlThreads {
         }
     }
 
-    /// Runs `work`, which `cancel` can stop. Also returns true if the work was displaced. That
-    /// never happens with a `permit` from [`SqlThreads::wait_for_permit`].
+    /// Runs `work` on a thread for SQL. `cancel` can stop the work. Returns the result, and true if
+    /// the work was displaced. Work with a `permit` from [`SqlThreads::wait_for_permit`] is never
+    /// displaced.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         job: Job,
@@ -88,7 +89,7 @@ impl SqlThreads {
     /// Runs `work`, which reads a whole database and cannot be stopped.
     pub(crate) async fn scan(&self, work: impl FnOnce() + Send + 'static) {
         let permit = self.scans.clone().acquire_owned().await;
-        // The thread keeps the permit, even if the client goes away.
+        // The closure owns the permit, because the scan runs on even if the client disconnects.
         self.executor.blocking(move || (work(), drop(permit))).await;
     }
 }

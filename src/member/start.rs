@@ -41,7 +41,8 @@ pub struct MemberParts {
 }
 
 impl Member {
-    /// Starts a member. Its tasks run on the caller's runtime, except for the quorum rounds.
+    /// Starts a member. Its tasks run on the caller's runtime. Only the task that confirms the
+    /// leadership for reads runs on the clients' runtime.
     pub fn start(parts: MemberParts) -> Arc<Member> {
         let MemberParts { id, env, core, log, network, catalog, space, .. } = parts;
         let MemberParts { options, disturbed, apply, lease, memory, clients, .. } = parts;

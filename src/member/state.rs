@@ -21,7 +21,8 @@ pub struct Leadership {
 pub(crate) struct Keeper {
     /// Members that have just joined, and may still need a promotion.
     pub joined: Mutex<BTreeSet<NodeId>>,
-    /// Last description of each member. It stays valid while a member does not answer.
+    /// Failure domain and weight that each member last reported. The values are kept while a member
+    /// does not answer.
     pub described: Mutex<BTreeMap<NodeId, Traits>>,
     pub wake: Notify,
 }
@@ -33,10 +34,11 @@ pub(crate) struct Traits {
 }
 
 pub(crate) enum Entry {
-    /// Clients are admitted. A schema gate can change that.
+    /// Initial state: clients are admitted, but the schema gate may still change the state to
+    /// `Shut`.
     Open,
     /// No client is admitted, for this reason.
     Shut(String),
-    /// Clients are admitted until the node stops.
+    /// Final state: clients are admitted, and the schema gate can no longer refuse them.
     Passed,
 }

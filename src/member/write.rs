@@ -59,7 +59,8 @@ struct Queue {
     tickets: u64,
     /// Unused connection for autocommit statements, with its epoch.
     warm: Option<(u64, Box<Connection>)>,
-    /// Time that other sessions waited for this holder before `since`.
+    /// Time that other sessions have waited for this holder, without the wait that began at
+    /// `since`.
     waited: Duration,
     /// Time when the queue last became non-empty. `None` while it is empty.
     since: Option<Duration>,
@@ -96,7 +97,7 @@ pub struct WriteSlot {
 /// Right to use the slot. Dropping it gives the slot to the next session in the queue.
 pub struct SlotGuard {
     shared: Arc<SlotState>,
-    /// Set while this guard has to return the slot.
+    /// True if dropping this guard passes the slot on.
     holds: bool,
 }
 
@@ -124,7 +125,8 @@ impl SlotState {
             let Some(Ticket { sender, .. }) = next else { return };
             match sender.send(SlotGuard { shared: self.clone(), holds: true }) {
                 Ok(()) => return,
-                // The waiting session has gone. The guard's drop must not call this function again.
+                // The session no longer waits, so the loop tries the next session. Disarm the
+                // guard, or its drop would call this function a second time.
                 Err(mut guard) => guard.holds = false,
             }
         }
@@ -132,8 +134,9 @@ impl SlotState {
 }
 
 impl SlotGuard {
-    /// Takes the connection for autocommit statements, or `None` if none can be opened.
-    /// [`SlotGuard::keep_warm`] puts the connection back. `account` pays for its memory until then.
+    /// Takes the connection for autocommit statements, with its epoch. Returns `None` if no
+    /// connection can be opened. [`SlotGuard::keep_warm`] puts the connection back. Until then its
+    /// memory is charged to `account`.
     pub fn connection(&self, account: &Arc<Account>) -> Option<(u64, Box<Connection>)> {
         let epoch = self.shared.store.epoch();
         let warm = self.shared.line.lock().warm.take();

@@ -1,6 +1,6 @@
 //! Calls between nodes beyond consensus, for example to join or to fetch lost entries of the log.
 //!
-//! *Invariant*: only the leader changes the membership for a call.
+//! *Invariant*: a call changes the membership only if the called node is the leader.
 
 use std::io;
 use std::ops::Range;
@@ -132,19 +132,21 @@ pub(crate) fn decode_entries(bytes: Bytes) -> Result<Vec<log::Entry>, Malformed>
     Ok(entries)
 }
 
-/// Answers calls from other nodes, and keeps `node.toml`.
+/// Answers calls from other nodes, and updates the node's identity file, `node.toml` in the data
+/// directory.
 pub(crate) struct Hooks {
     own: Weak<Hooks>,
     disk: Arc<dyn Disk>,
     log: Log,
     executor: Executor,
     stored: Mutex<StoredIdentity>,
-    /// Value of `cluster` in the configuration.
+    /// Value of `cluster` in the configuration: the addresses of the *founders*, the nodes that
+    /// create the cluster together.
     list: Vec<String>,
     member: OnceLock<Weak<Member>>,
     gate: OnceLock<Weak<NodeGate>>,
     founding: OnceLock<Weak<Founding>>,
-    /// Time of the last question of another founder.
+    /// Time when another founder last sent [`Question::Found`] while this node had no cluster.
     asked_at: Mutex<Option<Instant>>,
 }
 
@@ -182,7 +184,8 @@ impl Hooks {
         NodeStatus { standing, cluster, id, address, list: self.list.clone() }
     }
 
-    /// Answers another founder. If that node is founding the cluster, this node joins the founding.
+    /// Answers [`Question::Found`] with this node's status. If the caller is founding a cluster
+    /// with the same list of founders, and this node has no cluster yet, this node takes part.
     async fn answer_founder(&self, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let asked = NodeStatus::decode(body).map_err(PeerRefusal::new)?;
         let own = self.status_for(&asked.address);
@@ -198,8 +201,8 @@ impl Hooks {
             founding.take_part(asked.cluster).await.map_err(PeerRefusal::new)?;
         }
         let own = self.status_for(&asked.address);
-        // Any computer may ask. Only founders need the cluster's id, and only until there is a
-        // leader.
+        // The caller need not be a member, so the cluster's id is usually withheld. Only a founder
+        // with the same list needs the id, and only until the cluster has a leader.
         let cluster = if agrees && own.standing == FoundingState::Founds { own.cluster } else { 0 };
         Ok(NodeStatus { cluster, ..own }.encode())
     }
@@ -226,24 +229,27 @@ impl Hooks {
         self.stored.lock().joined
     }
 
-    /// Notes durably that a leader has confirmed this node's membership. So the node never counts
-    /// as new after a removal. The leader had applied `entries` entries by then.
+    /// Notes durably that a leader has confirmed this node's membership. With this note the node
+    /// cannot join as a new node after it was removed. `entries` is the number of log entries that
+    /// the leader had applied at the confirmation.
     pub(crate) async fn remember_joined(self: &Arc<Hooks>, entries: u64) -> io::Result<()> {
         self.note(move |stored| stored.with_admission(entries)).await
     }
 
-    /// Number of log entries that this node needs before it may campaign, if it lacked some.
+    /// Returns the number of log entries that this node must have before it may campaign. `None`
+    /// unless the node is known to lack entries that other members have.
     pub(crate) fn entries_needed(&self) -> Option<u64> {
         self.stored.lock().entries_needed
     }
 
-    /// Notes that the log has the entries that it lacked.
+    /// Notes durably that the log has reached [`Hooks::entries_needed`], so the node may campaign.
     pub(crate) async fn note_caught_up(self: &Arc<Hooks>) -> io::Result<()> {
         self.note(|stored| StoredIdentity { entries_needed: None, others: Vec::new(), ..stored })
             .await
     }
 
-    /// Members of the old cluster that do not know yet that a recovered cluster has replaced it.
+    /// Returns the members of the old cluster that still have to be told of a recovery. In a
+    /// recovery, an operator makes a new cluster from this node's data.
     pub(crate) fn old_members(&self) -> Vec<String> {
         self.stored.lock().old_members.clone()
     }
@@ -263,7 +269,8 @@ impl Hooks {
         (stored.cluster_id(), stored.address.clone())
     }
 
-    /// Notes durably that a recovered cluster replaces this node's cluster, and stops the node.
+    /// Answers [`Question::Ended`]: an operator has recovered a new cluster from the data of this
+    /// node's cluster. Notes durably that the new cluster replaces the old one, and stops the node.
     async fn end(self: &Arc<Hooks>, member: &Member, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let End { old, new, address } = End::decode(body).map_err(PeerRefusal::new)?;
         let own_cluster = self.cluster_and_address().0;
@@ -273,7 +280,8 @@ impl Hooks {
         let why = ended::why(&address);
         let noted =
             self.note(|stored| StoredIdentity { recovered_at: Some(address), ..stored }).await;
-        // The node stops even if `node.toml` was not written: the recovered cluster calls again.
+        // The node stops even if writing `node.toml` failed. The caller then gets an error, and
+        // repeats the call later.
         member.catalog().node_end().fail(&why);
         noted.map(|()| Bytes::new()).map_err(PeerRefusal::new)
     }
@@ -318,7 +326,7 @@ impl Hooks {
         Ok(())
     }
 
-    /// Sets the member, so that calls can be answered.
+    /// Sets the member, the gate and the founding. Until then, all calls are refused.
     pub(crate) fn attach(
         &self,
         member: &Arc<Member>,
@@ -417,8 +425,9 @@ impl PeerHooks for Hooks {
     }
 
     fn is_founding(&self) -> bool {
-        // A recent question of another founder counts too. That founder may connect before this
-        // node knows that the founding began. The empty log here must not look like lost data.
+        // Also true if another founder has recently sent `Question::Found`. That founder may open a
+        // Raft connection before this node knows that the founding began. This node's empty log
+        // must then not be taken for a sign of lost data.
         let was_asked = self.asked_at.lock().is_some_and(|at| at.elapsed() < ANSWER_MAX);
         was_asked || self.stored.lock().founding
     }

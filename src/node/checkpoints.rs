@@ -1,6 +1,7 @@
 //! Decides when the node makes a checkpoint, purges the log, and frees unused memory.
 //!
-//! *Invariant*: a failed checkpoint is retried, and logged as an error only once.
+//! *Invariant*: a failed checkpoint is retried. Of several failures in a row, only the first is
+//! logged as an error.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,7 +34,7 @@ pub(crate) async fn keep(
 ) {
     let mut seen = (None, Duration::ZERO);
     let (mut failed, mut rested) = (false, true);
-    // The last applied entry when the last checkpoint began.
+    // The last applied entry when the last checkpoint without an error began.
     let mut tried = None;
     let mut clients_peak_bytes = 0;
     let mut checkpointed = member.env().clock.monotonic();
@@ -43,8 +44,9 @@ pub(crate) async fn keep(
             _ = stopping.wait_for(|stop| *stop) => return,
             () = tokio::time::sleep(LOOK) => {}
         }
-        // The allocator keeps memory that sessions have freed. A checkpoint would release it, but
-        // reads cause none. So it is released here, when usage is far below its peak.
+        // The allocator does not return freed memory to the system by itself. This task returns it
+        // after each checkpoint, but a node that only reads makes no checkpoints. So the task also
+        // returns memory when the clients' usage has fallen far below its peak.
         let clients_bytes = member.memory().used_bytes();
         clients_peak_bytes = clients_bytes.max(clients_peak_bytes);
         if clients_peak_bytes - clients_bytes > limits::CLIENTS_MEMORY_LEFT_BYTES {
@@ -109,8 +111,9 @@ pub(crate) async fn keep(
 }
 
 /// Returns true if the overlay or the log is large enough for a checkpoint. Counts only pages that
-/// a checkpoint can free, and only the log after `tried`. Otherwise a long reader or a blocked
-/// database would cause checkpoints without pause.
+/// a checkpoint can free, and only the log after `tried`, the last applied entry at the previous
+/// checkpoint. A checkpoint cannot free pages that a reader still needs, or pages of a database
+/// that it has to skip. Counting them would cause checkpoints without pause.
 fn is_due(member: &Member, log: &Log, limits: &Limits, tried: Option<LogId>) -> bool {
     let foldable = member.catalog().changed().into_iter().map(|store| store.overlay_foldable());
     let (heap, spilled) = foldable.fold((0, 0), |sum, of| (sum.0 + of.0, sum.1 + of.1));
@@ -120,8 +123,9 @@ fn is_due(member: &Member, log: &Log, limits: &Limits, tried: Option<LogId>) -> 
         || log.bytes_since(from) > limits.log_keep_bytes
 }
 
-/// Purges entries up to `folded`, except the newest `keep_bytes`. Keeps up to `held_bytes` more for
-/// a follower that receives a snapshot.
+/// Purges the log up to index `folded`, which the last checkpoint covers, but keeps the newest
+/// `keep_bytes`. Also keeps the entries that a follower will need after its snapshot (`holds`), if
+/// they add at most `held_bytes`.
 async fn purge(
     member: &Arc<Member>,
     log: &Log,

@@ -4,8 +4,9 @@
 //! The key `timeouts.busy` in the file is `QUIRE_TIMEOUTS__BUSY` in the environment and
 //! `--set timeouts.busy=2s` as a flag. `config/node.toml` shows every key with its default.
 //!
-//! *Invariant*: an unknown key is an error. Each error is one line: its source, the reason, and
-//! how to fix it. This module writes nothing, and opens only the configuration file.
+//! *Invariant*: an unknown key is an error. Each error is one line that says where the value came
+//! from, why it is wrong, and how to fix it. This module writes nothing, and opens only the
+//! configuration file.
 
 mod check;
 mod layers;
@@ -26,12 +27,14 @@ pub use layers::Override;
 pub struct Config {
     /// Data directory. Created when it does not exist. Default `data`.
     pub data_dir: PathBuf,
-    /// Node's id; 0 in text means none. Without it, a node that bootstraps gets 1, and a joining
-    /// node gets a new id. A node that was a member keeps its id, which must match. Default none.
+    /// Id of the node. In a file, a variable or a flag, 0 means none. Without an id, a node that
+    /// bootstraps gets 1, and a joining node gets a new id. If the data directory already has an
+    /// id, this setting must be none or the same id. Default none.
     #[serde(with = "text::id")]
     pub id: Option<NodeId>,
-    /// Address in the membership: `host:port`, the path of a Unix socket, or `@name` (abstract).
-    /// The node listens there unless `listen` is set. Default `127.0.0.1:9001`.
+    /// Address at which other members reach this node: `host:port`, the path of a Unix socket, or
+    /// `@name` for an abstract Unix socket. The node listens there unless `listen` is set. Default
+    /// `127.0.0.1:9001`.
     pub address: String,
     /// Address to listen on if not `address`: behind a proxy, or on all of the machine's addresses
     /// (`0.0.0.0:9001`). Empty text means none. Default none.
@@ -40,8 +43,9 @@ pub struct Config {
     /// Address that clients get instead of `address`. Empty text means none. Default none.
     #[serde(with = "text::optional")]
     pub advertise: Option<String>,
-    /// Addresses of all founders, the same list on each. The first node founds the cluster when all
-    /// of them answer. Later the list only helps to find members. Default none.
+    /// Addresses of all nodes that found a new cluster together. Each of them needs the same list.
+    /// The first node in the list founds the cluster when all nodes answer. Later the list only
+    /// helps to find members. Default none.
     pub cluster: Vec<String>,
     /// Addresses of any members of the cluster to join. Ignored once joined. Default none.
     pub join: Vec<String>,
@@ -49,7 +53,8 @@ pub struct Config {
     pub bootstrap: bool,
     /// True when a node with an empty data directory waits until a client adds it. Default false.
     pub wait: bool,
-    /// True when this start accepts the loss of the log's end. Only a flag sets it.
+    /// True when the node may start although the last entries of its Raft log are lost. Works only
+    /// if the node is the only voter. Only the flag `--accept-loss` sets this field.
     #[serde(skip)]
     pub accept_loss: bool,
     /// True when unencrypted traffic is allowed on addresses other than loopback. Default false.
@@ -72,16 +77,18 @@ pub struct MemberSettings {
     pub weight: u64,
 }
 
-/// Numbers of members in each role. Only the leader's settings apply, so give all nodes the same.
+/// Wanted numbers of members in each role. Only the leader's settings apply, so give all nodes the
+/// same values.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Roles {
     /// True when the leader changes roles to reach `voters` and `standbys`. Otherwise a role
-    /// changes only on request, and a node that joins stays a spare. Default true.
+    /// changes only on request, and a node that joins stays a spare (neither voter nor stand-by).
+    /// Default true.
     pub automatic: bool,
     /// Number of voters; it must be odd. Default 3.
     pub voters: u32,
-    /// Number of stand-bys. Default 3.
+    /// Number of stand-bys: members without a vote, the first choice for a new voter. Default 3.
     pub standbys: u32,
     /// Time without an answer after which a member loses its role to another one. Default 30 s.
     #[serde(with = "text::duration")]
@@ -93,18 +100,21 @@ pub struct Roles {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Schema {
-    /// Directory with the numbered updates. Empty text means no schema gate. Default none.
+    /// Directory with the numbered SQL files that update the schema. Empty text means no schema
+    /// gate. Default none.
     #[serde(with = "text::path")]
     pub dir: Option<PathBuf>,
     /// Database that has this schema. Default `main`.
     pub database: String,
-    /// Number of updates that a database from before the gate already contains. Default 0.
+    /// Number of updates that the database already contained before the schema gate was first used.
+    /// These updates are recorded, but not run. Default 0.
     pub baseline: u32,
     /// Reaction when this node's schema is older than another node's. Default `exit`.
     pub when_behind: WhenBehind,
 }
 
-/// Reaction of a node with an older schema. A node with an inconsistent schema always exits.
+/// Reaction of a node that has an older schema than another node. If each of two nodes is ahead in
+/// one part of the level (updates, API extensions), the node exits regardless of this setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum WhenBehind {
@@ -124,21 +134,24 @@ pub struct Timeouts {
     /// counts from the end of the leader's lease. Default 200 ms.
     #[serde(with = "text::duration")]
     pub election_min: Duration,
-    /// Upper limit of that random time. The leader's lease has the same length. Default 450 ms.
+    /// Upper limit of the random time that `election_min` describes. The leader's lease has the
+    /// same length. Default 450 ms.
     #[serde(with = "text::duration")]
     pub election_max: Duration,
     /// Longest wait of a writer for the write slot, before `database is locked`. Default 5 s.
     #[serde(with = "text::duration")]
     pub busy: Duration,
-    /// Time that other writers wait before an idle transaction is rolled back. Must be less than
-    /// `busy`, else one idle writer makes all waiting writers fail. Default 3 s.
+    /// Time that an idle transaction may keep other writers waiting, before the node rolls it back.
+    /// Must be less than `busy`, else one idle writer makes all waiting writers fail. Default 3 s.
     #[serde(with = "text::duration")]
     pub idle_writer: Duration,
-    /// Time that other writers wait before any transaction is rolled back. Default 30 s.
+    /// Total time that a transaction may keep other writers waiting, even if it is not idle, before
+    /// the node rolls it back. Default 30 s.
     #[serde(with = "text::duration")]
     pub transaction: Duration,
-    /// Time limit of a statement; `none` in text for no limit. The wait before the statement starts
-    /// does not count. The time in which the client takes the rows counts. Default none.
+    /// Time limit of a statement. The value `none` means no limit. The wait before the statement
+    /// starts does not count. The time that the client needs to fetch the rows counts. Default
+    /// none.
     #[serde(with = "text::optional_duration")]
     pub statement: Option<Duration>,
     /// Time limit for receiving each 256 KiB of a request. A timeout closes the connection. Default
@@ -147,7 +160,8 @@ pub struct Timeouts {
     pub frame: Duration,
 }
 
-/// Sizes are in bytes. In text they have a unit, as in `64 MiB`.
+/// Upper limits of a node. Sizes are in bytes. *In text* (in a file, a variable or a flag) they
+/// have a unit, as in `64 MiB`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Limits {
@@ -157,8 +171,9 @@ pub struct Limits {
     /// address. 0 means three quarters of `connections`. Default 0.
     pub connections_per_address: u32,
     /// Memory that clients can make the node use: frames, parameters, unsent rows, and SQLite's
-    /// allocations. One connection gets at most half of it. `none` in text means a quarter of the
-    /// machine's memory, or of its control group's if that is smaller. Default none.
+    /// allocations. One connection gets at most half of this memory. `none` in text means a quarter
+    /// of the machine's memory, or a quarter of the cgroup's limit if that is smaller. Default
+    /// none.
     #[serde(with = "text::optional_size")]
     pub memory: Option<u64>,
     /// Number of databases that the leader allows in the cluster. Default 1,000.
@@ -171,10 +186,11 @@ pub struct Limits {
     /// Bytes of pending transactions of a database on the leader. Default 64 MiB.
     #[serde(with = "text::size")]
     pub run_ahead_bytes: u64,
-    /// Bytes that a transaction may change, else `database or disk is full`. Default 4 GiB.
+    /// Bytes that a transaction may change. A larger transaction fails with
+    /// `database or disk is full`. Default 4 GiB.
     #[serde(with = "text::size")]
     pub transaction_bytes: u64,
-    /// Bytes of page images in memory that start a checkpoint. Default 64 MiB.
+    /// Size of the overlay in memory above which a checkpoint starts. Default 64 MiB.
     #[serde(with = "text::size")]
     pub overlay_bytes: u64,
     /// Bytes of the log that a checkpoint keeps for followers that are behind. Default 128 MiB.
@@ -221,7 +237,7 @@ impl ConfigError {
 impl Config {
     /// Writes every key of the configuration as TOML, for `quire config print`.
     pub fn to_toml(&self) -> String {
-        // A struct of plain values always has a TOML form.
+        // Serializing cannot fail, because TOML can represent every field.
         toml::to_string(self).unwrap_or_default()
     }
 
@@ -341,7 +357,8 @@ mod tests {
         std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path:?}: {error}"))
     }
 
-    /// Removes the `#` from every commented key (`#key = value`). Prose is `# text`.
+    /// Removes the `#` from every commented key (`#key = value`). Explanations stay comments,
+    /// because they have a space after the `#`.
     fn uncommented(text: &str) -> String {
         let line = |line: &str| match line.strip_prefix('#') {
             Some(key) if key.starts_with(|c: char| c.is_ascii_lowercase()) => key.to_owned(),

@@ -1,8 +1,10 @@
-//! Stops the old members of a recovered cluster. If they came back, two of three would be a quorum,
-//! and two clusters would take writes. So the recovered node calls them and says that their cluster
-//! has ended. They note that, and stop.
+//! Stops the members of the old cluster after a recovery. In a *recovery*, an operator makes one
+//! node of a cluster that lost its quorum the only member of a new cluster ([`super::offline`]). If
+//! the other old members came back, they could form a quorum, and two clusters would accept writes.
+//! So the recovered node tells each old member that the old cluster has ended. The old member
+//! stores that fact in its `node.toml`, and stops.
 //!
-//! *Invariant*: a member stops only if the caller names the id of that member's cluster.
+//! *Invariant*: a member stops only if the message has the id of that member's cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,12 +59,13 @@ pub(crate) fn why(goes_on: &str) -> String {
     )
 }
 
-/// Entry of `old_members` in `node.toml`: the ended cluster's id and a member's address.
+/// Formats an entry of `old_members` in `node.toml`: the ended cluster's id and a member's address.
 pub(crate) fn old_member(cluster: u64, address: &str) -> String {
     format!("{cluster:016x} {address}")
 }
 
-/// Calls each member of the old cluster until it answers or belongs to another cluster.
+/// Sends [`End`] to each member of the old cluster. Retries until the member answers, or until the
+/// node at its address belongs to another cluster.
 pub(crate) async fn tell(
     hooks: Arc<Hooks>,
     id: NodeId,
@@ -90,7 +93,7 @@ pub(crate) async fn tell(
     }
 }
 
-/// Calls one member. True when it needs no more calls.
+/// Sends [`End`] to `member`, an entry of `old_members`. Returns true when no retry is needed.
 async fn tell_one(hooks: &Hooks, id: NodeId, dialer: &Arc<dyn Dial>, member: &str) -> bool {
     let Some((cluster, address)) = member.split_once(' ') else { return true };
     let Ok(old) = u64::from_str_radix(cluster, 16) else { return true };

@@ -1,20 +1,22 @@
-//! Founds a cluster with one configuration for all nodes:
-//! `cluster = ["a:9001", "b:9001", "c:9001"]`. An empty node asks all addresses of the list until
-//! it belongs to a cluster:
+//! Founds a cluster with one configuration for all nodes: `cluster = ["a:9001", "b:9001",
+//! "c:9001"]`. A node is *empty* until it has a cluster id. An empty node asks all other nodes of
+//! the list for their status, and repeats that until it belongs to a cluster:
 //!
 //! - An asked node belongs to a cluster: the asking node joins that cluster.
 //! - An asked node does not answer, or has another list: the asking node waits.
 //! - All nodes answer, and all are empty: the first node of the list founds the cluster. All nodes
 //!   are voters from the first write on.
 //!
-//! So no second cluster begins while the members of the first one are away.
+//! So an empty node never founds a second cluster while the members of an existing cluster are
+//! unreachable.
 //!
-//! The founder chooses a random cluster id and sends it to the other nodes. Each node begins its
-//! log with the whole membership. A node that stops between these steps repeats them at its next
-//! start. That is safe, because the node has not voted yet.
+//! All nodes of the list are called *founders*. The first founder chooses a random cluster id and
+//! sends it to the others. Each founder stores the id, and then writes its first log entry, which
+//! lists all founders as voters. A founder that stops between these two steps repeats them at its
+//! next start. That is safe, because the node has not voted yet.
 //!
-//! *Invariant*: a node that ever heard from a leader founds nothing. No node founds while a node of
-//! the list does not answer.
+//! *Invariant*: a node that ever heard from a leader founds nothing. A cluster is founded only
+//! after all nodes of the list have answered.
 
 use std::collections::BTreeMap;
 use std::net::{TcpListener, ToSocketAddrs as _};
@@ -40,23 +42,24 @@ use quire_client::Dial;
 /// Time limit of a question to another founder.
 pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-/// Relation of a node to its cluster.
+/// Progress of a node from having no cluster (`Empty`) to being part of one (`Belongs`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum FoundingState {
     Empty = 0,
-    /// The node is a founder, and has not heard from a leader yet.
+    /// The node has stored the new cluster's id, and has not heard from a leader yet.
     Founds = 1,
     Belongs = 2,
 }
 
-/// Description that a node gives of itself, as a question and as an answer.
+/// Status of the sending node. It is the body of [`Question::Found`], and also of the answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NodeStatus {
     pub standing: FoundingState,
-    /// Node's cluster, or 0.
+    /// Id of the sender's cluster; 0 if the sender has none or does not reveal it.
     pub cluster: u64,
-    /// Id that the sender's membership lists for the asker's address, or 0.
+    /// In an answer: the asking node's id in the answering node's membership, found by address. 0
+    /// if no member has that address.
     pub id: NodeId,
     pub address: String,
     /// Value of `cluster` in the configuration.
@@ -112,8 +115,9 @@ pub(crate) struct Founding {
 }
 
 impl Founding {
-    /// Asks all other nodes of the list, and founds the cluster if that is this node's task.
-    /// Succeeds when there is a cluster for this node. An error says what the node waits for.
+    /// Asks all other nodes of the list for their status. Founds the cluster if this node is the
+    /// first of the list, or continues a founding that has begun. Succeeds when the cluster exists,
+    /// or when the list is empty. An error says what the node waits for.
     pub(crate) async fn attempt(&self) -> Result<(), String> {
         let own = self.hooks.status_for(&self.address);
         let has_begun = own.standing == FoundingState::Founds && self.hooks.has_history();
@@ -121,8 +125,8 @@ impl Founding {
             return Ok(());
         }
         let others = self.list.iter().filter(|address| **address != self.address);
-        // Sends `Empty`, because `Founds` would make the receiver begin its log. That must not
-        // happen before all nodes have answered.
+        // The question always has the state `Empty`. `Founds` would make the receiver write its
+        // first log entry, which must not happen before all nodes have answered.
         let question = NodeStatus { standing: FoundingState::Empty, ..own.clone() }.encode();
         let ask = |address: &String| {
             let (address, body) = (address.clone(), question.clone());
@@ -182,7 +186,8 @@ impl Founding {
         Ok(())
     }
 
-    /// Begins the log of `cluster` with the whole membership.
+    /// Stores `cluster` as this node's cluster id. Then writes the first log entry, which lists all
+    /// founders as voters.
     pub(crate) async fn take_part(&self, cluster: u64) -> Result<(), String> {
         self.enter(cluster).await?;
         self.core.begin_cluster(&numbered(&self.list)).await
@@ -229,7 +234,7 @@ pub(crate) async fn known_as(
     answers.first().map(|_| listed)
 }
 
-/// Id of a founder that has no configured id: its position in the list.
+/// Returns the default id of a founder: the position of its address in `cluster`, from 1.
 pub(crate) fn number_of(config: &Config) -> Option<NodeId> {
     let numbered = numbered(&config.cluster);
     numbered.into_iter().find(|(_, address)| *address == config.address).map(|(id, _)| id)
@@ -244,8 +249,9 @@ pub fn on_this_machine(addresses: &[String]) -> Vec<String> {
     addresses.iter().filter(is_here).cloned().collect()
 }
 
-/// Finds this node's address in `cluster`, if the configuration does not set it. Prefers the
-/// address of the last start (`before`), then a free address of this machine.
+/// Returns this node's address. If `address` has its default value, chooses an address from the
+/// list `cluster`. Prefers the address of the last start (`before`), then an address of this
+/// machine with a free port.
 pub(crate) fn own_address(config: &Config, before: Option<String>) -> Result<String, NodeError> {
     let default = Config::default().address;
     if config.cluster.is_empty() || config.address != default {
@@ -269,7 +275,7 @@ pub(crate) fn own_address(config: &Config, before: Option<String>) -> Result<Str
 mod tests {
     use super::*;
 
-    /// The bytes are those that docs/format.md shows.
+    /// Checks the encoding of `NodeStatus` against docs/format.md.
     #[test]
     fn the_bytes_are_the_drawn_ones() {
         let list = vec!["a:1".to_owned(), "b:2".to_owned()];

@@ -1,9 +1,12 @@
 //! Schema gate of the node (`schema.dir`): no client is let in until all nodes of the cluster have
 //! this node's schema level. The last node to reach that level migrates the database.
 //!
-//! [`quire_schema`] has the gate itself. The gate's database client connects on channel 4 of the
-//! peers' protocol, because a member with a closed gate refuses clients. The leader also writes
-//! heartbeats for all nodes.
+//! [`quire_schema`] implements the gate, and this module runs it on a node. The *table of nodes*
+//! (`quire_nodes`) has a row for each node, with its level and its *heartbeat*: the time when the
+//! node was last seen. The leader writes the heartbeats of all nodes.
+//!
+//! The gate uses that table through a database client. A member with a closed gate refuses ordinary
+//! clients, so the gate's client connects as a peer, on [`Channel::Client`].
 //!
 //! *Invariant*: a node with a gate never serves a client before the gate is open.
 
@@ -38,7 +41,7 @@ use quire_schema::{
     Signal, WaitOptions,
 };
 
-/// Name of the module with the application's updates.
+/// Name of the module (a named list of schema updates) that is read from `schema.dir`.
 pub const MODULE: &str = "app";
 
 /// File in `schema.dir` with the names of the API extensions, one on each line.
@@ -50,14 +53,15 @@ const HEARTBEAT_EVERY: Duration = Duration::from_secs(4);
 /// A member gets a heartbeat only if it answered the leader within this time.
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 
-/// Shortest time until a node counts as offline, even if `quire_config` has less. A heartbeat
-/// may be this late when the leader changes.
+/// Shortest time without a heartbeat after which a node counts as offline. It overrides a shorter
+/// time in the table `quire_config`, because a change of leader can delay a heartbeat this long.
 const OFFLINE_MIN: Duration = Duration::from_secs(10);
 
 /// Shortest pause between two reads of this replica's table of nodes.
 const LOOK_MIN: Duration = Duration::from_millis(250);
 
-/// Longest pause between two reads of the table of nodes, while nothing is applied.
+/// Pause between two reads of the table of nodes while the database does not change. Also the
+/// timeout of one read.
 const LOOK_MAX: Duration = Duration::from_secs(5);
 
 const TELL_MAX: Duration = Duration::from_secs(2);
@@ -83,7 +87,7 @@ impl Program {
     }
 }
 
-/// Reads the names of the API extensions; a missing file has none.
+/// Reads the names of the API extensions. A missing file counts as an empty list.
 ///
 /// # Errors
 ///
@@ -116,7 +120,7 @@ pub(crate) struct NodeGate {
     client: Client,
     database: String,
     address: String,
-    /// Data directory, which may have a patch file.
+    /// Data directory. An operator may put a patch file there: SQL that the gate runs once.
     dir: PathBuf,
     when_behind: quire_schema::WhenBehind,
     /// Notified when the table of nodes changes on this replica.
@@ -147,7 +151,8 @@ impl NodeGate {
             .registration(registration)
             .notify(Arc::new(Tell(network.clone())))
             .build();
-        // Finds wrong names of modules before any other node is asked.
+        // `level` fails if a module has an invalid name. So the start reports that error before the
+        // gate contacts any other node.
         let level = cluster.level().map_err(|e| NodeError::Configuration(e.to_string()))?;
         tracing::info!(
             node = member.id(),
@@ -212,7 +217,8 @@ impl NodeGate {
         ]
     }
 
-    /// Waits until the gate opens, and lets clients in.
+    /// Waits until the gate opens, and lets clients in. Sets `failed` if the gate cannot open, or
+    /// if this node later loses its row in the table of nodes.
     async fn pass(&self) {
         let passed = loop {
             self.wait_for_leader().await;
@@ -220,7 +226,8 @@ impl NodeGate {
             tokio::select! {
                 biased;
                 passed = self.try_to_pass() => break passed,
-                // A stalled leader would hold up a statement, so a new leader starts a new attempt.
+                // Starts again when the leader changes, because the attempt may be waiting for an
+                // answer from the old leader.
                 () = self.wait_for_other_leader(leader) => {}
             }
         };
@@ -247,7 +254,9 @@ impl NodeGate {
                 self.cluster.wait_ready(&self.address, &self.dir, &*self.signal, &options).await;
             match passed {
                 Ok(()) => break,
-                // The row may be that of a removed or moved member. The leader corrects it.
+                // Another row in the table of nodes has this node's address or name. That row may
+                // belong to a member that was removed or has a new address. The leader then deletes
+                // or corrects the row (`keep_rows`), so the loop retries.
                 Err(error)
                     if matches!(error.root(), Error::AddressTaken(_) | Error::NameTaken(_)) =>
                 {
@@ -259,7 +268,7 @@ impl NodeGate {
                 Err(error) => return Err(error),
             }
         }
-        // The leader has the new schema. This replica must have it too.
+        // The leader has the new schema. Waits until this replica has applied the new schema too.
         let level = self.cluster.level()?;
         while self.version_here().await != Some(level.schema) {
             tokio::time::sleep(LOOK_MIN).await;
@@ -278,7 +287,7 @@ impl NodeGate {
         let here = self.client.at(&self.address).ok()?;
         let database = here.database(&self.database).read_level(level).timeout(LOOK_MAX);
         let rows = match database.query(sql, ()).await {
-            // In a database of Quire 0.1 the table has no prefix.
+            // In a database made by Quire 0.1, the tables' names lack the prefix `quire_`.
             Err(DriverError::Sqlite { code: code::ERROR, .. }) => {
                 database.query(&sql.replace("quire_", ""), ()).await
             }
@@ -287,8 +296,8 @@ impl NodeGate {
         rows.ok()?.to().ok()
     }
 
-    /// Waits until this member's row is gone from the table of nodes. Then other nodes may migrate
-    /// without this member.
+    /// Waits until this member's row is gone from the table of nodes, and returns an error message.
+    /// Without the row, other nodes could migrate the schema without waiting for this member.
     async fn wait_row_lost(&self) -> String {
         let id = self.member.id();
         loop {
@@ -310,16 +319,18 @@ impl NodeGate {
         let mut leadership = self.member.watch_leadership();
         let is_other = |now: &Leadership| now.leader.is_some() && now.leader != than;
         if leadership.wait_for(is_other).await.map(drop).is_err() {
-            // The member is gone, and this task ends with it.
+            // The member was dropped, so the node is stopping and will abort this task.
             std::future::pending().await
         }
     }
 
-    /// Waits until this node belongs to a cluster that has a leader. No query works before.
+    /// Waits until this node belongs to a cluster that has a leader. Until then, every query of the
+    /// gate would fail.
     async fn wait_for_leader(&self) {
         let id = self.member.id();
         let mut leadership = self.member.watch_leadership();
-        // The sender exists as long as the member.
+        // `wait_for` cannot fail: the member owns the channel's sender, and `self` holds the
+        // member.
         let _ = leadership
             .wait_for(|now| {
                 now.leader.is_some() && now.members.iter().any(|member| member.id == id)
@@ -343,7 +354,7 @@ impl NodeGate {
         }
     }
 
-    /// Notifies the gate of every change in the table of nodes on this replica.
+    /// Wakes the gate whenever the table of nodes changes on this replica, until the gate is open.
     async fn follow(&self) {
         let Ok(name) = DatabaseName::new(&self.database) else { return };
         self.wait_for_leader().await;
@@ -364,7 +375,8 @@ impl NodeGate {
                     store.wait_applied(version + 1, epoch).resolved().await;
                 }
             };
-            // The loop reads the table again, after a timeout too.
+            // Waits for the database's next version, or for the timeout. In both cases the loop
+            // reads the table again.
             let _ = tokio::time::timeout(LOOK_MAX, next).await;
         }
     }
@@ -388,7 +400,8 @@ impl NodeGate {
             let written = self
                 .cluster
                 .transaction(|mut tx| async move {
-                    // Read inside the transaction, because a retry may come much later.
+                    // Reads the members inside the closure. A retry of the transaction runs the
+                    // closure again, possibly much later, and needs the current members.
                     let (alive, members) = self.alive();
                     if self.member.leading_term().is_err() {
                         return Ok(Vec::new());
@@ -437,7 +450,7 @@ async fn keep_rows(
 ) -> Result<Vec<NodeId>, Error> {
     let mut rows = nodes::all(tx).await?;
     rows.extend(nodes::pending(tx).await?);
-    // Skips rows with other names: the application manages those rows.
+    // A node that registers itself is named `node-ID`. The application manages all other rows.
     rows.retain(|row| row.name == name_of(row.id));
     let (rows, gone): (Vec<NodeRow>, Vec<NodeRow>) =
         rows.into_iter().partition(|row| members.contains_key(&row.id));
@@ -459,7 +472,8 @@ async fn keep_rows(
     Ok(gone.into_iter().map(|row| row.id).collect())
 }
 
-/// Connects the gate to members' databases, even where clients are not let in.
+/// Dialer of the gate's database client. It connects as a peer, so a member accepts the connection
+/// even while that member's gate is closed.
 struct PeerDial {
     dialer: Arc<dyn Dial>,
     identity: Arc<Identity>,
@@ -479,7 +493,7 @@ impl Dial for PeerDial {
     }
 }
 
-/// File system that always opens the data directory.
+/// File system for the gate. It ignores the requested path and opens the node's data directory.
 struct Here(Arc<dyn Disk>);
 
 impl FileSystem for Here {

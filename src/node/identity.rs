@@ -1,10 +1,11 @@
 //! Identity of a node: `node.toml` in its data directory. The id is fixed once the node belongs to
-//! a cluster. After that, only a recovery changes the cluster's id. The address is that of the last
-//! start.
+//! a cluster. After that, only a recovery from a lost quorum ([`super::offline`]) changes the
+//! cluster's id. The stored address is the node's address at its last start.
 //!
-//! The last line is a checksum, because a damaged id would let the node vote in another node's
-//! name. That line is a TOML comment, so that earlier builds can read the file. The first line says
-//! that there is a checksum. A file of an earlier build has none.
+//! The file's last line is a checksum, because a damaged id would let the node vote in another
+//! node's name. That line is a TOML comment, so that earlier builds can read the file. Files of
+//! earlier builds have no checksum. So the first line says if the file has one, and a lost checksum
+//! is detected.
 //!
 //! *Invariant*: a data directory serves only one node of one cluster.
 
@@ -20,11 +21,11 @@ use super::NodeError;
 
 const PATH: &str = "node.toml";
 
-/// Format of the data directory that this build writes and reads.
+/// Format number in `node.toml`, unless the node's state needs [`FORMAT_MORE`].
 const FORMAT: u32 = 1;
 
-/// Format for a node that is silent or lacks log entries, and for a recovered cluster. Builds that
-/// do not know these states refuse this format.
+/// Format number while `silent`, `entries_needed`, `old_members` or `recovered_at` is set. Earlier
+/// builds do not know these fields, and refuse this number.
 const FORMAT_MORE: u32 = 2;
 
 /// Value of `entries_needed` until a leader gives the number. This is TOML's largest integer.
@@ -51,20 +52,23 @@ pub(crate) struct StoredIdentity {
     /// True while the node is silent, because it may have forgotten its promises.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub silent: bool,
-    /// Number of log entries that the node needs before it may campaign, because other members had
-    /// more. [`ENTRIES_NEEDED_UNKNOWN`] until a leader has given the number.
+    /// Number of log entries that the node must apply before it may campaign. Set while the node is
+    /// new or has lost entries. [`ENTRIES_NEEDED_UNKNOWN`] until a leader has given the number.
     #[serde(rename = "lacks", default, skip_serializing_if = "Option::is_none")]
     pub entries_needed: Option<u64>,
-    /// Other members' addresses, after a damaged log was set aside and until the node catches up.
+    /// Other members' addresses, saved here when a damaged log is replaced by an empty log. Cleared
+    /// when the node has caught up.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub others: Vec<String>,
     /// True when the node is a founder of its cluster and has not heard from a leader yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub founding: bool,
-    /// Members of the old cluster that do not know of the recovery yet ([`super::ended`]).
+    /// After a recovery on this node: members of the old cluster that were not told yet that their
+    /// cluster has ended ([`super::ended`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_members: Vec<String>,
-    /// Address of the cluster that was recovered from this one. Set when this cluster has ended.
+    /// Address of the new cluster, if a recovery on another node has replaced this node's cluster.
+    /// A node with this field set refuses to start.
     #[serde(rename = "goes_on_at", default, skip_serializing_if = "Option::is_none")]
     pub recovered_at: Option<String>,
 }
@@ -137,7 +141,8 @@ impl StoredIdentity {
         StoredIdentity { joined: true, founding: false, ..self }
     }
 
-    /// Notes that a leader has let the node in. The leader had applied `entries` entries by then.
+    /// Notes that a leader has let the node in. The leader had applied `entries` entries by then,
+    /// so `entries_needed` is lowered to that number.
     pub(crate) fn with_admission(self, entries: u64) -> StoredIdentity {
         StoredIdentity {
             entries_needed: self.entries_needed.map(|known| known.min(entries)),
@@ -165,8 +170,8 @@ impl StoredIdentity {
     }
 }
 
-/// Returns the text before the checksum. A file of an earlier build needs none, and is returned
-/// whole. `None` means that the checksum is wrong or missing.
+/// Verifies the checksum and returns the text before it. A file of an earlier build has no
+/// checksum, and is returned whole. `None` means that the checksum is wrong or missing.
 fn checked(text: &str) -> Option<&str> {
     let Some((before, sum)) = text.rsplit_once(CHECKSUM) else {
         return (!text.starts_with(HEAD)).then_some(text);
@@ -204,7 +209,8 @@ mod tests {
         }
     }
 
-    /// The bytes are those that docs/format.md describes. A file of an earlier build is readable.
+    /// Checks the text of `node.toml` against docs/format.md. Also checks that a file without a
+    /// checksum, from an earlier build, can be read.
     #[test]
     fn the_text_is_the_documented_one() {
         let disk = FakeDisk::new();

@@ -1,6 +1,7 @@
-//! Clients inside the process of a node: the application's, and the schema gate's.
+//! Clients that run in the same process as a node. An application's client reaches the node through
+//! memory, without a socket. The schema gate's client uses only [`KnownServers`] from here.
 //!
-//! *Invariant*: a connection in the process has the same limits and checks as one over a socket.
+//! *Invariant*: a connection through memory has the same limits and checks as a socket connection.
 
 use std::io;
 use std::sync::{Arc, Weak};
@@ -20,7 +21,7 @@ const BUFFER_BYTES: usize = 64 << 10;
 /// Limit of the connections that wait until the node accepts them.
 const WAITING_MAX: usize = 16;
 
-/// Source of clients that reach this node without a socket.
+/// Factory for clients that reach this node without a socket.
 #[derive(Clone)]
 pub(crate) struct InProcess {
     /// Address of this node for clients.
@@ -29,7 +30,7 @@ pub(crate) struct InProcess {
 }
 
 impl InProcess {
-    /// Creates the source, and the listener at which its connections arrive.
+    /// Creates the factory, and the listener that receives the connections of its clients.
     pub(crate) fn new(config: &Config) -> (InProcess, Listener) {
         let (connections, arriving) = mpsc::channel(WAITING_MAX);
         let address = address::for_clients(&config.listed_address()).to_owned();
@@ -58,7 +59,7 @@ impl Dial for InProcessDial {
             let (client, node) = tokio::io::duplex(BUFFER_BYTES);
             match self.own.connections.send(Box::new(node)).await {
                 Ok(()) => Ok(Box::new(client) as Box<dyn Stream>),
-                // The node has stopped. It may have been started again at the same address.
+                // The node has stopped. A new node may run at the same address, so tries a socket.
                 Err(_) => self.others.dial(address).await,
             }
         })
@@ -69,7 +70,7 @@ impl Dial for InProcessDial {
     }
 }
 
-/// Addresses of the members that this node knows, and those from the configuration.
+/// Servers that a client may try: the members that this node knows, and the addresses in `given`.
 pub(crate) struct KnownServers {
     member: Weak<Member>,
     given: Vec<String>,
@@ -93,7 +94,7 @@ impl ServerStore for KnownServers {
     }
 
     fn set(&self, _: Vec<Server>) -> BoxFuture<'_, io::Result<()>> {
-        // The list comes from the membership.
+        // Stores nothing, because `get` always reads the node's current membership.
         Box::pin(std::future::ready(Ok(())))
     }
 }

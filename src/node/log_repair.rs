@@ -1,10 +1,10 @@
 //! Opens the log of a node that starts, and repairs it with entries from peers if it is damaged.
 //! [`quire_store::log::repair`] decides what may be replaced.
 //!
-//! The node waits without a limit for peers that do not answer, because they may have the entries.
-//! If no peer can help, the node waits until a leader has removed its vote, and then starts with an
-//! empty log. While the node waits, it sends its readable entries to peers that ask. If only the
-//! log's end is lost, the node continues without that end and is silent.
+//! The node waits without a time limit for peers that do not answer, because they may have the
+//! entries. If no peer can help, the node waits until a leader has removed its vote, and then
+//! starts with an empty log. While the node waits, it sends its readable entries to peers that ask.
+//! If only the log's end is lost, the node continues without the lost entries, as a silent member.
 //!
 //! *Invariant*: this node gives no vote and no acknowledgement before [`open_log`] returns.
 //! Consensus does not run yet, and peers can only ask for log entries.
@@ -32,7 +32,7 @@ use super::identity::StoredIdentity;
 use super::{Config, NodeError, REJOIN_ADVICE, silence};
 use quire_client::Dial;
 
-/// Limit for repairs of the log at one start.
+/// Largest number of repairs of the log during one start.
 const DAMAGES_MAX: usize = 100;
 
 const PAUSE: Duration = Duration::from_millis(500);
@@ -64,8 +64,8 @@ pub(crate) async fn open_log(
             Err(error @ (LogError::EndLost { .. } | LogError::EndDamaged { .. })) => {
                 let silent = silence::fall_silent(&**disk, stored, config, &error.to_string());
                 match silent {
-                    // This error means that this node knows no other voter. Only then may an
-                    // operator accept the loss.
+                    // `fall_silent` returns a configuration error only if this node knows no other
+                    // voter. Only then can `--accept-loss` start the node without the lost entries.
                     Err(alone) if alone.is_configuration() && !config.accept_loss => {
                         return Err(NodeError::Configuration(format!(
                             "{error}, and this node knows no other voter that may have the lost \
@@ -103,11 +103,13 @@ pub(crate) async fn open_log(
             Ok(repaired) => repaired,
             Err(why) => {
                 silence::fall_silent(&**disk, stored, config, &why)?;
-                // Until a leader removes this node's vote, this log may have the only copy of an
-                // entry.
+                // The damaged log may have an acknowledged entry that other members still need. So
+                // the node keeps the log, and sends its entries to peers that ask, until a leader
+                // has removed this node's vote.
                 let giving_up = give_vote_up(&**disk, config, stored, dialer);
                 lending(listener, disk, stored, env, giving_up).await?;
-                // Saves the members' addresses first, because the log may have their only copy.
+                // `set_aside` moves the log away, and the members' addresses may be stored only in
+                // the log. So the addresses are saved in `node.toml` first.
                 stored.others = peers(&**disk, config, stored)?.into_keys().collect();
                 stored.store(&**disk).map_err(super::failed("node.toml"))?;
                 repair::set_aside(&**disk).map_err(super::failed("the Raft log"))?;
@@ -146,8 +148,8 @@ async fn lending<T>(
     }
 }
 
-/// Asks until a leader has removed this node's vote. After that, every acknowledged write is also
-/// on other members.
+/// Asks the other members to remove this node's vote, and retries until a leader has done so. After
+/// that, every acknowledged write is also on other members.
 async fn give_vote_up(
     disk: &dyn Disk,
     config: &Config,
@@ -184,7 +186,8 @@ async fn give_vote_up(
     }
 }
 
-/// Addresses of other members, from the data directory and the configuration.
+/// Returns the other members' ids by address, from the data directory and the configuration. An
+/// unknown id is 0.
 fn peers(
     disk: &dyn Disk,
     config: &Config,
@@ -214,7 +217,8 @@ struct LogRepair<'a> {
 }
 
 impl LogRepair<'_> {
-    /// Asks until the log is repaired or no peer can help. The inner error names the lost entries.
+    /// Asks the peers for the lost entries until the log is repaired. If all peers answer but none
+    /// can help, returns `Ok(Err(..))` with a message that names the lost entries.
     async fn run(
         &self,
         stored: &StoredIdentity,

@@ -1,4 +1,5 @@
-//! Finds the memory that this node may use: the smaller of the machine's and its control group's.
+//! Finds the memory that this node may use: the machine's memory, or the limit of the process's
+//! control group (cgroup) if that is smaller.
 //!
 //! *Invariant*: a limit that cannot be read or understood is ignored.
 
@@ -6,7 +7,7 @@ use std::path::Path;
 
 use quire_base::limits;
 
-/// The default memory limit of clients is the machine's memory divided by this number.
+/// The default of `limits.memory` is the memory that this process may use, divided by this number.
 const CLIENTS_PART: u64 = 4;
 
 pub(crate) fn default_memory_limit() -> u64 {
@@ -28,8 +29,8 @@ fn memory_bytes(read: &dyn Fn(&str) -> Option<String>) -> Option<u64> {
 }
 
 /// Reads the limits of a control group and all its parents. `line` is `ID:CONTROLLERS:PATH` from
-/// `/proc/self/cgroup`. With cgroup version 2, CONTROLLERS is empty. In a container, the
-/// container's own group may appear as the root group.
+/// `/proc/self/cgroup`. With cgroup version 2, CONTROLLERS is empty. In a container, the limit may
+/// be in the root directory of the cgroup file system, so the root is read too.
 fn group_limits(line: &str, read: &dyn Fn(&str) -> Option<String>) -> Vec<u64> {
     let mut parts = line.splitn(3, ':').skip(1);
     let (root, file) = match parts.next() {
@@ -59,8 +60,8 @@ mod tests {
         })
     }
 
-    /// Past bug: in a 512 MB container the node took its limit from the host's 64 GB. It was
-    /// killed.
+    /// Past bug: in a 512 MB container the node computed its memory limit from the host's 64 GB.
+    /// The kernel killed the node when it used more than 512 MB.
     #[test]
     fn the_smallest_limit_counts() {
         let machine = ("/proc/meminfo", "MemTotal:        2097152 kB\nMemFree:  1 kB\n");

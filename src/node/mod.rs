@@ -7,8 +7,9 @@
 //! cluster ([`registration`]), and passes its schema gate ([`gate`]).
 //!
 //! *Invariant*: nothing is written before the configuration is valid and the address is bound. No
-//! client is accepted before the earlier state is applied. Dropping a node or cancelling its start
-//! releases all resources. A node never ends the process.
+//! client reads a database before the versions that were applied before the last stop are applied
+//! again. Dropping a node or cancelling its start releases all resources. A node never ends the
+//! process.
 
 mod calls;
 mod checkpoints;
@@ -73,14 +74,15 @@ pub use error::NodeError;
 pub use founding::on_this_machine;
 pub use gate::{EXTENSIONS, MODULE, read_extensions};
 
-/// Time limit for the handover of the vote at a graceful stop.
+/// Time limit in [`Node::stop`] for making another member a voter in place of this node.
 const LEAVE_MAX: Duration = Duration::from_secs(3);
 
-/// Pause between attempts to get the address and the directory, while another node of this process
-/// is ending.
+/// Pause between attempts to bind the address and lock the directory, while another node of this
+/// process is ending.
 const RELEASE_LOOK: Duration = Duration::from_millis(5);
 
-/// Parts of the machine that a node uses. Tests and applications may pass their own.
+/// Network, disk, clock, randomness and executor that a node uses. Tests and applications may pass
+/// their own.
 pub struct Surroundings {
     pub listener: Listener,
     pub dialer: Arc<dyn Dial>,
@@ -88,7 +90,8 @@ pub struct Surroundings {
     pub env: Env,
 }
 
-/// Running node. Dropping it ends it at once. [`Node::stop`] first answers its clients.
+/// Running node. Dropping it ends it at once. [`Node::stop`] first answers the requests that are in
+/// progress.
 pub struct Node {
     address: String,
     member: Arc<Member>,
@@ -129,7 +132,7 @@ impl Drop for Running {
         if member.env().executor == Executor::Inline {
             return;
         }
-        // A running statement would delay the end of its thread.
+        // Interrupts the running statements, because a thread cannot end while it runs one.
         member.catalog().node_end().stop();
         match self.threads.take() {
             Some(mut threads) => threads.begin_end(move || member.release()),
@@ -167,7 +170,8 @@ impl Node {
         .await
     }
 
-    /// Assembles a node on the current runtime, which runs consensus. `clients` serves the clients.
+    /// Assembles a node on the current runtime, which runs consensus. `clients` is the runtime that
+    /// serves the clients; `None` means the current runtime.
     async fn assemble(
         config: Config,
         on: Surroundings,
@@ -192,7 +196,8 @@ impl Node {
         }
         let catalog = Arc::new(Catalog::open(disk.clone()).map_err(cannot_open)?);
         finish_install(&log, &catalog)?;
-        // A full disk must be known before the first entries arrive.
+        // Measures the free space now, so that a node with a full disk refuses even the first
+        // entries that a leader sends.
         catalog.measure_free_space().map_err(failed("the free space of the disk"))?;
         if let Some(covered) = covered_beyond_log(&log, &catalog) {
             let why =
@@ -327,7 +332,8 @@ impl Node {
         };
         tasks.push(tokio::spawn(belonging.keep(stopping.subscribe())));
         {
-            // The gate is a client and reads files, so it runs on the clients' runtime.
+            // The gate's tasks query a database and read files. The consensus thread must not do
+            // that, so they run on the clients' runtime.
             let _clients = clients.as_ref().map(Handle::enter);
             tasks.extend(gate.iter().flat_map(NodeGate::spawn));
         }
@@ -342,8 +348,9 @@ impl Node {
         &self.address
     }
 
-    /// Makes a client of the cluster that calls this node in the process, without a socket. While
-    /// another node leads, the client connects to that node through [`Options::dial`].
+    /// Makes a client of the cluster. The client reaches this node through memory, without a
+    /// socket. While another node leads, the client connects to that node through
+    /// [`Options::dial`].
     pub fn client(&self, options: Options) -> Client {
         self.in_process.client(&self.member, options)
     }
@@ -366,11 +373,13 @@ impl Node {
         self.stop_with_cluster().await;
     }
 
-    /// Stops the node together with all other nodes of the cluster, so without a successor.
+    /// Stops the node without handing over its leadership or its vote. Use it when all nodes of the
+    /// cluster stop. It does not stop the other nodes.
     pub async fn stop_with_cluster(self) {
         let Node { member, disk, gate, stopping, serving, tasks, running, .. } = self;
         stopping.send_replace(true);
-        // Clients get their answers. An error means a panic, which was logged.
+        // Waits until the clients have their answers. An error means that the serving task
+        // panicked, and the panic is already logged.
         let _ = serving.await;
         member.stop().await;
         for task in tasks {
@@ -380,7 +389,8 @@ impl Node {
         running.end().await;
     }
 
-    /// Hands leadership to another voter and the vote to another member, if there is one.
+    /// Makes another voter the leader, and another member a voter in place of this node, if
+    /// possible.
     async fn hand_over(&self) {
         let handed =
             tokio::time::timeout(limits::HANDOVER_AT_STOP_MAX, self.member.leave_leadership());
@@ -410,7 +420,8 @@ impl Node {
     }
 }
 
-/// Runs `start` on new threads, which the node keeps. A cancelled start leaves nothing behind.
+/// Runs `start` on new threads, which the node keeps. If the start fails or is cancelled, the
+/// threads end.
 async fn on_own_threads<F>(start: impl FnOnce(Handle) -> F) -> Result<Node, NodeError>
 where
     F: Future<Output = Result<Node, NodeError>> + Send + 'static,
@@ -435,7 +446,8 @@ where
     }
 }
 
-/// Binds the address and locks the directory. Waits for a node of this process that is ending.
+/// Binds the address and locks the directory. Retries for a limited time while another node of this
+/// process is ending, because that node may still hold both.
 async fn claim(config: &Config) -> Result<(Listener, Arc<dyn Disk>), NodeError> {
     let deadline = Instant::now() + limits::PREVIOUS_NODE_END_MAX;
     loop {
@@ -503,8 +515,9 @@ fn open_directory(config: &Config) -> Result<Arc<dyn Disk>, NodeError> {
     })
 }
 
-/// Refuses files of a newer build before anything is written. For files without their own format
-/// number, the number in `node.toml` applies.
+/// Refuses files of a newer build before anything is written. Checks the log and the databases. The
+/// other files have no format number: `StoredIdentity::load` checks the number in `node.toml`
+/// instead.
 fn refuse_newer_formats(disk: &dyn Disk) -> Result<(), NodeError> {
     let newer = match quire_store::log::newer_format(disk).map_err(failed("the log"))? {
         Some(what) => Some(what),
@@ -527,7 +540,8 @@ async fn identify(
     env: &Env,
 ) -> Result<StoredIdentity, NodeError> {
     let wrong = |what: String| Err(NodeError::Configuration(what));
-    // The node's id may change until the node belongs to a cluster.
+    // With a `cluster` list, the id comes from the list or from the other nodes. So a stored id is
+    // ignored until the node belongs to a cluster.
     let known = known.filter(|known| config.cluster.is_empty() || known.cluster.is_some());
     let Some(known) = known else {
         if !has_purpose(config) {
@@ -542,15 +556,16 @@ async fn identify(
             );
         }
         let listed = cluster.unwrap_or_else(|| founding::number_of(config));
-        // A new id is random, so it is very unlikely that another node has it. It is below 2^53, so
-        // an `f64` holds it exactly.
+        // A new id is random, so it is very unlikely that another node has it. The id is below
+        // 2^53, so programs that read JSON numbers as `f64` get it exactly.
         let new = || (env.random.next_u64() >> 11).max(1 << 32);
         let id = match config.id.or(listed) {
             Some(id) => id,
             None if config.bootstrap => 1,
             None => new(),
         };
-        // A new node must catch up before it may campaign. Founding a cluster lifts this rule.
+        // A new node must catch up before it may campaign. If the node founds a cluster,
+        // `entries_needed` is cleared again.
         return Ok(StoredIdentity::new(id, &config.address).with_entries_needed());
     };
     match config.id {
@@ -637,8 +652,9 @@ async fn check_not_running(
     }
 }
 
-/// Checks that the log reaches the last entry of the checkpoint record, and has no gap after it.
-/// Otherwise part of the log was removed, or the record is too old.
+/// Checks that the log fits the checkpoint record. The log must not end before the last entry that
+/// the record covers, and no later entry may be purged. Otherwise part of the log was lost, or the
+/// record is an old copy.
 fn check_log_reaches(log: &Log, catalog: &Catalog) -> Result<(), NodeError> {
     let state = log.state();
     let recorded = catalog.recorded().last.map(|last| last.index);

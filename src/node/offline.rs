@@ -1,7 +1,7 @@
 //! Reads a data directory while its node does not run, and recovers a cluster after a permanent
 //! quorum loss. [`Offline::take_over`] makes the node the only member of a cluster with a new id,
-//! so that old members are not admitted. The whole log is kept, even entries that this node does
-//! not know to be committed: the old leader may have acknowledged them.
+//! so that the members of the old cluster cannot connect to the node. The whole log is kept, even
+//! entries that this node does not know to be committed: the old leader may have acknowledged them.
 //!
 //! *Invariant*: [`Offline::open`] changes no data. `take_over` first makes a durable copy of the
 //! log, `node.toml` and the checkpoint record. After a power cut `take_over` can be called again.
@@ -101,7 +101,8 @@ impl Offline {
         self.state.committed
     }
 
-    /// Makes the node the only member of a new cluster. Returns the directory with the old files.
+    /// Makes the node the only member of a new cluster. Returns the name of the subdirectory that
+    /// keeps a copy of the files from before the recovery.
     pub fn take_over(self, random: &dyn Randomness) -> Result<String, NodeError> {
         let alone = Members::alone(self.stored.id, &self.stored.address);
         let payload = alone.encode().ok_or_else(|| failed("a membership without an address"))?;
@@ -121,8 +122,9 @@ impl Offline {
         finish_install(&log, &catalog)?;
         check_log_reaches(&log, &catalog)?;
         let (id, cluster) = (stored.id, random.next_u64().max(1));
-        // Stores the new cluster id before the new membership. After a crash in between, this node
-        // cannot form a quorum with the old members.
+        // Stores the new cluster id before the new membership. After a crash in between, the node
+        // still has the old membership. But the old members refuse the new cluster id, so the node
+        // cannot form a quorum with them.
         let stored =
             StoredIdentity { silent: false, entries_needed: None, ..stored.in_cluster(cluster) };
         stored.store(&*disk).map_err(failed)?;
@@ -130,7 +132,8 @@ impl Offline {
         let term = vote.map_or(0, |vote| vote.term).max(last.map_or(0, |last| last.term)) + 1;
         let index = last.map_or(0, |last| last.index + 1);
         let entry = Entry { id: LogId { term, index }, kind: EntryKind::Membership, payload };
-        // Recorded as if this node had led in `term`. The new cluster has no other leader.
+        // Writes the vote and the entry as if this node had won an election in `term`. That is
+        // safe, because the new cluster has no other member that could lead in `term`.
         durable(|done| log.save_vote(Vote { term, node: id, committed: true }, done))?;
         durable(|done| log.append(vec![entry], done))?;
         log.stop();
@@ -184,7 +187,8 @@ pub fn open_at_rest(path: &Path) -> Result<Arc<dyn Disk>, NodeError> {
 #[derive(Default)]
 struct Versions {
     known: BTreeMap<DatabaseId, (String, u64)>,
-    /// Version that each unfinished delta will make when its last part is applied.
+    /// A large delta is split into parts, one in each log entry. For each database with such a
+    /// delta in progress, this is the version that the database has after the last part.
     staged: BTreeMap<DatabaseId, u64>,
 }
 
@@ -243,7 +247,8 @@ mod tests {
     use quire_base::{DatabaseName, SplitMix};
     use quire_fake_disk::FakeDisk;
 
-    /// Node 2 of a cluster of three. Its log has a vote, a database, and an uncommitted end.
+    /// Node 2 of a cluster of three. Its log has a vote and three entries that are not known to be
+    /// committed. One entry creates a database.
     fn survivor() -> FakeDisk {
         let disk = FakeDisk::new();
         let stored = StoredIdentity::new(2, "b:2").in_cluster(77);
@@ -289,7 +294,8 @@ mod tests {
         assert_eq!(after.databases, [("shop".to_owned(), 0)].into());
     }
 
-    /// A power cut at any call to the disk keeps the whole log, and a second recovery works.
+    /// Cuts the power at each disk call of a recovery. No log entry is lost, and a second recovery
+    /// works.
     #[test]
     fn a_power_cut_on_the_way_leaves_a_directory_to_be_asked_again() {
         let disk = survivor().cut(quire_fake_disk::Cut::Keep);

@@ -1,10 +1,12 @@
-//! Brings a node into its cluster: it founds one ([`super::founding`]), joins one, or waits until
-//! it is added to one. Then it keeps its present address in the membership.
+//! Brings a node into its cluster: the node founds a cluster ([`super::founding`]), joins one, or
+//! waits until it is added. After that, the node makes sure that the membership lists its current
+//! address.
 //!
-//! To find the leader, a node asks every address that it knows. So a node that comes back at
-//! another address tells the members, even if all of them have moved.
+//! To find the leader, a node asks every address that it knows. Each question includes the node's
+//! own address, and every receiver notes that address. So members that restart at new addresses can
+//! find each other before there is a leader.
 //!
-//! *Invariant*: a removed node does not come back by itself.
+//! *Invariant*: a node that was removed from the cluster does not join again automatically.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +38,8 @@ pub(crate) async fn found(
     identity: &Identity,
     env: &Env,
 ) -> Result<(), NodeError> {
-    // An empty log proves nothing: a damaged log is set aside and replaced by an empty one.
+    // `node.toml` says if the node was ever a member. An empty log does not show that the node is
+    // new, because a damaged log is replaced by an empty log.
     let has_belonged =
         hooks.has_joined() || identity.cluster() != 0 && hooks.entries_needed().is_some();
     if !config.bootstrap || !config.join.is_empty() || has_belonged {
@@ -58,7 +61,8 @@ pub(crate) struct Belonging {
     pub address: String,
     /// Other nodes' addresses, from the configuration and `node.toml`.
     pub known: Vec<String>,
-    /// True if this node would found a cluster at once after the loss of its directory.
+    /// True if `bootstrap` is set and the configuration names no other node. If such a node lost
+    /// its data directory, it would found a second cluster.
     pub would_found: bool,
     pub founding: Arc<Founding>,
     pub member: Arc<Member>,
@@ -138,7 +142,8 @@ impl Belonging {
         }
     }
 
-    /// Makes the leader list this node. An error says why that is not done yet.
+    /// Asks the leader to list this node in the membership, at its current address. An error says
+    /// why the node is not listed yet.
     async fn attempt(&self) -> Result<(), String> {
         if self.member.leading_term().is_ok() {
             return match self.network.promises().is_silent() {
@@ -185,7 +190,9 @@ impl Belonging {
         match answer {
             JoinAnswer::Member { entries } => {
                 self.member.note_removed(false);
-                // The leader removed this node's vote before it answered.
+                // A silent node asks with `Past::Forgot` or `Past::Fresh`. The leader then removes
+                // the node's vote before it answers, so the silence can end. `Past::Member` means
+                // that the node became silent only after it asked.
                 if self.network.promises().is_silent() && past != Past::Member {
                     let noted = self.hooks.remember_silence(false).await;
                     noted.map_err(|error| format!("cannot write node.toml: {error}"))?;
@@ -213,8 +220,9 @@ impl Belonging {
         }
     }
 
-    /// Handles a leader that is silent. If it lists no other voter, ends the node, because its data
-    /// is outdated. Otherwise returns an error until another voter leads.
+    /// Handles the case that this node leads and is silent. If its membership has no other voter,
+    /// ends the node: a peer remembers a newer log, so this data directory is an old copy.
+    /// Otherwise returns an error until another voter leads.
     fn stop_leading(&self) -> Result<(), String> {
         let members = self.member.leadership().members;
         if members.iter().any(|member| member.votes() && member.id != self.id) {
@@ -242,7 +250,8 @@ impl Belonging {
         kept.map_err(|error| format!("cannot write node.toml: {error}"))
     }
 
-    /// Addresses to ask, the best one last.
+    /// Returns the addresses at which to ask for the leader. The caller starts at the end of the
+    /// list, so the last known leader comes last.
     fn addresses(&self) -> Vec<String> {
         let leadership = self.member.leadership();
         // Members that reported a new address are asked there.

@@ -1,6 +1,7 @@
-//! Reads the undamaged pages of the databases in a data directory, for a copy. The log is replayed
-//! as far as possible, so the pages have the newest reachable version. The node must not run.
-//! Nothing is repaired or changed, except that an interrupted checkpoint or install is finished.
+//! Reads the undamaged pages of the databases in a data directory, so that an operator can copy
+//! them out. The log is replayed up to the first error, so the pages are as new as possible. The
+//! node must not run. Nothing is repaired or changed, except that an interrupted checkpoint or
+//! snapshot install is finished.
 //!
 //! *Invariant*: a page is returned only if it matches its hash.
 

@@ -40,7 +40,8 @@ fn votes_alone(voters: &[BTreeSet<NodeId>], stored: &StoredIdentity) -> bool {
     !voters.is_empty() && voters.iter().flatten().all(|id| *id == stored.id)
 }
 
-/// Ends the silence if the operator accepts the loss and this node is known to be the only voter.
+/// Ends the silence if the operator gave `--accept-loss` and this node is known to be the only
+/// voter. The node then continues without its lost log entries.
 pub(crate) fn accept_loss(
     disk: &dyn Disk,
     stored: &mut StoredIdentity,
@@ -54,9 +55,11 @@ pub(crate) fn accept_loss(
     stored.store(disk).map_err(super::failed("node.toml"))
 }
 
-/// Makes the node silent, because its promises are lost for the reason `why`. Fails if it knows no
-/// other node that could remove its vote. Also fails if it was the only voter and `--accept-loss`
-/// is set. The caller then decides if the node starts without the lost entries.
+/// Makes the node silent, because it has lost log entries or votes. `why` describes the loss.
+///
+/// Returns a configuration error instead in two cases. Either the node knows no other node that
+/// could remove its vote, or the node was the only voter and `--accept-loss` is set. The caller
+/// then decides if the node starts without the lost entries.
 pub(crate) fn fall_silent(
     disk: &dyn Disk,
     stored: &mut StoredIdentity,
@@ -67,7 +70,8 @@ pub(crate) fn fall_silent(
         return Ok(());
     }
     let Members { addresses, voters } = members(disk)?;
-    // A listed member may be a voter by now: the log entry that says so may be lost.
+    // Every other member counts here, not only the known voters. A lost log entry may have made any
+    // member a voter.
     let others = addresses.keys().any(|id| *id != stored.id);
     // The entries that added the other members may be lost too. Then only the configuration names
     // these members.
@@ -124,7 +128,7 @@ pub(crate) async fn remember(
         }
         let sum = crc32c::crc32c(&promises).to_le_bytes();
         let (content, on) = ([&promises[..], &sum].concat(), disk.clone());
-        // `None` means that the node is stopping.
+        // `blocking` returns `None` if the node is stopping. Then no retry is needed.
         match executor.blocking(move || quire_disk::replace(&*on, PATH, &content)).await {
             Some(Err(error)) => tracing::warn!(%error, "cannot store the voters' promises"),
             _ => written = Some(promises),
@@ -132,7 +136,8 @@ pub(crate) async fn remember(
     }
 }
 
-/// Removes the remembered promises, because the directory begins a new cluster.
+/// Removes the file of promises. Called when a recovery makes this node the only member of a new
+/// cluster.
 pub(crate) fn forget_others(disk: &dyn Disk) -> io::Result<()> {
     if disk.exists(PATH)? {
         disk.remove(PATH)?;
@@ -148,7 +153,8 @@ mod tests {
     use quire_store::log::{Entry, EntryKind, Log, LogId, LogOptions};
 
     /// Past bug: a founder lost the log entries that had made other nodes voters. So the founder
-    /// knew no other voter, and asked for `--accept-loss`. That would have led to two leaders.
+    /// knew no other voter, and asked for `--accept-loss`. With that flag the founder would have
+    /// led alone, while the other voters elected a second leader.
     #[test]
     fn a_listed_member_may_be_a_voter() {
         let fall_silent = |others: &[u64], accept_loss, join| {

@@ -1,22 +1,27 @@
-//! Client for appends to one peer. It does not wait for answers, which arrive in order.
+//! Client that sends Raft's append requests to one peer. The client sends the next request without
+//! waiting for the last answer. Answers arrive in the order of the requests.
 //!
 //! openraft opens a *session* (a stream of requests and a stream of answers) when it has something
-//! to send. It may drop a session at any time, for example when a heartbeat takes too long. The
-//! connection stays open for the next session. Answers to requests of a dropped session are
-//! skipped.
+//! to send. This is not the client session of the glossary. openraft may drop a session at any
+//! time, for example when a heartbeat takes too long. The connection stays open for the next
+//! session. Answers to requests of a dropped session are skipped.
 //!
 //! The client closes the connection when the peer breaks the protocol or leaves the oldest request
-//! unanswered for too long. It also does so when a dropped session has left many unsent bytes.
+//! unanswered for too long. The client also closes the connection when a dropped session has left
+//! many unsent bytes.
 //!
-//! Sending a request again or late is harmless, because each request names the entry before it.
+//! Sending a request again or late is harmless, because each request names the log entry that
+//! precedes its entries. The peer checks that entry against its own log.
 //!
-//! After each entry openraft sends a request that only reports the commit. Such a request
-//! *lingers*: it waits for a moment. Under load the next entry reports the commit too, and half of
-//! all requests need not be sent.
+//! After each commit, openraft sends a request without entries, only to report the commit index.
+//! Such a request *lingers*: the client holds it back for [`LINGER`]. Under load, a request with
+//! entries comes within that time and replaces the lingering request. This saves half of all
+//! requests.
 //!
-//! No write waits for a peer that lacks committed entries. After a small request to such a peer,
-//! the client *pauses*. So the next entries share one request and one sync. Only one client of a
-//! leader pauses at a time, so that the other peers can still form a quorum.
+//! If entries are committed before this peer acknowledges them, the quorum does not need this peer.
+//! After a small request to such a peer, the client *pauses*: it takes no request from openraft for
+//! [`PAUSE`]. So the next entries share one request, and one disk sync on the peer. Only one client
+//! of a leader pauses at a time, so that the other peers can still form a quorum.
 //!
 //! *Invariant*: only the session that sent a request gets the answer, in the order of the requests.
 
@@ -42,20 +47,22 @@ use super::types::{AppendAnswer, AppendRequest, RaftLogId, TypeConfig, log_id, l
 use quire_base::{NodeId, limits};
 use quire_client::Dial;
 
-/// Unsent bytes that a dropped session may leave on an open connection.
+/// If a dropped session leaves more unsent bytes than this, the connection is closed.
 const LEFTOVER_BYTES_MAX: usize = 256 << 10;
 
-/// A write from a queue larger than this shows that the peer reads. A smaller queue may fit into
-/// the socket's buffer even if the peer does not read.
+/// If the send queue is larger than this, a successful write to the socket shows that the peer
+/// reads. A smaller queue may fit into the socket's buffer even if the peer does not read.
 const PROGRESS_BYTES_MIN: usize = 64 << 10;
 
 /// Time that a request without entries waits for a request with entries.
 const LINGER: Duration = Duration::from_millis(5);
 
-/// Length of a pause. A write waits that much longer if the quorum suddenly needs this peer.
+/// Length of a pause. If the quorum suddenly needs this peer, a commit is delayed by at most this
+/// time.
 const PAUSE: Duration = Duration::from_millis(2);
 
-/// With this many unanswered bytes the client does not pause, so a peer catches up at full speed.
+/// The client does not pause while the unanswered requests have at least this many bytes. So a peer
+/// that is far behind catches up at full speed.
 const PAUSE_BYTES_MAX: usize = 32 << 10;
 
 /// Answer to one append, as openraft expects it.
@@ -65,7 +72,8 @@ struct SentAppend {
     sequence: u64,
     sent: Instant,
     bytes: usize,
-    /// Log ids before and at the end of the appended entries; `None` after its session has ended.
+    /// Log ids of the entry before the request's entries, and of the request's last entry. `None`
+    /// after the request's session has ended.
     range: Option<(Option<RaftLogId>, Option<RaftLogId>)>,
     /// Promise that the peer makes by acknowledging this request; `None` without entries.
     promise: Option<Promise>,
@@ -81,10 +89,10 @@ struct AppendLink {
     /// Time when the peer last answered or read data.
     heard: Instant,
     alarm: Pin<Box<Sleep>>,
-    /// Request without entries, and the time when it is sent.
+    /// Request without entries that is held back, and the time at which to send it.
     lingering: Option<(AppendRequest, Instant)>,
     linger: Pin<Box<Sleep>>,
-    /// Earliest time at which a request with entries reports the commit again.
+    /// Until this time, requests with entries omit the commit index (see `take`).
     next_commit_at: Instant,
     pause: Option<(Pin<Box<Sleep>>, OwnedSemaphorePermit)>,
     right_to_pause: Arc<Semaphore>,
@@ -123,20 +131,22 @@ impl AppendLink {
         }
     }
 
-    /// Time at which the peer counts as lost, unless it answers or reads before.
+    /// Time at which the connection times out, unless the peer answers or reads data earlier.
+    /// `None` if no request waits for an answer.
     fn deadline(&self) -> Option<Instant> {
         let oldest = self.waiting.front()?;
         Some(oldest.sent.max(self.heard) + limits::PEER_SILENCE_MAX)
     }
 
-    /// Ends the previous session. `false` if the connection should be closed.
+    /// Prepares the connection for a new session, so that answers to earlier requests are skipped.
+    /// Returns `false` if the connection should be closed.
     fn begin_session(&mut self) -> bool {
         for waiting in &mut self.waiting {
             waiting.range = None;
         }
         self.live = 0;
         self.lingering = None;
-        // Reads the frames that have arrived. The connection may have broken while idle.
+        // Reads the frames that have arrived, to detect a connection that broke while it was idle.
         while let Some(frame) = self.connection.reader.next().now_or_never() {
             if frame.and_then(|frame| self.answered(frame)).is_err() {
                 return false;
@@ -146,13 +156,14 @@ impl AppendLink {
             && self.deadline().is_none_or(|deadline| Instant::now() < deadline)
     }
 
-    /// Sends `request`, or lets it linger. The new request replaces a lingering one, and its answer
-    /// counts for both.
+    /// Sends `request`, or lets it linger. A request that already lingers is dropped, because the
+    /// new request makes it unnecessary.
     fn take(&mut self, mut request: AppendRequest) {
         self.lingering = None;
         if let Some(last) = request.entries.last() {
-            // Each new commit wakes the follower's apply thread, so commits are reported in groups.
-            // A request without entries reports the last commit.
+            // Each new commit index wakes the follower's apply thread. So requests with entries
+            // report the index only once per `LINGER`, unless all their entries are committed. When
+            // the writes stop, a request without entries reports the final index.
             let now = Instant::now();
             if now < self.next_commit_at && request.leader_commit < Some(last.log_id) {
                 request.leader_commit = None;
@@ -163,7 +174,8 @@ impl AppendLink {
         }
         let until = Instant::now() + LINGER;
         self.lingering = Some((request, until));
-        // The timer is set once for many requests, because each setting costs system calls.
+        // A running timer is not reset, because a reset costs system calls. If the timer fires too
+        // early, `next_answer` sets it again.
         if self.linger.is_elapsed() {
             self.linger.as_mut().reset(until);
         }
@@ -197,7 +209,8 @@ impl AppendLink {
         self.connection.writer.push(frame);
     }
 
-    /// Reads an answer. `None` if its session has ended.
+    /// Matches an answer with the oldest waiting request. `None` if that request's session has
+    /// ended.
     fn answered(&mut self, frame: Option<(u8, Bytes)>) -> io::Result<Option<AppendResult>> {
         let (sequence, room_bytes, answer) = match frame {
             Some((kind::APPENDED, body)) => decode_appended(body)?,
@@ -278,8 +291,8 @@ impl AppendLink {
     }
 
     /// Waits for the first event: an answer, a request, a finished write, or a timer. Accepts a
-    /// request only below the limits for unanswered and unsent data. Requests come before writes,
-    /// so that several share a system call.
+    /// request only below the limits for unanswered and unsent data. Takes all ready requests
+    /// before it writes to the socket, so that several requests share one system call.
     async fn event<S>(&mut self, input: &mut Option<S>) -> Event
     where
         S: Stream<Item = AppendRequest> + Unpin,
@@ -314,9 +327,10 @@ impl AppendLink {
     }
 }
 
-/// True if `request` has no entries, although committed entries follow. If those entries are
-/// purged, openraft repeats the request endlessly. Only a new session continues after the peer's
-/// snapshot.
+/// True if `request` has no entries, although committed entries follow. This happens when the
+/// entries that the peer needs are purged from the leader's log. openraft would repeat the empty
+/// request for as long as the session lasts. So the caller ends the session, and openraft chooses
+/// again what to send.
 fn is_stuck(request: &AppendRequest) -> bool {
     request.entries.is_empty() && request.leader_commit > request.prev_log_id
 }
@@ -327,7 +341,8 @@ fn invalid(what: &'static str) -> io::Error {
 
 enum LinkState {
     Closed,
-    /// A separate task, because a session may end before the connection is open.
+    /// The connection is opened in a separate task, so that the attempt continues if openraft drops
+    /// the session meanwhile.
     Dialing(JoinHandle<Result<PeerConnection, ConnectError>>),
     Open(Box<AppendLink>),
 }
@@ -353,7 +368,8 @@ pub(crate) struct AppendClient {
 }
 
 impl AppendClient {
-    /// Creates a client of node `target`. `room_bytes` receives the peer's free space.
+    /// Creates a client of node `target`. The client stores the peer's free disk space, which each
+    /// answer reports, in `room_bytes`.
     pub(crate) fn new(
         dialer: Arc<dyn Dial>,
         identity: Arc<Identity>,
@@ -392,7 +408,7 @@ impl AppendClient {
 
     async fn open(&mut self) -> Result<(), ConnectError> {
         if let Err(silent) = self.identity.promises().check(self.identity.node()) {
-            // A silent leader sends no appends, so its lease is not renewed.
+            // A silent node must not act as leader. So it sends no appends, and its lease expires.
             self.state = LinkState::Closed;
             let (address, reason) = (self.address.get(), silent.to_string());
             return Err(ConnectError::Refused { address, reason });

@@ -1,5 +1,6 @@
-//! Client for requests to one peer: votes, leader transfers, and calls of higher layers. Many tasks
-//! share one connection. Answers come in any order, by id.
+//! Client for requests to one peer: votes, leader transfers, and the requests that other modules
+//! send (`Question`). Many tasks share one connection. Answers come in any order, and each names
+//! the id of its request.
 //!
 //! One task owns the connection and opens it when there is a request. The task tries once to
 //! connect. If that fails, all waiting requests fail. The next request starts a new attempt.
@@ -63,7 +64,8 @@ impl Caller {
     }
 }
 
-/// Request connection to one peer, opened when it is needed. It ends with the last clone.
+/// Request connection to one peer, opened when it is needed. The connection closes when the last
+/// clone of this client is dropped.
 #[derive(Clone)]
 pub struct CallClient {
     asked: mpsc::Sender<PendingCall>,

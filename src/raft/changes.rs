@@ -1,10 +1,13 @@
 //! Changes of the membership: members, roles and addresses. They run on the leader, one at a time.
-//! Each runs to its end in a separate task, even if the caller stops waiting. A member catches up
-//! before it gets a vote, and does not block other changes meanwhile.
+//! Each runs to its end in a separate task, even if the caller stops waiting. Before a member gets
+//! a vote, it *catches up*: it receives the log entries that it lacks. Other changes may run
+//! meanwhile.
 //!
-//! openraft knows voters and learners. Stand-bys and spares are both learners, and their role is
-//! stored with their address. A change of the voters uses a joint membership. A new leader first
-//! ends a joint membership that the previous leader left.
+//! openraft knows voters and learners. Quire has two roles without a vote: *stand-by* (the first
+//! choice for a new voter) and *spare*. To openraft both are learners, so Quire stores the role
+//! with the member's address. A change of the voters passes through a *joint* membership, which
+//! needs a majority of both the old and the new voters. A new leader first ends a joint membership
+//! that the previous leader left.
 //!
 //! Other modules decide which member should have which role.
 //!
@@ -26,7 +29,7 @@ use super::types::{Peer, TypeConfig, leading_term};
 use quire_base::planted::{Bug, planted};
 use quire_base::{Fate, MemberInfo, NodeId, Role, address, limits};
 
-/// After this time the outcome of an uncommitted change is unknown.
+/// Longest wait for the commit of a change. After a timeout the outcome is reported as unknown.
 const COMMIT_MAX: Duration = Duration::from_secs(30);
 
 /// Longest wait for the previous change.
@@ -35,16 +38,17 @@ const TURN_MAX: Duration = Duration::from_secs(30);
 /// The wait for a member to catch up fails if the member does not answer for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
-/// A member has caught up when one round of catching up takes less than this time.
+/// A member has caught up when one *round* takes less than this time. In a round the member
+/// receives all entries that the leader had at the start of the round.
 const ROUND_MAX: Duration = Duration::from_millis(200);
 
-/// After this many rounds the member is too slow to vote.
+/// A member that has not caught up after this many rounds gets no vote.
 const ROUNDS_MAX: usize = 100;
 
 /// Interval between two checks of a member's progress.
 const LOOK: Duration = Duration::from_millis(10);
 
-/// A running voter answers within this time.
+/// Longest wait for answers from the remaining voters, before a member's vote is removed.
 const ANSWERS_MAX: Duration = Duration::from_secs(2);
 
 /// Reason why the membership was not changed. The texts are dqlite's where dqlite has one.
@@ -63,7 +67,7 @@ pub enum ChangeFailure {
     /// A role was assigned to an unknown member.
     #[error("Resource not found")]
     NotFound,
-    /// The member is unknown, or this change does not apply to it.
+    /// The id names no member, or names a member for which this change is not allowed.
     #[error("server ID is not valid")]
     IdNotValid,
     #[error("server ID already in use")]
@@ -118,9 +122,9 @@ type Changed = Result<(), ChangeFailure>;
 /// Behaviour of a new change while another change is still running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChangeTurn {
-    /// The change is refused.
+    /// The new change is refused.
     Now,
-    /// The change waits for a while.
+    /// The new change waits for the running change, for at most `TURN_MAX`.
     Wait,
 }
 
@@ -151,7 +155,8 @@ impl Core {
             let member = core.member_without(role, id)?;
             let only = BTreeSet::from([id]);
             if role == Role::Voter {
-                // The leader may have written a few entries while this change waited.
+                // The member must also get the entries that the leader has appended while this
+                // change waited for its turn.
                 core.catch_up_to(id, core.leading()?, core.progress().0, SILENCE_MAX).await?;
                 return core.change(Change::AddVoterIds(only), true).await;
             }
@@ -202,8 +207,9 @@ impl Core {
     }
 
     /// Removes the vote of a member that may have forgotten its acknowledgements, and makes it a
-    /// spare. Writes a new log entry even if the member had no vote. Without a new entry, the
-    /// member's old acknowledgements could make it look caught up.
+    /// spare. Writes a new log entry even if the member had no vote. The leader still counts the
+    /// old acknowledgements, so without a new entry the member could look caught up although it has
+    /// lost entries.
     pub async fn take_vote(&self, id: NodeId, address: &str) -> Changed {
         let peer = Peer::spare(address);
         self.in_turn(ChangeTurn::Wait, move |core| async move {
@@ -222,8 +228,9 @@ impl Core {
         .await
     }
 
-    /// Stores the current address of a member. The caller knows that the member is at `address`.
-    /// Another member may still be listed there, because members may have swapped addresses.
+    /// Stores the current address of a member. The caller must know that the member is at
+    /// `address`. Does not check if another member is listed with that address: two members may
+    /// have swapped addresses, and they are updated one at a time.
     pub async fn set_address(&self, id: NodeId, address: &str) -> Changed {
         let address = address.to_owned();
         self.in_turn(ChangeTurn::Wait, move |core| async move {
@@ -265,7 +272,8 @@ impl Core {
         while self.lags().get(&id).is_some_and(|lag| *lag > 0) && metrics.changed().await.is_ok() {}
     }
 
-    /// Runs one change to its end, after the previous one.
+    /// Runs `change` to its end while no other change runs. First ends a joint membership, if there
+    /// is any.
     async fn in_turn<F>(&self, turn: ChangeTurn, change: impl FnOnce(Core) -> F) -> Changed
     where
         F: Future<Output = Changed> + Send + 'static,
@@ -273,7 +281,7 @@ impl Core {
         let alone = self.take_turn(turn).await?;
         let core = self.clone();
         let change = change(core.clone());
-        // The caller may stop waiting, but must not leave half a change.
+        // A separate task runs the change, so it is finished even if the caller stops waiting.
         let task = self.runtime.spawn(async move {
             let _alone = alone;
             if core.is_joint() {
@@ -337,8 +345,8 @@ impl Core {
         }
     }
 
-    /// Checks that a majority of the voters other than `id` answers. Otherwise the change could
-    /// never be committed or undone.
+    /// Checks that a majority of the voters other than `id` answers. Without such a majority, the
+    /// removal of the vote of `id` could be neither committed nor undone.
     async fn check_rest_answers(&self, id: NodeId) -> Changed {
         if planted(Bug::MajorityUnchecked) {
             return Ok(());
@@ -346,10 +354,12 @@ impl Core {
         let began = Instant::now();
         loop {
             self.leading()?;
-            // Measured before `silences()`. Otherwise a delay would make an old answer look new.
+            // `waited` is measured before the call of `silences()`. In the other order, a delay
+            // between the two could make an answer from before `began` pass the test below.
             let waited = began.elapsed();
             let silences = self.silences();
-            // Counts only answers to messages sent after `began`: a voter may just have stopped.
+            // Counts only answers to messages sent after `began`. An older answer may come from a
+            // voter that has stopped since.
             let answers = |member: &MemberInfo| {
                 let silence = silences.get(&member.id).copied().flatten();
                 let heard = silence.is_some_and(|silence| silence < waited);
@@ -411,7 +421,8 @@ impl Core {
         Err(ChangeFailure::NotCaughtUp(id, "new entries arrive faster than it receives them"))
     }
 
-    /// Waits until a member has the entry `target`. Fails after `stall_max` without a new entry.
+    /// Waits until a member has the entry `target`. Fails if the member receives no new entry for
+    /// `stall_max`.
     async fn catch_up_to(
         &self,
         id: NodeId,

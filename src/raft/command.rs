@@ -40,7 +40,8 @@ pub fn deltas(deltas: &[Bytes]) -> Command {
     let bytes: usize = deltas.iter().map(|delta| delta.len() + DELTA_OVERHEAD_BYTES).sum();
     let mut out = Vec::with_capacity(bytes + 5);
     out.push(DELTAS);
-    // The run-ahead window bounds the number of deltas. The limit of an entry bounds their bytes.
+    // The count and each length fit in a `u32`: the run-ahead window limits the number of deltas,
+    // and the size limit of a log entry limits their lengths.
     out.extend_from_slice(&u32::try_from(deltas.len()).unwrap_or(u32::MAX).to_le_bytes());
     for delta in deltas {
         let fits = put_bytes_u32(&mut out, delta);
@@ -84,7 +85,7 @@ fn read_delta(reader: &mut Reader<&[u8]>) -> Result<(DatabaseId, DeltaId), Malfo
     Ok((reader.u64()?, DeltaId { term: reader.u64()?, sequence: reader.u64()? }))
 }
 
-/// True when this build knows that kind of command.
+/// True when this build knows the kind of the command in `bytes`. The first byte is the kind.
 pub fn is_known(bytes: &[u8]) -> bool {
     matches!(bytes.first(), Some(&(DELTAS | CREATE | PART | DISCARD)))
 }

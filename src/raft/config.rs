@@ -2,11 +2,13 @@
 //!
 //! # Timing, as openraft computes it
 //!
-//! With `h` the heartbeat interval, `[min, max)` the election timeout and a tick every `h * 13/64`:
+//! Below, `h` is the heartbeat interval and `[min, max)` is the range of the election timeout.
+//! openraft checks its timers once per *tick*, which is `h * 13/64`.
 //!
-//! - The *lease* lasts `max`, on leader and followers. A follower renews it when a request of the
-//!   leader *arrives*. The leader's lease runs from the *sending* of the newest request that a
-//!   quorum has acknowledged.
+//! - A *lease* is the time in which a follower helps no other node to become leader. It lasts
+//!   `max`, on leader and followers. A follower renews the lease when a request of the leader
+//!   *arrives*. The leader's lease runs from the *sending* of the newest request that a quorum has
+//!   acknowledged.
 //! - A follower acknowledges a request, even a heartbeat, only after all earlier appends are on its
 //!   disk.
 //! - A leader without a lease refuses writes (`LeaseExpired`) but stays leader. It accepts writes
@@ -16,18 +18,21 @@
 //!   at most `2 * max` and a tick.
 //! - A campaign is a pre-vote, then a vote: two round trips and one fsync at each end. Then the new
 //!   leader's first entry has to be committed.
-//! - A campaign fails if the votes split or a lease refuses it. The node repeats it after another
-//!   timeout.
-//! - A node that has seen a longer log in a campaign waits `2 * max` more, so that another follower
-//!   campaigns first. A restarted node waits until its guard ends ([`super::lease`]).
+//! - A campaign fails if the votes split or if voters refuse because their leases have not expired.
+//!   The node campaigns again after another timeout.
+//! - If a campaigning node learns that a voter has a longer log, the node waits `2 * max` more, so
+//!   that another follower campaigns first. A restarted node waits until any lease from before its
+//!   restart has expired ([`super::lease`]).
 //!
 //! After the leader is killed, writes resume within `2 * max` plus a few round trips. If the first
-//! campaign fails, they resume within `3 * max`. By default this is 0.9 s and 1.4 s, and the node
-//! promises 3 s. The median is a sum: `max`, the shorter timeout of the two followers, and the time
-//! for votes and clients. The median must stay below the promised 1 s, so `max` must not exceed 0.5
-//! s. A much smaller `max` breaks leases on machines with slow disks.
+//! campaign fails, they resume within `3 * max`. With the defaults these times are 0.9 s and 1.4 s.
+//! Quire promises at most 3 s, and a median below 1 s. With three nodes, the typical time is the
+//! sum of `max`, the shorter timeout of the two followers, and the time for the votes and for
+//! clients to find the new leader. For this sum to stay below 1 s, `max` must not exceed 500 ms.
+//! With a much smaller `max`, leases would expire while followers wait for slow disks.
 //!
-//! Measured medians of 30 kills each, on two cores with ten other busy processes:
+//! Measured time from killing the leader until writes resume. Each value is the median of 30 kills,
+//! on two cores with ten other busy processes:
 //!
 //! - timeouts of 400 to 800 ms: 1.5 s
 //! - timeouts of 250 to 500 ms: 0.96 s
@@ -63,7 +68,7 @@ impl Default for RaftTimeouts {
 /// Assumed largest difference in speed between the clocks of two nodes: one part in this many.
 const LEASE_DRIFT_PARTS: u32 = 10;
 
-/// Time for which a leader may rely on a granted `lease`.
+/// Time for which a leader may rely on a granted `lease`: the lease minus the clock drift.
 pub(crate) fn without_drift(lease: Duration) -> Duration {
     lease - lease / LEASE_DRIFT_PARTS
 }
@@ -94,31 +99,38 @@ pub(crate) fn raft_config(timeouts: &RaftTimeouts) -> Result<Config, ConfigError
         election_timeout_min: millis(timeouts.election_min),
         election_timeout_max: millis(timeouts.election_max),
 
-        // Safety: a restored leader would continue in its old term with its old first entry. Its
-        // linearizable reads could then miss acknowledged writes.
+        // Must be off. With this setting a restarted leader would continue in its old term, without
+        // committing a new first entry. It might not know which entries were committed before the
+        // restart, so its linearizable reads could miss acknowledged writes.
         enable_leader_restore: Some(planted(Bug::LeaderRestored)),
         // Without a pre-vote, a node back from a partition raises the term of a healthy cluster.
         enable_pre_vote: Some(true),
-        // A follower cannot tell a damaged last record from one that was cut off. So it may start
-        // without an entry that it acknowledged. This setting lets the leader send that entry
-        // again. Otherwise replication to this follower would stop until the next leader, and with
-        // debug assertions the leader would panic.
+        // At its start, a follower cannot tell a damaged last log record from a record that a crash
+        // left half written. It drops both. So it may start without an entry that it acknowledged.
+        // This setting lets the leader send that entry again. Otherwise replication to this
+        // follower would stop until the next leader, and with debug assertions the leader would
+        // panic.
         allow_log_reversion: Some(true),
-        // This node asks for snapshots itself: a snapshot is its last checkpoint.
+        // openraft must not decide when to make a snapshot. This node reports each of its
+        // checkpoints to openraft as a snapshot (`Core::note_checkpoint`).
         snapshot_policy: SnapshotPolicy::Never,
         // Stops openraft from purging by the number of entries. This node purges by bytes.
         max_in_snapshot_log_to_keep: u64::MAX,
 
-        // After the loss of a quorum openraft's quorum probe would stop heartbeats and force an
-        // election. It would do so even if both followers only wait for their disks.
+        // Turns off openraft's quorum probe. When no quorum answers, the probe stops the leader's
+        // heartbeats to force an election. That would also happen when the followers are healthy
+        // and only wait for their disks.
         quorum_loss_probe_interval: None,
 
-        // One request carries the entries of one read of the log, which is bounded by bytes.
+        // These counts can be high, because a request carries the entries of one read of the log,
+        // and such a read is limited in bytes.
         max_payload_entries: 4096,
         max_append_entries: Some(4096),
-        // Replication reads from the log's cache while the append is being synced.
+        // The leader sends entries to followers while it still syncs them to its own disk. It reads
+        // them from the log's cache.
         broadcast_submitted_on_append: Some(true),
-        // Apply may be slow for a moment. A full channel would stop heartbeats.
+        // The channel to the state machine is large, because applying entries may be slow for a
+        // moment. If the channel were full, openraft would wait and send no heartbeats.
         state_machine_channel_size: Some(16_384),
         ..Config::default()
     }

@@ -58,7 +58,8 @@ pub fn prepare_tcp(stream: &TcpStream) -> io::Result<()> {
     Ok(())
 }
 
-/// Address of a peer, shared by all its clients. A new address applies to the next connection.
+/// Address of a peer, shared by everything on this node that connects to the peer. A new address
+/// applies to the next connection.
 #[derive(Clone)]
 pub struct PeerAddress(Arc<Mutex<String>>);
 
@@ -78,8 +79,8 @@ impl From<String> for PeerAddress {
     }
 }
 
-/// Identity of this node, and its knowledge of the members. The cluster is set once, when the node
-/// joins one.
+/// Identity of this node, and its knowledge of the members. The cluster id is set once, when the
+/// node joins a cluster.
 pub struct Identity {
     node: u64,
     cluster: AtomicU64,
@@ -94,12 +95,12 @@ struct KnownMembers {
     standings: BTreeMap<NodeId, Standing>,
     /// Last refusal by each member, so that a repeated reason is logged once.
     refusals: BTreeMap<NodeId, String>,
-    /// Leases in milliseconds; 0 for a member that reports none.
+    /// Lease that each member grants a leader, in milliseconds; 0 for a member that reports none.
     leases: BTreeMap<NodeId, u32>,
 }
 
 impl Identity {
-    /// Creates the identity of `node`. `cluster` is 0 before the node joins one.
+    /// Creates the identity of `node`. `cluster` is 0 until the node joins a cluster.
     pub fn new(node: u64, cluster: u64) -> Arc<Identity> {
         let cluster = AtomicU64::new(cluster);
         let (members, promises) = (Mutex::default(), Promises::default());
@@ -133,7 +134,7 @@ impl Identity {
         self.node
     }
 
-    /// Cluster of this node; 0 before it joins one.
+    /// Cluster id of this node; 0 until the node joins a cluster.
     pub fn cluster(&self) -> u64 {
         self.cluster.load(Ordering::Acquire)
     }
@@ -166,7 +167,8 @@ impl Identity {
         self.members.lock().standings.get(&node).copied().unwrap_or(Standing::Unknown)
     }
 
-    /// Records a member's answer to a hello. Logs a refusal if its reason is new.
+    /// Records a member's answer to a [`Hello`], the first frame of a connection. Logs a refusal if
+    /// its reason is new.
     fn note_answer(&self, node: NodeId, address: &str, refusal: Option<&Rejection>) {
         let mut known = self.members.lock();
         let Some(Rejection { cause, reason }) = refusal else {
@@ -181,7 +183,8 @@ impl Identity {
     }
 }
 
-/// Bytes per read, except for the rest of a larger body.
+/// Buffer space for one read from the stream. The rest of a partly received body does not use this
+/// buffer: it is read directly into the body's own allocation.
 const READ_BYTES: usize = 64 << 10;
 
 const WRITE_SLICES: usize = 64;
@@ -221,8 +224,9 @@ impl FrameReader {
         }
     }
 
-    /// Returns a frame if it was read completely. Each body has its own allocation, so that a kept
-    /// entry does not keep other frames in memory.
+    /// Returns a frame if it was read completely. Each body has its own allocation, because a log
+    /// entry that stays in memory points into its body. With a shared buffer, the entry would keep
+    /// other frames in memory too.
     fn take(&mut self) -> io::Result<Option<(u8, Bytes)>> {
         if self.partial.is_none() {
             let Some(header) = self.buffer.first_chunk::<HEADER_BYTES>() else { return Ok(None) };
@@ -302,7 +306,8 @@ pub struct PeerConnection {
 }
 
 impl PeerConnection {
-    /// Wraps `stream` after the preamble. Frames must be short until [`PeerConnection::admit`].
+    /// Wraps `stream`, on which [`PREAMBLE`] has already been sent or read. Accepts only bodies of
+    /// up to [`HELLO_BYTES_MAX`] until [`PeerConnection::admit`] is called.
     pub fn new(stream: Box<dyn Stream>) -> PeerConnection {
         let (read, write) = tokio::io::split(stream);
         let reader = FrameReader {
@@ -315,12 +320,13 @@ impl PeerConnection {
         PeerConnection { reader, writer }
     }
 
-    /// Accepts frames of full size from now on, because the peer is known.
+    /// Accepts frames of full size from now on. Called after the hello has identified the peer.
     pub fn admit(&mut self) {
         self.admit_up_to(limits::PEER_FRAME_BYTES_MAX);
     }
 
-    /// Accepts bodies of up to `body_bytes_max` from now on, because the peer is known.
+    /// Accepts bodies of up to `body_bytes_max` from now on. Called after the hello has identified
+    /// the peer.
     pub fn admit_up_to(&mut self, body_bytes_max: usize) {
         self.reader.body_bytes_max = body_bytes_max;
     }
@@ -396,8 +402,9 @@ pub fn connect(
                 }
                 identity.note_answer(to, &address, None);
                 identity.members.lock().leases.insert(node, lease_ms);
-                // Ignores the `Silent` error, because a silent node may still connect. The node
-                // checks again before it asks for a vote.
+                // `hear` makes this node silent if the peer remembers more than this node's log
+                // has. The error is ignored, because a silent node may still connect. Before this
+                // node asks for a vote, `network.rs` checks that it is not silent.
                 let _ = identity.promises.hear(identity.node(), promise);
                 Ok(connection)
             }
@@ -442,14 +449,15 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
             format!("unknown protocol version {}, expected {VERSION}", hello.version).into()
         );
     }
-    // This check comes first, because other clusters use the same node ids.
+    // The cluster is checked before the node ids, because other clusters may use the same ids.
     if hello.cluster != 0 && local != 0 && hello.cluster != local {
         return Err(Rejection { cause: Cause::WrongCluster, reason: WRONG_CLUSTER.to_owned() });
     }
     let Some(channel) = hello.channel() else {
         return Err(format!("unknown channel {}", hello.channel).into());
     };
-    // A member's schema gate asks the leader, which may be the member itself.
+    // A member may connect to itself on the client channel: its schema gate sends SQL to the
+    // leader, and the member may be the leader.
     let asks_itself = channel == Channel::Client;
     if hello.from == 0 || (hello.from == identity.node() && !asks_itself) {
         return Err(format!("node {} cannot connect to itself", identity.node()).into());
@@ -471,7 +479,8 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
         return Err(why.to_owned().into());
     }
     let appends = matches!(channel, Channel::Append | Channel::Snapshot);
-    // A peer that names no cluster is not a member. So the promise in its hello is ignored.
+    // A silent node refuses appends and snapshots. The promise in the hello can make this node
+    // silent, but only if the peer names a cluster: any other peer is not a member.
     if hello.cluster != 0
         && let Err(silent) = identity.promises.hear(identity.node(), hello.promise)
         && appends
@@ -534,9 +543,9 @@ mod tests {
         assert_eq!(admit(&joining, &voter), Ok(Channel::Requests), "the node votes by now");
     }
 
-    /// Regression test: one node had an election timeout of several seconds, and so a long lease.
-    /// The other nodes elected a new leader after half a second. The old leader still answered
-    /// reads.
+    /// Regression test: the leader had an election timeout of several seconds, and so a long lease.
+    /// The other nodes had short leases and elected a new leader after half a second. The old
+    /// leader relied on its own lease and still answered reads.
     #[test]
     fn the_shortest_lease_of_the_voters_counts() {
         let identity = Identity::new(1, 77);

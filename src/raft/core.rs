@@ -1,5 +1,6 @@
-//! Interface of the running consensus core for the rest of the node. It appends commands in a term,
-//! gets read indexes, reports the leader and changes the membership.
+//! Interface of the *core*, the running openraft instance, for the rest of the node. [`Core`]
+//! appends commands to the log, confirms leadership for reads, reports the leader and changes the
+//! membership.
 //!
 //! *Invariant*: `NotAppended` is returned only for a command that is in no log.
 
@@ -32,7 +33,7 @@ use super::types::{
 
 const RECOVERY_WAIT: Duration = Duration::from_secs(5);
 
-/// A voter that answered within this time is preferred as successor.
+/// For a transfer of leadership, the leader prefers voters that answered within this time.
 const SUCCESSOR_SILENCE_MAX: Duration = Duration::from_secs(1);
 
 pub type Raft = RaftOf<Machine>;
@@ -65,7 +66,7 @@ impl Written {
 pub struct CoreView {
     pub term: u64,
     pub leader: Option<(NodeId, String)>,
-    /// True when this node leads with a vote that a quorum granted.
+    /// True when this node is the leader, elected by a quorum.
     pub leads: bool,
     pub members: Vec<MemberInfo>,
     /// Index of the last entry applied on this node.
@@ -73,8 +74,8 @@ pub struct CoreView {
     pub fatal: Option<String>,
 }
 
-/// True when this node leads. openraft's own `as_leader` uses only the saved vote, so it still
-/// reports a leader as leading after that node has restarted.
+/// True when this node leads. openraft's own `as_leader` uses only the saved vote, so it wrongly
+/// says that a former leader still leads after a restart.
 fn leads(server: &ServerMetrics) -> bool {
     let is_own_vote = server.vote.committed && server.vote.leader_id.voted_for == server.id;
     is_own_vote && server.state == ServerState::Leader
@@ -100,7 +101,8 @@ pub struct Core {
     pub(super) id: NodeId,
     pub(super) raft: Raft,
     pub(super) metrics: WatchReceiverOf<TypeConfig, Metrics>,
-    /// Changes only with the leader or the membership, not with every entry.
+    /// Metrics that change only with the leader, the term or the membership. In contrast, `metrics`
+    /// changes with every entry.
     pub(super) server: WatchReceiverOf<TypeConfig, ServerMetrics>,
     /// Allows one change of the membership at a time.
     pub(super) changes: Arc<tokio::sync::Mutex<()>>,
@@ -135,7 +137,8 @@ impl Core {
     /// queued, so commands are appended in the order of the calls.
     ///
     /// openraft refuses appends after the lease has run out. A refused command is lost, together
-    /// with all transactions executed on top of it. So this call waits for a slow quorum.
+    /// with all transactions executed on top of it. So if more than half of the lease has passed,
+    /// this call first waits for a quorum to renew the lease.
     pub async fn write(&self, command: Command, term: u64) -> Result<Written, WriteFailure> {
         if self.lease_needs_renewal(term) {
             self.wait_for_lease(term).await;
@@ -147,8 +150,8 @@ impl Core {
         }
     }
 
-    /// True when this node leads in `term` and more than half of its lease has passed. Heartbeats
-    /// renew the lease several times in that period.
+    /// True when this node leads in `term` and more than half of its lease has passed. Normally
+    /// heartbeats renew the lease earlier, so this means that the quorum is slow.
     fn lease_needs_renewal(&self, term: u64) -> bool {
         let metrics = self.metrics.borrow_watched();
         let lease = Duration::from_millis(self.raft.config().election_timeout_max);
@@ -166,13 +169,13 @@ impl Core {
             let mut metrics = self.metrics.clone();
             while self.lease_needs_renewal(term) && metrics.changed().await.is_ok() {}
         };
-        // After a timeout the caller still submits the command. If the lease has run out by then,
-        // openraft refuses it, and the caller knows that it is in no log.
+        // A timeout is ignored: `write` submits the command anyway. If the lease has run out by
+        // then, openraft refuses the command, and the result is `NotAppended`.
         let _ = tokio::time::timeout(limits::QUORUM_WAIT_MAX, renewed).await;
     }
 
-    /// Confirms with a new quorum round that this node leads. Then waits until all earlier commits
-    /// are applied here. Returns the index that it waited for.
+    /// Has a quorum confirm, after this call began, that this node leads. Then waits until all
+    /// earlier commits are applied here. Returns the index that it waited for.
     pub async fn read_index(&self) -> Result<u64, WriteFailure> {
         let round = LinearizerOption::from(ReadPolicy::ReadIndex)
             .with_wait_timeout(limits::QUORUM_WAIT_MAX);
@@ -293,8 +296,8 @@ impl Core {
         wait.applied_index_at_least(Some(index), "a read waits for its index").await.is_ok()
     }
 
-    /// Waits until everything applied before the last stop is applied again. `false` when the time
-    /// limit is over, `None` when the core has ended.
+    /// Waits until everything applied before the last stop is applied again. `Some(false)` after
+    /// `RECOVERY_WAIT` without success, `None` when the core has ended.
     pub async fn recovered(&self) -> Option<bool> {
         match self.raft.wait_for_recovery(Some(RECOVERY_WAIT)).await {
             Ok(_) => Some(true),
@@ -325,8 +328,9 @@ impl Core {
         let _ = self.raft.trigger().purge_log(index).await;
     }
 
-    /// Other voters, the best successor first. Voters that answer come first, then longer logs.
-    /// Empty if this node does not lead.
+    /// Other voters, the best successor first. Voters that answered recently come before the
+    /// others. Within each group, a voter with more of the log comes first. Empty if this node does
+    /// not lead.
     pub fn successors(&self) -> Vec<NodeId> {
         let silences = self.silences();
         let answers = |id: &NodeId| {
@@ -352,12 +356,13 @@ impl Core {
 
     /// Forbids campaigns until this node has applied `entries` entries: the cluster's log length
     /// when this node was admitted. Before that, this node may know only an old membership in which
-    /// it is the only voter.
+    /// it is the only voter, and could elect itself.
     pub fn set_entries_needed(&self, entries: Option<u64>) {
         self.weigh(|against| against.lacks = entries);
         let Some(entries) = entries else { return };
         let core = self.clone();
-        // The task ends with the core.
+        // This task allows campaigns again once the entries are applied. It also ends when the core
+        // stops.
         self.runtime.spawn(async move {
             let last = Some(entries.saturating_sub(1));
             let wait = core.raft.wait(None);
@@ -380,8 +385,8 @@ impl Core {
             let machine = machine.clone();
             Box::pin(async move { machine })
         });
-        // The copy gets most entries while the state machine runs. The last step pauses the
-        // machine.
+        // The first step applies most entries to the copy while the state machine keeps running.
+        // The last step applies the remaining entries while the state machine is paused.
         machine.await.map_err(stopped)?.catch_up_blocking(store.clone(), false).await?;
         let last_step = self.raft.with_state_machine(move |machine| {
             let machine = machine.clone();

@@ -1,4 +1,4 @@
-//! Composed fields of Raft's messages and stored data: texts, log ids and votes.
+//! Encoding of the fields that Raft's messages and stored data share: texts, log ids and votes.
 //!
 //! *Invariant*: [`ReadFields`] reads what the `put_` functions write.
 
@@ -11,7 +11,7 @@ pub(crate) trait ReadFields {
     /// Reads a u16 length and that many bytes of UTF-8.
     fn text(&mut self) -> Result<String, Malformed>;
     fn log_id(&mut self) -> Result<LogId, Malformed>;
-    /// Reads a flag and a log id. The log id is encoded even if the flag is 0.
+    /// Reads a flag and a log id. A flag of 0 means `None`, but the bytes of a log id still follow.
     fn log_id_option(&mut self) -> Result<Option<LogId>, Malformed>;
     fn vote(&mut self) -> Result<Vote, Malformed>;
 }

@@ -1,5 +1,5 @@
 //! Encoding of frames between nodes: the header, the hello that begins a connection, and the queue
-//! of frames to write. Drawn in docs/format.md, "Peer frames".
+//! of frames to write. The layout is in docs/format.md, "Peer frames".
 //!
 //! A frame is a header of 9 bytes and a body. The header holds the body's length, the kind, and the
 //! CRC32C of kind and body. [`super::messages`] encodes bodies. [`super::connection`] reads and
@@ -27,7 +27,8 @@ pub const VERSION: u32 = 1;
 
 pub const HEADER_BYTES: usize = 9;
 
-/// Longest hello and longest answer to it. They are short because the peer is not known yet.
+/// Longest hello and longest answer to it. The limit is small, so that an unidentified peer cannot
+/// make this node reserve much memory.
 pub const HELLO_BYTES_MAX: usize = 1024;
 
 pub mod kind {
@@ -39,7 +40,7 @@ pub mod kind {
     pub const REFUSED: u8 = 3;
     pub const APPEND: u8 = 16;
     pub const APPENDED: u8 = 17;
-    /// Request with an id.
+    /// Request on `Channel::Requests`. It has an id, which the answer repeats.
     pub const REQUEST: u8 = 32;
     pub const ANSWER: u8 = 33;
     /// Offer of a snapshot.
@@ -69,12 +70,13 @@ pub mod kind {
 pub enum Channel {
     /// Appends and heartbeats: answered in order, many in flight.
     Append = 1,
-    /// Votes, leader transfers and calls: answered in any order, by id.
+    /// Votes, leader transfers and all other requests: answered in any order. Each answer names the
+    /// id of its request.
     Requests = 2,
-    /// One snapshot at a time.
+    /// Transfer of snapshots, one at a time.
     Snapshot = 3,
-    /// Client protocol, for requests that a member itself makes to a database (its schema gate). A
-    /// member serves them even before it lets clients in.
+    /// Client protocol, for the SQL that a member's schema gate sends to the leader. A node serves
+    /// this channel even while its gate still keeps clients out.
     Client = 4,
 }
 
@@ -133,7 +135,7 @@ impl FrameBuilder {
         &mut self.parts[last]
     }
 
-    /// Adds a payload. A large one is not copied.
+    /// Adds a payload. A large payload is shared, not copied.
     pub fn payload(&mut self, payload: &Bytes) {
         if payload.len() < SHARE_BYTES_MIN {
             self.fields().put_slice(payload);
@@ -191,7 +193,8 @@ impl Frame {
     }
 }
 
-/// Frames that wait to be written. Its `bytes::Buf` returns slices of many frames at once.
+/// Frames that wait to be written. `Buf::chunks_vectored` returns the slices of many frames, so
+/// that one system call can write them.
 #[derive(Debug, Default)]
 pub struct FrameQueue {
     slices: VecDeque<Bytes>,
@@ -257,7 +260,7 @@ pub enum Standing {
 pub struct Hello {
     /// Protocol version of the sender.
     pub version: u32,
-    /// Cluster of the sender; 0 before it joins one.
+    /// Cluster id of the sender; 0 until the sender joins a cluster.
     pub cluster: u64,
     pub from: u64,
     /// Expected id of the receiver; 0 if the sender knows only an address.
@@ -294,8 +297,9 @@ impl Hello {
         frame.finish()
     }
 
-    /// Reads the body of a frame. Ignores unknown extra bytes, so that a node of a later version
-    /// gets an answer about its version. Earlier builds send no standing and no promise.
+    /// Reads the body of a hello frame. Ignores extra bytes at the end: a later protocol version
+    /// may add fields, and its sender should get a refusal that names the version. Earlier builds
+    /// send no `standing` and no `promise`, so these fields are optional.
     pub fn decode(body: Bytes) -> Result<Hello, Malformed> {
         let mut reader = Reader::shared(body);
         Ok(Hello {
@@ -327,7 +331,7 @@ impl Hello {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Admission {
     Admitted {
-        /// Cluster of the answering node; 0 before it joins one.
+        /// Cluster id of the answering node; 0 until that node joins a cluster.
         cluster: u64,
         node: u64,
         /// Term and log length of the connecting node, as the answering node remembers them.
@@ -399,7 +403,8 @@ impl Admission {
                 let cause = match reader.u8() {
                     Ok(1) => Cause::WrongCluster,
                     Ok(2) => Cause::NotListedYet,
-                    // Earlier builds send no code. Their text is fixed, so it is safe to match it.
+                    // Earlier builds send no code, so the cause is taken from the text. That is
+                    // safe, because the texts of those builds no longer change.
                     Err(_) if reason.starts_with("wrong cluster") => Cause::WrongCluster,
                     Err(_) if reason.contains("not listed as a member") => Cause::NotListedYet,
                     _ => Cause::Other,

@@ -1,7 +1,9 @@
-//! Holds on the log. While a follower receives a snapshot, and for some time after, a hold keeps
-//! the entries after the snapshot. Otherwise the follower would need another snapshot at once.
+//! A *hold* prevents the purge of log entries. While a follower receives a snapshot, and for some
+//! time after, a hold keeps the entries after the snapshot. Otherwise the follower would need
+//! another snapshot at once.
 //!
-//! The code that purges the log limits the bytes that holds can keep.
+//! The code that purges the log (`node/checkpoints.rs`) ignores the holds if they would keep too
+//! many bytes.
 //!
 //! *Invariant*: a dropped hold expires after a fixed time.
 
@@ -27,7 +29,7 @@ struct Held {
     holds: BTreeMap<u64, (u64, Option<Duration>)>,
 }
 
-/// Keeps the entries after an index.
+/// Keeps the log entries after an index, until some time after this value is dropped.
 pub struct PurgeHold {
     holds: PurgeHolds,
     number: u64,

@@ -2,15 +2,17 @@
 //! hears from the leader grants it a lease, in memory. For that time the follower helps no other
 //! node to become leader. The leader relies on this when it answers lease reads.
 //!
-//! A restarted node has forgotten its leases, but openraft lets it vote and campaign at once. So it
-//! takes no part in elections for the length of a lease, drift included. It answers no vote,
-//! pre-vote or leader transfer. It also *asks* for no vote, because its vote for itself counts too.
+//! A restarted node has forgotten its leases, but openraft lets it vote and campaign at once. So
+//! [`LeaseGuard`] keeps the node out of elections for the length of a lease plus the clock drift.
+//! The node refuses votes, pre-votes and leader transfers. It also *asks* for no vote, because it
+//! would vote for itself, and that breaks the lease too.
 //!
 //! A node without log and vote has granted no lease, so it does not wait. The only voter of a
 //! cluster needs no other vote, so it does not wait either.
 //!
-//! *Invariant*: only this module decides if a lease may be outstanding. [`super::network`] and
-//! [`super::peers`] ask it before they pass on a vote.
+//! *Invariant*: only this module decides if a lease from before the restart may still be valid.
+//! [`super::network`] and [`super::peers`] check the guard before they send or handle a request for
+//! a vote.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,7 +50,7 @@ impl LeaseGuard {
         LeaseGuard { clock, until }
     }
 
-    /// Fails while a forgotten lease may be outstanding.
+    /// Fails while a lease that this node granted before its restart may still be valid.
     pub fn check(&self) -> Result<(), LeaseOutstanding> {
         match self.until.checked_sub(self.clock.monotonic()) {
             Some(left) if !left.is_zero() => Err(LeaseOutstanding { left }),

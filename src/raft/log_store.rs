@@ -1,16 +1,17 @@
 //! openraft's log storage over [`quire_store::log::Log`]. The log gives every guarantee that
-//! openraft asks for. This module only converts types, reads entries in batches (*pages*) and
-//! waits.
+//! openraft asks for. This module only converts types, reads entries in batches, and waits for the
+//! log where openraft requires it. In this file a *page* is such a batch, not a database page.
 //!
 //! An append returns at once, and its entries are readable. openraft is notified when they are
-//! durable. A vote and a truncation return when they are durable, because openraft relies on that.
-//! A purge and saving the committed index do not wait for the disk. If they did, openraft would
-//! handle no heartbeats meanwhile, and a slow disk could cause an election.
+//! durable. Saving a vote and truncating the log return only when the change is durable, because
+//! openraft relies on that. A purge and saving the committed index do not wait for the disk. If
+//! they did, openraft would handle no heartbeats meanwhile, and a slow disk could cause an
+//! election.
 //!
 //! Reads are bounded by bytes. Entries that are not in memory are read on another thread.
 //!
-//! *Invariant*: no system call on a file is made on the asynchronous runtime. A read holds at most
-//! one page of entries besides the result that it returns at once.
+//! *Invariant*: no system call on a file is made on the asynchronous runtime. A stream of entries
+//! holds at most one page in memory. Only `try_get_log_entries` collects a whole range.
 
 use std::fmt::Debug;
 use std::io;
@@ -69,7 +70,8 @@ impl LogStore {
         let to = end_of(range);
         let first = match state.purged {
             Some(purged) => purged.index + 1,
-            // A cluster's log begins at 0. The log of the storage test suite begins at 1.
+            // A cluster's log begins at index 0, but openraft's storage tests begin at 1. So the
+            // first index is 1 if the log has no entry 0.
             None => {
                 let zero = self.log.read_cached(0, 1, 0);
                 u64::from(zero.is_some_and(|entries| entries.is_empty()))
@@ -85,7 +87,7 @@ impl LogStore {
         receiver.await.unwrap_or_else(|_| Err(io::Error::other("the log has stopped")))
     }
 
-    /// Fails unless the last vote is for `leader`.
+    /// Fails unless the last saved vote is for `leader` and a quorum has granted that vote.
     fn check_leader(&self, leader: &RaftLeaderId) -> Result<(), LeaderChanged<TypeConfig>> {
         let vote = self.log.state().vote.map(raft_vote);
         match vote {
@@ -116,8 +118,9 @@ impl LogCursor {
         LogCursor { store: store.clone(), page: Vec::new().into_iter(), next, end }
     }
 
-    /// Returns the next entry; `None` at the end of the range or of the log. With `leader`, that
-    /// node must still lead before and after entries are read from the log.
+    /// Returns the next entry; `None` at the end of the range or of the log. If `leader` is given,
+    /// checks before and after each read of the log that this leader is still current, and fails
+    /// otherwise.
     async fn advance(
         &mut self,
         leader: Option<&RaftLeaderId>,
@@ -170,8 +173,9 @@ impl RaftLogReader<TypeConfig> for LogStore {
             let mut cursor = cursor?;
             match cursor.advance(None).await {
                 Ok(Some(entry)) => Some((Ok(entry), Some(cursor))),
-                // The log ends before the range does. If the log has failed, it did not store these
-                // committed entries. Return its error, so that the range does not count as applied.
+                // The log ends before the range does. A log that has failed may lack committed
+                // entries. In that case return the log's error. Otherwise openraft would count the
+                // whole range as applied.
                 Ok(None) if cursor.next < end => Some((Err(cursor.store.log.ended()?), None)),
                 Ok(None) => None,
                 Err(LeaderBoundedStreamError::IoError(error)) => Some((Err(error), None)),
@@ -210,7 +214,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 }
 
-/// Reports the result of an append to openraft, or an error if a panic drops the append.
+/// Reports the result of an append to openraft. Reports an error when it is dropped without a
+/// result, for example in a panic.
 struct Flushed(Option<IOFlushed<TypeConfig>>);
 
 impl Flushed {

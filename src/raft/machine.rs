@@ -1,12 +1,12 @@
 //! State machine: applies committed entries to the databases of this node.
 //!
-//! It never checks if this node leads and never waits for a session. Every replica decides the
-//! same: the fence of [`Store::apply`](quire_store::pages::Store::apply) uses replicated facts
-//! only.
+//! The state machine never checks if this node leads and never waits for a session. Every replica
+//! accepts and refuses the same deltas, because the fence of
+//! [`Store::apply`](quire_store::pages::Store::apply) uses only replicated state.
 //!
-//! openraft calls it on the consensus thread, which never waits for a page. That thread applies
-//! only entries with small deltas that this node made itself. The *apply* worker applies the
-//! others.
+//! openraft calls the state machine on the consensus thread, which must not block on the disk. So
+//! that thread applies only entries with small deltas that this node made itself. All other entries
+//! go to the *apply worker*, the thread `quire-apply`.
 //!
 //! *Invariant*: other code sees an entry applied wholly or not at all. The same entries in the same
 //! order leave the same bytes on every node.
@@ -74,20 +74,23 @@ impl Machine {
         Ok(Machine { catalog, log, holds, executor, worker, disturbed, views })
     }
 
-    /// Apply worker. Other work that takes the locks of apply runs there too.
+    /// Returns the apply worker. Opening and closing write slots runs there too, because that takes
+    /// the same locks as applying entries.
     pub fn worker(&self) -> &Worker {
         &self.worker
     }
 
-    /// Makes each later snapshot a view of the applied state. Called once consensus is built. Until
-    /// then a snapshot is the checkpoint record, because a starting openraft needs the state that
-    /// would survive a restart.
+    /// From now on, openraft gets a *view* when it asks for the current snapshot. A view holds all
+    /// databases as they are at the last applied entry. Called after openraft has started. During
+    /// its start, openraft gets only a description of the last checkpoint, because it then needs
+    /// the state that is durable.
     pub fn open_views(&self) {
         self.views.store(true, Ordering::Release);
     }
 
-    /// Returns a pinned view of all databases. If a database is damaged here, returns a snapshot
-    /// without data, and nothing is sent. openraft then gets a network error and asks again.
+    /// Returns the snapshot for openraft: a view of all databases (see `open_views`). If a database
+    /// is damaged here, returns a snapshot without data, which cannot be sent. The attempt to send
+    /// it gives openraft a network error, and openraft asks again.
     fn current_snapshot(&self) -> io::Result<Option<Snapshot>> {
         let recorded = self.catalog.recorded();
         let record = |state: &AppliedState| {
@@ -139,9 +142,10 @@ impl Machine {
                 next = entry.id.index + 1;
                 store.discard_stage_before(entry.id.term);
                 if entry.kind == log::EntryKind::Command {
-                    // `before` must be a state from before the first part of any unfinished delta.
-                    // The checkpoint record is such a state: it does not move while a database is
-                    // behind.
+                    // If a delta in several parts is unfinished at a checkpoint, a restart replays
+                    // the log from `before`. So `before` must be earlier than the delta's first
+                    // part. The last entry that the checkpoint record covers is early enough: it
+                    // does not advance while a database is damaged or catching up.
                     let before = self.catalog.recorded();
                     catch_up_command(store, &entry.payload, entry.id.index, &before)?;
                 }
@@ -159,8 +163,8 @@ impl Machine {
         Ok(())
     }
 
-    /// Catches up `store`, on a thread that may block. With `last_step` the store is served again
-    /// afterwards, and nothing else may be applied meanwhile.
+    /// Applies the missed log entries to the repaired `store`, on a thread that may block. With
+    /// `last_step` the store is served again afterwards, and nothing else may be applied meanwhile.
     pub async fn catch_up_blocking(&self, store: Arc<Store>, last_step: bool) -> io::Result<()> {
         let machine = self.clone();
         let follow = move || {
@@ -171,7 +175,7 @@ impl Machine {
     }
 
     /// Applies an entry of small deltas that this node made itself, if that needs no waiting.
-    /// `None` if it has done nothing.
+    /// Otherwise changes nothing and returns `None`.
     fn apply_at_once(&self, entry: &RaftEntry) -> Option<Applied> {
         let EntryPayload::Normal(command) = &entry.payload else { return None };
         let id = log_id(&entry.log_id());
@@ -282,7 +286,8 @@ impl Machine {
         let header = DeltaHeader::decode(&mut Reader::new(bytes)).map_err(io::Error::other)?;
         let Some(store) = self.catalog.by_id(header.database) else { return Ok(Outcome::Missing) };
         if place <= store.place() && !planted(Bug::AppliedTwice) {
-            // In a replay the base may already hold this delta.
+            // The database already has this delta. This happens when the log is replayed after a
+            // restart, because the base can be ahead of the replay.
             return Ok(Outcome::Applied);
         }
         self.applied_to(&store, || store.apply(&header, bytes, place))
@@ -320,14 +325,16 @@ fn outcome_of(applied: Result<ApplyOutcome, PagesError>) -> io::Result<Outcome> 
         Ok(ApplyOutcome::Applied) => Ok(Outcome::Applied),
         Ok(ApplyOutcome::Staged) => Ok(Outcome::Staged),
         Ok(ApplyOutcome::Refused) => Ok(Outcome::Refused),
-        // Damage here does not concern other replicas. The log continues, and the store stops
-        // answering.
+        // Only this node's copy is damaged, and the other replicas apply the delta. So the delta
+        // counts as applied and later entries follow. The damaged copy is not served until it is
+        // repaired.
         Ok(ApplyOutcome::Skipped) | Err(PagesError::Damaged { .. }) => Ok(Outcome::Applied),
         Err(error) => Err(io_error(error)),
     }
 }
 
-/// Applies the deltas of `store` in a command.
+/// Applies the command in `bytes` to `store` only. Skips deltas of other databases, and deltas that
+/// `store` already has.
 fn catch_up_command(
     store: &Arc<Store>,
     bytes: &[u8],
@@ -357,7 +364,8 @@ fn catch_up_command(
     Ok(())
 }
 
-/// Applies an entry without consensus, for a salvage. A damaged database stays behind.
+/// Applies an entry without consensus, for a salvage: reading what is left in the data directory of
+/// a stopped node. Skips damaged databases.
 pub fn replay(catalog: &Catalog, entry: &log::Entry) -> io::Result<()> {
     let (index, before) = (entry.id.index, catalog.recorded());
     if entry.kind != log::EntryKind::Command {
@@ -406,7 +414,7 @@ fn stored_membership(bytes: &[u8]) -> io::Result<StoredMembership> {
 
 pub fn applied_members(catalog: &Catalog) -> Vec<MemberInfo> {
     let bytes = catalog.applied().membership.clone();
-    // The applied membership was readable when it was applied.
+    // Decoding is not expected to fail: these bytes were encoded from a valid membership.
     stored_membership(&bytes).map(|stored| members_of(stored.membership())).unwrap_or_default()
 }
 
@@ -499,8 +507,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
 impl RaftSnapshotBuilder<TypeConfig> for Machine {
     type SnapshotData = SnapshotHandle;
 
-    /// Moves no data. Names the last entry that the durable checkpoint record covers, because
-    /// openraft purges the log up to it.
+    /// Returns a snapshot without data, which only names the last entry that the durable checkpoint
+    /// record covers. openraft allows purging the log up to that entry.
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         let meta = meta_of(&self.catalog.recorded())?;
         Ok(Snapshot { meta, snapshot: SnapshotHandle::Record })

@@ -1,5 +1,5 @@
-//! Encoding of the membership, for log entries and for the description of a snapshot. Drawn in
-//! docs/format.md, "Membership". Other modules decide about members and their roles.
+//! Encoding of the membership, for log entries and for the description of a snapshot. The layout is
+//! in docs/format.md, "Membership". Other modules decide about members and their roles.
 //!
 //! *Invariant*: equal memberships have equal bytes, because sets are written in ascending order.
 //! Any other order is refused. Every voter has an address.
@@ -18,7 +18,8 @@ use quire_store::log::LogId;
 /// Layout that this build writes.
 const LAYOUT: u8 = 2;
 
-/// Previous layout, without roles. A member that does not vote is a spare.
+/// Previous layout, without roles. When it is read, each member without a vote gets the role
+/// `Role::Spare`.
 const LAYOUT_WITHOUT_ROLES: u8 = 1;
 
 const STANDBY: u8 = 1;
@@ -53,7 +54,8 @@ pub fn read_stored_membership(reader: &mut Reader<Bytes>) -> Result<StoredMember
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Members {
     pub addresses: BTreeMap<NodeId, String>,
-    /// Voters of one configuration, or of two while the membership changes.
+    /// Sets of voters, which Raft calls *configurations*. There is one set, or the old and the new
+    /// set while the voters change.
     pub voters: Vec<BTreeSet<NodeId>>,
 }
 
@@ -86,7 +88,7 @@ impl Members {
         Some(encode_membership(&membership))
     }
 
-    /// True when the members `of` are a majority of each configuration.
+    /// True when the nodes in the set `of` include a majority of each set in `voters`.
     pub fn is_quorum(&self, of: &BTreeSet<NodeId>) -> bool {
         let majority =
             |voters: &BTreeSet<NodeId>| 2 * voters.intersection(of).count() > voters.len();

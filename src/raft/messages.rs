@@ -1,6 +1,8 @@
-//! Encoding of openraft's requests and answers in frames. Drawn in docs/format.md, "Peer frames".
+//! Encoding of openraft's requests and answers in frames. The layout is in docs/format.md, "Peer
+//! frames".
 //!
-//! Encoding does not copy a large command. Decoding returns it as a slice of the frame's body.
+//! Encoding does not copy a large command. Decoding returns a command as a slice of the frame's
+//! body.
 //!
 //! *Invariant*: this module does no I/O, and arbitrary bytes never make it panic.
 
@@ -23,7 +25,7 @@ const ENTRY_FIELD_BYTES: usize = 21;
 /// Decoding reserves memory for at most this many entries before it has read them.
 const ENTRIES_RESERVED_MAX: usize = 4096;
 
-/// Encodes an append request. `sequence`: its number on the connection.
+/// Encodes an append request. `sequence` numbers the requests of one connection.
 pub fn encode_append(sequence: u64, request: AppendRequest) -> Frame {
     let small = 8 + 17 + 17 + 17 + 4;
     let mut frame = FrameBuilder::new(kind::APPEND, small + request.entries.len() * 64);
@@ -81,7 +83,7 @@ pub fn decode_append(body: Bytes) -> Result<(u64, AppendRequest), Malformed> {
     Ok((sequence, AppendRequest { vote, prev_log_id, entries, leader_commit }))
 }
 
-/// Encodes the answer to append `sequence`. `room_bytes`: free space of the answering node.
+/// Encodes the answer to append `sequence`. `room_bytes`: free disk space of the answering node.
 pub fn encode_appended(sequence: u64, room_bytes: u64, answer: &AppendAnswer) -> Frame {
     let mut frame = FrameBuilder::new(kind::APPENDED, 40);
     let fields = frame.fields();
@@ -123,7 +125,7 @@ pub enum PeerRequest {
     /// Asks if the receiver would grant a vote. Changes no state.
     PreVote(VoteRequest),
     Transfer(TransferRequest),
-    /// Request of a higher layer.
+    /// Request that is not part of Raft: a [`Question`] with its body.
     Call {
         /// Number of the [`Question`].
         kind: u8,
@@ -143,7 +145,8 @@ impl PeerRequest {
 pub enum Question {
     /// Asks the leader to admit the sender as a member, or to store its new address.
     Join = 1,
-    /// Asks the leader for a read index. The answer has 8 bytes.
+    /// Asks the leader for the log index that the sender must apply before a linearizable read. The
+    /// answer has 8 bytes.
     ReadIndex = 2,
     /// Asks a member to describe itself.
     Describe = 3,
@@ -155,20 +158,25 @@ pub enum Question {
     Entries = 8,
     /// Reports that the schema was upgraded. The answer is empty.
     Upgraded = 9,
-    /// Asks for a view of the database with this id. The answer: number of the view (u64), index of
-    /// its last entry (u64), page size (u32), page count (u32), name, position.
+    /// Asks for a *view* of one database, to repair the sender's copy. A view keeps the pages as
+    /// they are applied now. The body: the database's id. The answer: number of the view (u64),
+    /// index of its last entry (u64), page size (u32), page count (u32), and the database's name
+    /// and position (docs/format.md, "The checkpoint record").
     View = 16,
-    /// Asks for page hashes of a view: number of the view, first page, count.
+    /// Asks for page hashes of a view. The body: number of the view, first page, count.
     Hashes = 17,
-    /// Asks for compressed pages of a view: number of the view, first page, count.
+    /// Asks for compressed pages of a view. The body: number of the view, first page, count.
     Pages = 18,
-    /// Asks for the page with a hash: database, page, hash. The answer: the page, or nothing.
+    /// Asks for one page. The body: database id, page number, expected hash. The answer: the page,
+    /// or nothing if the receiver does not have the page with that hash.
     Page = 19,
     /// Checks that a node answers. The answer: a random number that the node chose at its start.
     Ping = 24,
-    /// Asks another founder for its state, or reports that the cluster is founded.
+    /// Sent between the nodes that are configured to found a cluster together. Asks if the receiver
+    /// belongs to a cluster, or reports that the sender has founded the cluster.
     Found = 25,
-    /// Reports, from a recovered cluster, that the receiver's old cluster has ended.
+    /// Reports that an operator has recovered the cluster as a new cluster, without the receiver.
+    /// The receiver stops.
     Ended = 26,
 }
 
@@ -197,7 +205,7 @@ pub struct PeerRefusal {
 }
 
 impl PeerRefusal {
-    /// Refusal that a retry does not change.
+    /// Creates a final refusal: a retry would be refused too.
     pub fn new(reason: impl ToString) -> PeerRefusal {
         PeerRefusal { reason: reason.to_string(), fate: Fate::Reject }
     }

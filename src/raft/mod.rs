@@ -4,12 +4,12 @@
 //! |---|---|
 //! | [`types`] | openraft's types under short names; conversions to the log's types |
 //! | [`command`] | commands of log entries, in bytes |
-//! | [`core`] | interface of the running core for the rest of the node |
+//! | [`core`] | interface of the running openraft instance for the rest of the node |
 //! | [`changes`] | changes of the membership |
 //! | [`machine`] | state machine |
 //! | [`config`] | openraft's settings and its timing |
-//! | [`lease`] | guard for leases that a node granted before its restart |
-//! | [`terms`] | quorum rounds for reads, without openraft |
+//! | [`lease`] | keeps a restarted node out of elections until leases that it granted expire |
+//! | [`terms`] | confirms leadership for reads, by asking voters for their term |
 //! | [`promises`] | promises of members, and silent members |
 //! | [`log_store`] | openraft's log storage over the log on disk |
 //! | [`network`] | openraft's network: requests to peers |
@@ -23,8 +23,8 @@
 //! | [`frames`], [`messages`] | frames and their contents, in bytes |
 //! | [`membership`], [`fields`] | membership in bytes; little-endian fields |
 //!
-//! *Invariant*: openraft's names appear in this module only. Nothing here makes a system call on a
-//! file on the asynchronous runtime.
+//! *Invariant*: openraft's names appear in this module only. This module never accesses a file from
+//! a thread of the asynchronous runtime.
 
 pub(crate) mod append;
 pub(crate) mod calls;

@@ -1,12 +1,14 @@
-//! openraft's network. Appends use pipelined connections ([`super::append`]). Votes and transfers
-//! use the shared request connection of each peer ([`super::calls`]). Each snapshot uses its own
-//! connection ([`super::transfer`]). Heartbeats and replication have separate append connections,
-//! so a large batch cannot delay the heartbeats that renew the leader's lease.
+//! openraft's network. Appends use pipelined connections ([`super::append`]). Votes and leadership
+//! transfers use the shared request connection of each peer ([`super::calls`]). Each snapshot uses
+//! its own connection ([`super::transfer`]). Heartbeats and replication have separate append
+//! connections, so a large batch cannot delay the heartbeats that renew the leader's lease.
 //!
-//! openraft sees an unreachable peer as `Unreachable` and then pauses. Nothing here retries.
+//! This module never retries. It reports a peer that it cannot reach as `Unreachable`, and openraft
+//! tries again after a pause.
 //!
 //! *Invariant*: after a restart, this node asks for no vote until any lease that it granted before
-//! has expired ([`super::lease`]). It also asks for none while it is silent ([`super::promises`]).
+//! has expired ([`super::lease`]). The node also asks for no vote while it is silent
+//! ([`super::promises`]).
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -46,7 +48,8 @@ type RpcError = RPCError<TypeConfig>;
 type RpcFailure = StreamingError<TypeConfig>;
 type Answers<'s> = BoxStream<'s, Result<AppendResult, RpcError>>;
 
-/// Pauses between attempts to reach a peer, in milliseconds. The last one repeats.
+/// Pauses between attempts to reach a peer, in milliseconds. All further attempts use the last
+/// value.
 const PAUSES_MS: [u64; 4] = [50, 100, 200, 400];
 
 /// Connections of this node to its peers. Clones share everything.
@@ -68,12 +71,12 @@ struct Shared {
     announced_commit: AtomicU64,
 }
 
-/// State of a peer that remains when openraft replaces its client.
+/// State of a peer that is kept when openraft replaces the peer's [`PeerClient`].
 #[derive(Clone)]
 struct PeerState {
     /// Address in the last known membership.
     listed: String,
-    /// Address that is dialed. It differs from `listed` after the peer has reported a move.
+    /// Address that is dialed. It differs from `listed` after the peer has reported a new address.
     address: PeerAddress,
     calls: CallClient,
     room_bytes: Arc<AtomicU64>,
@@ -103,7 +106,7 @@ impl Network {
         Network { shared: Arc::new(shared) }
     }
 
-    /// Sends a request of a higher layer to the peer `target`.
+    /// Sends a request that is not part of Raft (a [`Question`]) to the peer `target`.
     pub async fn call(
         &self,
         target: NodeId,
@@ -143,7 +146,8 @@ impl Network {
         calls.ask_patiently(PeerRequest::of(question, body), limit).await
     }
 
-    /// Makes a separate client for requests to the member `target`, on the caller's runtime.
+    /// Makes a client for requests to the member `target`. The client has its own connection, which
+    /// runs on the caller's runtime. Returns `None` if `target` is not a known peer.
     pub fn new_calls(&self, target: NodeId) -> Option<CallClient> {
         let Shared { dialer, identity, peers, .. } = &*self.shared;
         let address = peers.lock().get(&target)?.address.clone();
@@ -177,8 +181,8 @@ impl Network {
         self.shared.identity.shortest_lease()
     }
 
-    /// Stores the address that the member `target` has reported after a move. New connections use
-    /// it until the membership lists a new address.
+    /// Stores the new `address` that the member `target` has reported. New connections use
+    /// `address` as long as the membership still has the old address, `listed`.
     pub fn moved(&self, target: NodeId, listed: &str, address: &str) {
         self.shared.known(target, listed).address.set(address);
     }
@@ -187,7 +191,8 @@ impl Network {
         self.shared.peers.lock().get(&target).map(|known| known.address.get())
     }
 
-    /// Free space of `target` at its last acknowledgement; `None` before the first one.
+    /// Free disk space that `target` reported in its last acknowledgement. `None` if `target` has
+    /// acknowledged nothing yet.
     pub fn room_bytes(&self, target: NodeId) -> Option<u64> {
         let room = self.shared.peers.lock().get(&target)?.room_bytes.load(Ordering::Relaxed);
         (room != u64::MAX).then_some(room)
@@ -312,8 +317,9 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         }
     }
 
-    /// Ignores the time limit in `option`. That limit is meant for a heartbeat, and is too short
-    /// for a sync on the peer's disk. [`super::append`] has its own timeout.
+    /// Sends a stream of appends. Ignores the time limit in `_option`: that limit is meant for a
+    /// heartbeat, and is too short for a sync on the peer's disk. [`super::append`] has its own
+    /// timeout.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
@@ -331,8 +337,9 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                     Ok(answers.map(|answer| answer.map_err(append_error)).boxed())
                 }
                 Err(error) => {
-                    // openraft's backoff runs only when `input` is read. The session failed before
-                    // reading it, so the backoff is done here.
+                    // openraft pauses between attempts only when `input` is read. This attempt
+                    // failed before it read `input`. Without a pause here, openraft would dial the
+                    // peer again at once.
                     self.failures = failures.saturating_add(1);
                     tokio::time::sleep(pause_after(failures)).await;
                     Err(append_error(error))

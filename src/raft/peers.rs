@@ -2,13 +2,14 @@
 //! ([`super::frames::PREAMBLE`]) and passes the rest of the stream to [`serve`].
 //!
 //! Appends go to consensus as they arrive, without waiting for earlier ones. They are answered in
-//! order, each when its entries are on disk. Requests are answered in any order. This node refuses
-//! votes, pre-votes and transfers while a lease that it granted before its restart may still be
-//! valid. While it is silent ([`super::promises`]), it refuses those and all appends.
+//! order, each when its entries are on disk. Other requests are answered in any order. This node
+//! refuses votes, pre-votes and leadership transfers while a lease that it granted before its
+//! restart may still be valid. While the node is silent ([`super::promises`]), it refuses these
+//! three kinds of request too, and acknowledges no append.
 //!
-//! *Invariant*: requests reach consensus only from admitted connections that named the cluster. No
-//! request for a vote reaches it while this node belongs to no cluster. Each connection has a
-//! bounded number of running requests.
+//! *Invariant*: requests reach consensus only from connections that passed the handshake and sent
+//! the cluster's id in it. No request for a vote reaches consensus while this node belongs to no
+//! cluster. Each connection has a bounded number of running requests.
 
 use std::collections::VecDeque;
 use std::io;
@@ -52,16 +53,18 @@ fn stopped(error: impl ToString) -> Stopped {
 
 /// Consensus, as peers use it. Every [`RaftOf`] implements it.
 pub trait PeerRaft: Send + Sync + 'static {
-    /// Appends entries. The first poll of the future hands the request over, so requests stay in
-    /// order. The answer comes when the entries are on disk.
+    /// Appends entries. The first poll of the future passes the request to consensus. So the caller
+    /// keeps requests in order by polling each future once, in order. The answer comes when the
+    /// entries are on disk.
     fn append(&self, request: AppendRequest) -> BoxFuture<'static, Result<AppendAnswer, Stopped>>;
 
     fn vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>>;
 
-    /// Returns the answer that a vote would get.
+    /// Returns the answer that [`PeerRaft::vote`] would give, without casting the vote.
     fn pre_vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>>;
 
-    /// Takes over leadership, or lets another node do so.
+    /// Handles the leader's request to transfer leadership. If this node is the target, it starts
+    /// an election. Otherwise it gets ready to vote for the target.
     fn transfer(
         &self,
         request: TransferRequest,
@@ -128,13 +131,15 @@ pub trait PeerHooks: Send + Sync + 'static {
     /// Opens a sink for a snapshot that node `from` is about to send. May block.
     fn open_sink(&self, from: NodeId) -> io::Result<Box<dyn SnapshotSink>>;
 
-    /// True when this node may take over leadership. False while a database is damaged here.
+    /// True when this node may take over leadership. False, for example, while a database is
+    /// damaged on this node.
     fn may_lead(&self) -> bool {
         true
     }
 
-    /// True when this build can apply `command`. An unknown command must not enter the log: it
-    /// would end the node, now and at each start. Must be cheap.
+    /// True when this build can apply `command`. An unknown command must not enter the log. The
+    /// node would exit when it tries to apply the command, and again after each restart. Must be
+    /// cheap.
     fn knows(&self, command: &Command) -> bool {
         let _ = command;
         true
@@ -145,7 +150,7 @@ pub trait PeerHooks: Send + Sync + 'static {
         let _ = from;
     }
 
-    /// True when this node has a log or a vote. Must be cheap.
+    /// True when this node's log holds an entry or a vote, or once held entries. Must be cheap.
     fn has_history(&self) -> bool {
         true
     }
@@ -155,16 +160,18 @@ pub trait PeerHooks: Send + Sync + 'static {
         false
     }
 
-    /// Stores `cluster` durably, because one of its members sends data to this node. The node
-    /// belongs to no cluster yet. After an error it still belongs to none. May block.
+    /// Durably stores `cluster` as the id of this node's cluster. Called when this node belongs to
+    /// no cluster yet, and a member of `cluster` connects to send data. After an error the node
+    /// still belongs to no cluster. May block.
     fn join_cluster(&self, cluster: u64) -> io::Result<()>;
 
-    /// True when the log may still grow. Must be cheap.
+    /// True when the disk has enough space for more log entries. Must be cheap.
     fn has_room(&self) -> bool {
         true
     }
 
-    /// Free space of this node's disk. Each acknowledgement reports it. Must be cheap.
+    /// Free space of this node's disk. Each acknowledgement reports this number to the leader. Must
+    /// be cheap.
     fn room_bytes(&self) -> u64;
 }
 
@@ -179,8 +186,9 @@ pub struct PeerHandler {
     pub refused: Mutex<String>,
 }
 
-/// Serves one connection until the peer closes it (`Ok`) or an error occurs. Calls `admitted` when
-/// the channel is known. Returns the stream if the peer is going to use the client protocol.
+/// Serves one connection until the peer closes it (`Ok`) or an error occurs. Calls `admitted` after
+/// the handshake, with the channel (the purpose of the connection). Returns the stream if the peer
+/// is going to use the client protocol.
 pub(crate) async fn serve(
     stream: impl Stream,
     handler: Arc<PeerHandler>,
@@ -202,7 +210,8 @@ pub(crate) async fn serve(
     Ok(None)
 }
 
-/// Answers the hello. `None` after a refusal.
+/// Reads the peer's first frame, the [`Hello`], and admits or refuses the peer. Returns `None` if
+/// the peer was refused.
 async fn admit_peer(
     connection: &mut PeerConnection,
     handler: &PeerHandler,
@@ -211,7 +220,8 @@ async fn admit_peer(
     let identity = &handler.identity;
     match enter(handler, &hello).await {
         Ok(channel) => {
-            // Only members know the cluster's id. A caller that does not name it does not learn it.
+            // Only members may know the cluster's id. So the answer contains the id only if the
+            // peer has sent the id itself.
             let cluster = if hello.cluster == 0 { 0 } else { identity.cluster() };
             let node = identity.node();
             let promise = identity.promises().of(hello.from);
@@ -257,7 +267,8 @@ impl PeerHandler {
             })
         };
         if !self.hooks.has_room() && commands().next().is_some() {
-            // This error closes only this connection. Heartbeats use another one.
+            // This error closes only this connection. Heartbeats still arrive, because they use a
+            // separate connection.
             return Err(io::ErrorKind::StorageFull.into());
         }
         if commands().all(|command| self.hooks.knows(command)) {
@@ -270,7 +281,8 @@ impl PeerHandler {
     }
 
     fn note_refused(&self, from: NodeId, reason: &str) {
-        // A starting node connects to all addresses of its `cluster` list, including its own.
+        // A starting node connects to all addresses in its `cluster` setting, including its own. So
+        // refusing itself is normal, and needs no warning.
         if from == self.identity.node() {
             return tracing::debug!(from, reason, "refused a connection from another node");
         }
@@ -284,8 +296,9 @@ impl PeerHandler {
 
 async fn enter(handler: &PeerHandler, hello: &Hello) -> Result<Channel, Rejection> {
     let channel = admit(&handler.identity, hello)?;
-    // A new member stores its cluster and begins its log before it becomes a voter. So a voter
-    // without them has lost its data, unless it is still founding the cluster.
+    // A new member stores the cluster's id and gets log entries before it becomes a voter. So if
+    // the peer lists this node as a voter, but the id or the log is missing, this node has lost its
+    // data. The exception is a node that is still founding the cluster.
     let is_empty = handler.identity.cluster() == 0 || !handler.hooks.has_history();
     if hello.standing == Standing::Votes && is_empty {
         if handler.hooks.is_founding() {
@@ -312,7 +325,7 @@ enum AppendSlot {
     Running(BoxFuture<'static, Result<AppendAnswer, Stopped>>),
 }
 
-/// Running appends, oldest first: number, size of the frame, state.
+/// Running appends, oldest first: sequence number, size of the frame, state.
 #[derive(Default)]
 struct Appends {
     slots: VecDeque<(u64, usize, AppendSlot)>,
@@ -321,7 +334,8 @@ struct Appends {
 
 impl Appends {
     /// True if another request may be read. If `free_bytes` is 0, only one request runs at a time.
-    /// So the log notices a full disk before it accepts more than it can write.
+    /// Otherwise a node with a full disk would accept many entries before its log notices that they
+    /// do not fit.
     fn has_room(&self, free_bytes: u64) -> bool {
         self.slots.len() < limits::PEER_APPENDS_IN_FLIGHT_MAX
             && self.bytes as u64 <= free_bytes
@@ -344,7 +358,8 @@ impl Appends {
         Ok(())
     }
 
-    /// Returns the answer to the oldest append. Never returns if there is none. Can be cancelled.
+    /// Returns the answer to the oldest append. Stays pending if no append is running. Dropping the
+    /// future loses no answer.
     async fn next(&mut self) -> io::Result<(u64, AppendAnswer)> {
         let Some((sequence, bytes, slot)) = self.slots.front_mut() else {
             return std::future::pending().await;
@@ -368,7 +383,8 @@ async fn serve_appends(
     let mut appends = Appends::default();
     loop {
         let room = appends.has_room(handler.hooks.room_bytes());
-        // Answers come first, then requests, then writes. So several answers share a system call.
+        // Writing to the socket has the lowest priority. So finished answers collect in the writer,
+        // and one system call sends several of them.
         tokio::select! {
             biased;
             answer = appends.next() => {
@@ -421,7 +437,8 @@ async fn serve_requests(
                 Some((kind::REQUEST, body)) => {
                     let (id, request) = decode_request(body)?;
                     if !names_cluster && !is_open_to_all(&request) {
-                        // A node that has joined meanwhile connects again and names the cluster.
+                        // The error closes the connection. If the peer has joined since it
+                        // connected, it connects again and sends the cluster's id.
                         return Err(io::Error::other("only members may send this request"));
                     }
                     let handler = handler.clone();
@@ -435,8 +452,9 @@ async fn serve_requests(
     }
 }
 
-/// Serves one connection while this node repairs its log and has no consensus yet. It only sends
-/// log entries to other members with damaged logs. The preamble has been read from `stream`.
+/// Serves one connection while this node repairs its log and has no consensus yet. Answers only
+/// requests for log entries, which come from other members that repair their logs. The caller has
+/// already read the first eight bytes (the preamble) from `stream`.
 pub(crate) async fn lend_entries(
     stream: Box<dyn Stream>,
     identity: &Identity,

@@ -1,15 +1,16 @@
 //! Promises of members, as other members remember them.
 //!
-//! A member's acknowledgements and votes are promises, and its log stores them. A log can lose some
-//! of them: it was cut short, emptied, or replaced by an older copy. The node itself cannot detect
-//! that. So every member remembers how far each voter once was. The leader learns this from
-//! acknowledgements, and the others learn it from the leader. When two nodes connect, each sends
-//! what it remembers of the other.
+//! A member's acknowledgements and votes are promises, and its log stores them. A log loses
+//! promises if it is cut short, emptied, or replaced by an older copy. The node itself cannot
+//! detect such a loss. So every member remembers the latest promise of each voter. The leader
+//! learns the promises from acknowledgements, and passes them on to the other members. When two
+//! nodes connect, each sends what it remembers of the other.
 //!
 //! A member becomes *silent* when a peer remembers a later promise than the member's log holds. A
-//! silent member gives no vote, asks for none and acknowledges nothing until its vote is removed.
-//! After that removal, every majority that could elect a leader knows that the vote is gone. So the
-//! forgotten promises do not matter any more.
+//! silent member does not vote, campaign or acknowledge until the leader *removes its vote*, that
+//! is, makes it a non-voter. Once that change is committed, every majority that could elect a
+//! leader includes a member that knows of the change. So the forgotten promises do not matter any
+//! more.
 //!
 //! *Invariant*: a remembered promise was durable on its member when it was noted. So a restart
 //! alone never makes a member silent.
@@ -48,7 +49,7 @@ impl Promise {
         out.put_u64_le(self.entries);
     }
 
-    /// Reads a promise. Returns the default if bytes are missing, as from a build without promises.
+    /// Reads a promise. Returns the default if too few bytes remain: older builds send no promise.
     pub fn take(bytes: &mut impl Buf) -> Promise {
         if bytes.remaining() < Promise::BYTES {
             return Promise::default();
@@ -65,7 +66,8 @@ impl Promise {
 )]
 pub struct Silent(pub NodeId);
 
-/// Largest accepted difference between the terms of two members. An election adds only one.
+/// Largest accepted difference between a peer's term and this node's term. An election raises the
+/// term by only 1, so real differences are much smaller.
 const TERM_STEP_MAX: u64 = 1_000_000;
 
 /// Error: a message has an impossible term.
@@ -76,7 +78,7 @@ pub struct TermTooHigh {
     own: u64,
 }
 
-/// Promises that this node remembers of the members, and its own silence.
+/// Promises that this node remembers of the members, and the flag that this node is silent.
 #[derive(Default)]
 pub struct Promises {
     log: OnceLock<Log>,
@@ -94,7 +96,8 @@ struct Remembered {
 impl Promises {
     /// Sets the log that holds the promises of this node.
     pub fn keep(&self, log: Log) {
-        // A second call passes the same log.
+        // `set` fails only on a second call. That call passes the same log, so the error is
+        // harmless.
         let _ = self.log.set(log);
     }
 
@@ -154,25 +157,25 @@ impl Promises {
         }
     }
 
-    /// Promise of this node as leader: its own durable entries.
+    /// Returns this node's own promise, made from the last entry that is durable in its log.
     fn own_durable(&self) -> Promise {
         let last = self.log.get().and_then(Log::durable_last);
         last.map_or(Promise::default(), |last| Promise { term: last.term, entries: last.index + 1 })
     }
 
-    /// Fails for a term that no election of this cluster can have reached. After such a term, the
-    /// cluster could run out of term numbers.
+    /// Fails for a term that no election of this cluster can have reached. Terms never fall, so
+    /// accepting a huge term could leave the cluster without further term numbers.
     pub fn check_term(&self, term: u64) -> Result<(), TermTooHigh> {
         let own = self.log.get().map_or(0, |log| Promise::of(&log.state()).term);
-        // A new node knows no term yet.
+        // A new node (`own` is 0) has no term to compare with, so it accepts any term.
         match own > 0 && term > own.saturating_add(TERM_STEP_MAX) {
             true => Err(TermTooHigh { term, own }),
             false => Ok(()),
         }
     }
 
-    /// Makes this node silent if `remembered` is later than its log. Fails while the node is
-    /// silent.
+    /// Checks `remembered`, the promise that a peer remembers of this node. Makes this node silent
+    /// if `remembered` is later than the promise in its own log. Fails while this node is silent.
     pub fn hear(&self, own: NodeId, remembered: Promise) -> Result<(), Silent> {
         let kept = self.log.get().map(|log| Promise::of(&log.state()));
         if let Some(kept) = kept.filter(|kept| remembered > *kept)

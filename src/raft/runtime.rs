@@ -1,8 +1,8 @@
 //! Runtime of openraft: tokio's, with random numbers that can be seeded.
 //!
-//! openraft gets the random numbers for its election timeouts from a static function. So the seed
-//! is per thread, not per node, and a simulation runs all its nodes on one thread. Only simulations
-//! call [`seed_thread`].
+//! openraft gets the random numbers for its election timeouts from a static function. That function
+//! cannot know which node calls it, so the seed is per thread. One seed is enough for a simulation,
+//! which runs all its nodes on one thread. Only simulations call [`seed_thread`].
 //!
 //! *Invariant*: everything but the random numbers is tokio's, unchanged.
 

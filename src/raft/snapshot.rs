@@ -1,24 +1,25 @@
 //! Interface between the state machine and the transfer of a snapshot ([`super::transfer`]). The
 //! state machine knows databases and pages. The transfer knows frames and flow control.
 //!
-//! A follower that is too far behind gets a *view*: all databases at one log index, pinned in one
-//! call. The sender reads the view through a [`SnapshotSource`]. The receiver stores it through a
-//! [`SnapshotSink`]:
+//! A follower that is too far behind gets a *view*: all databases as they were at one log index.
+//! Later writes do not change a view. The sender reads the view through a [`SnapshotSource`]. The
+//! receiver stores it through a [`SnapshotSink`]:
 //!
-//! - The sink reads the offer and reports the pages that it lacks. If the hashes match, the sink
-//!   reuses pages from its own base or from an interrupted transfer.
+//! - The sink gets the list of databases (the *offer*) and the hashes of their pages. It reports
+//!   the pages that it lacks. It reuses pages from its own base or from an interrupted transfer, if
+//!   their hashes match.
 //! - It receives pages in chunks.
 //! - At the end it verifies and syncs everything, and returns a [`ReadySnapshot`].
 //!
 //! openraft gets only the [`ReadySnapshot`], not the pages. All other work of openraft waits during
 //! an install. So an install only renames files and copies no data.
 //!
-//! All calls may block: the transfer makes them on [`Executor::blocking`], one at a time for a
-//! sink. The transfer drops the source at its end, and also an unfinished sink. A sink may keep
-//! received pages for the next attempt.
+//! All methods of a source or a sink may block, so the transfer calls them through
+//! [`Executor::blocking`]. A sink gets one call at a time. When the transfer ends, it drops the
+//! source, and the sink if that is unfinished. A sink may keep received pages for the next attempt.
 //!
 //! *Invariant*: no page reaches a base file before [`SnapshotSink::finish`] has verified all of
-//! them. A source always returns the same bytes for the same question.
+//! them. A source always returns the same bytes for the same pages.
 //!
 //! [`Executor::blocking`]: quire_base::Executor::blocking
 
@@ -49,8 +50,9 @@ pub struct DatabaseOffer {
     /// Page size: a power of two from 512 to 65,536.
     pub page_bytes: u32,
     pub page_count: u32,
-    /// Name, position, version and digest, as the state machine encodes them. The transfer does not
-    /// read them. At most [`limits::SNAPSHOT_ABOUT_BYTES_MAX`] long.
+    /// Name, version, digest and position in the log of the database, as the state machine encodes
+    /// them. The transfer does not decode these bytes. At most [`limits::SNAPSHOT_ABOUT_BYTES_MAX`]
+    /// long.
     ///
     /// [`limits::SNAPSHOT_ABOUT_BYTES_MAX`]: quire_base::limits::SNAPSHOT_ABOUT_BYTES_MAX
     pub about: Bytes,
@@ -66,7 +68,7 @@ pub struct SnapshotOffer {
     pub databases: Vec<DatabaseOffer>,
 }
 
-/// Sender's side: a pinned view of all databases.
+/// Sender's side of a transfer: a view of all databases that later writes do not change.
 pub trait SnapshotSource: Send + Sync + 'static {
     fn databases(&self) -> Vec<DatabaseOffer>;
 
@@ -82,8 +84,9 @@ pub trait SnapshotSink: Send + 'static {
     /// Begins the transfer of `offer`. An error refuses the snapshot.
     fn begin(&mut self, offer: &SnapshotOffer) -> io::Result<()>;
 
-    /// Returns the pages that the sink lacks, as disjoint ranges in ascending order. `hashes`
-    /// belong to the pages from `first` on. The sink keeps pages with equal hashes.
+    /// Returns the pages that the sink lacks, as disjoint ranges in ascending order. `hashes` are
+    /// the sender's hashes of the pages from `first` on. A page is not missing if the sink has a
+    /// copy with the same hash.
     fn missing(
         &mut self,
         database: DatabaseId,
@@ -103,7 +106,7 @@ pub struct ReadySnapshot(pub Box<dyn Any + Send>);
 
 /// Snapshot data that openraft passes on.
 pub enum SnapshotHandle {
-    /// No data: the snapshot only refers to the durable checkpoint record.
+    /// A snapshot without pages. It stands for the last checkpoint on this node's disk.
     Record,
     Source(Arc<dyn SnapshotSource>),
     Ready(ReadySnapshot),

@@ -1,9 +1,11 @@
-//! The cheap form of a quorum round: the leader asks the fastest voters for their term.
+//! A cheap way to confirm leadership before a read. In one *round*, the leader asks the fastest
+//! voters for their term.
 //!
 //! A new leader needs the votes of a quorum, and each voter stores the new term before it votes. So
 //! if a quorum is still in this leader's term, no later leader existed when the round began.
 //!
-//! openraft is not involved. This round renews no lease, and its failure proves nothing.
+//! openraft is not involved. A round renews no lease. A failed round does not prove that another
+//! node leads: a voter may just be slow.
 //!
 //! *Invariant*: an answer counts only in the round that asked for it.
 
@@ -23,19 +25,21 @@ use quire_store::log::Log;
 /// Longest wait for the answer of one voter.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
-/// Each round lowers every voter's `took` by 1/1024. So a slow voter is tried again later.
+/// Each round lowers every voter's `took` by 1/1024. So a voter that was slow once counts as fast
+/// after many rounds, and is asked again.
 const FORGOTTEN_PART: u32 = 1024;
 
 pub(crate) struct TermRounds {
     log: Log,
     network: Network,
-    /// Voters other than this node. Their connections run on the runtime of the rounds.
+    /// Voters other than this node. Their connections run on the runtime that calls `read_index`.
     voters: BTreeMap<NodeId, Voter>,
 }
 
 struct Voter {
     calls: CallClient,
-    /// Time that its last answer took, or [`ANSWER_MAX`] if it did not confirm the term.
+    /// Time that the voter's last answer took, or [`ANSWER_MAX`] if the voter did not confirm the
+    /// term.
     took: Duration,
 }
 
@@ -64,7 +68,8 @@ impl TermRounds {
     }
 
     /// Confirms that this node, the leader of `term`, has no successor. `others` are the other
-    /// voters. Returns the index of the last entry that any member may have applied.
+    /// voters. Returns the index of the last entry that any member may have applied, or `None` if
+    /// the round failed.
     pub(crate) async fn read_index(&mut self, term: u64, others: &[NodeId]) -> Option<u64> {
         self.voters.retain(|id, _| others.contains(id));
         for id in others {
@@ -73,7 +78,8 @@ impl TermRounds {
                 self.voters.insert(*id, Voter { calls, took: Duration::ZERO });
             }
         }
-        // openraft may announce a commit to the followers before it tells this node's log.
+        // openraft may announce a commit to the followers before it records the commit in this
+        // node's log. So take the higher of the two indexes.
         let index = self.log.state().committed?.index.max(self.network.announced_commit());
         let mut voters: Vec<&mut Voter> = self.voters.values_mut().collect();
         voters.iter_mut().for_each(|voter| voter.took -= voter.took / FORGOTTEN_PART);

@@ -1,14 +1,15 @@
-//! Transfers a snapshot over a connection, from a source to a sink of [`super::snapshot`]. Drawn in
-//! docs/format.md, "Peer frames".
+//! Transfers a snapshot over a connection, from a source to a sink of [`super::snapshot`].
+//! docs/format.md shows the exchange under "Peer frames".
 //!
-//! The sender offers the databases, then handles their pages a block at a time. It sends the hashes
-//! of the block, and the receiver reports the pages that it lacks. The sender sends these in
-//! compressed chunks, a bounded number of them in flight. The hashes of the next block go before
-//! the pages of this one, so neither side waits. A new attempt after a break sends only pages that
-//! are still missing.
+//! The sender first lists the databases (the *offer*). Then it handles their pages in *blocks* of
+//! consecutive pages. It sends the hashes of the block, and the receiver reports the pages that it
+//! lacks. The sender sends the missing pages in compressed chunks. Only a limited number of chunks
+//! may be unacknowledged. The hashes of the next block are sent before the pages of the current
+//! block, so neither side waits. A new attempt after a broken connection sends only pages that are
+//! still missing.
 //!
-//! *Invariant*: the receiver gets only offered pages, and only whole ones. It gets `END` only after
-//! all pages that it lacked.
+//! *Invariant*: the receiver gets only whole pages that were offered. It gets the `END` frame only
+//! after all pages that it lacked.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -215,7 +216,7 @@ impl Sender<'_> {
     }
 
     /// Writes a frame, and handles arriving frames meanwhile. The receiver reads nothing while it
-    /// writes.
+    /// writes. So if the sender did not read here, both sides could block on full socket buffers.
     async fn put(&mut self, frame: Frame) -> Result<(), TransferError> {
         self.connection.writer.push(frame);
         while self.connection.writer.pending() {
@@ -324,7 +325,7 @@ async fn read_offer(
         let page_count = reader.u32()?;
         let about = reader.rest();
         let sound = is_page_size(page_bytes as usize);
-        // `u32::MAX` pages are refused, so that the end of a range fits into a `u32`.
+        // A page count of `u32::MAX` is refused, so that the end of a range fits into a `u32`.
         if !sound || page_count == u32::MAX || about.len() > limits::SNAPSHOT_ABOUT_BYTES_MAX {
             return Err(invalid("database of an offer"));
         }
@@ -341,8 +342,9 @@ struct Receiver<'a> {
     offer: SnapshotOffer,
 }
 
-/// Receives one snapshot from node `from` into the sink that `open` makes. Passes it to `install`,
-/// which returns this node's vote. `false` if the peer closed the connection without an offer.
+/// Receives one snapshot from node `from` into the sink that `open` makes. Passes the finished
+/// snapshot to `install`, which returns this node's vote. Returns `false` if the peer closed the
+/// connection without an offer.
 pub(crate) async fn receive<I, F>(
     connection: &mut PeerConnection,
     from: u64,
@@ -362,7 +364,8 @@ where
         let mut frame = FrameBuilder::new(kind::FAILED, reason.len() + 2);
         put_text(frame.fields(), &reason);
         put(receiver.connection, frame.finish()).await?;
-        // The sender is still writing. If this side closed now, the error message could be lost.
+        // The sender is still writing. If this side closed now, the error message could be lost. So
+        // wait for the sender to close first.
         let closed = async { while let Ok(Some(_)) = receiver.connection.reader.next().await {} };
         let _ = tokio::time::timeout(limits::SNAPSHOT_FAILURE_WAIT_MAX, closed).await;
     }
@@ -407,7 +410,8 @@ impl Receiver<'_> {
         put(self.connection, frame.finish()).await
     }
 
-    /// Returns the database `id`. Fails unless `pages` are pages of it.
+    /// Returns the offer of the database `id`. Fails if the database was not offered, or if `pages`
+    /// lie outside it.
     fn offered(&self, id: DatabaseId, pages: PageRange) -> Result<DatabaseOffer, TransferError> {
         let database = self.offer.databases.iter().find(|database| database.id == id);
         let database = database.ok_or(Malformed::expected("a database that was offered"))?;
@@ -475,7 +479,7 @@ impl Receiver<'_> {
     }
 }
 
-/// Waits for `work`, and sends `ALIVE` frames to the sender meanwhile.
+/// Waits for `work`, and sends `ALIVE` frames meanwhile, so that the sender does not time out.
 async fn alive<T>(
     connection: &mut PeerConnection,
     work: impl Future<Output = Result<T, TransferError>>,

@@ -1,8 +1,8 @@
 //! Names for openraft's generic types. Conversions between openraft's entries, log ids and votes
-//! and those of the log on disk ([`quire_store::log`]).
+//! and the corresponding types of the log on disk ([`quire_store::log`]).
 //!
-//! openraft calls the leader of a term a `LeaderId`. This crate uses the standard one, with one
-//! leader per term. So a log id is a term and an index.
+//! openraft calls the leader of a term a `LeaderId`. This crate uses the `LeaderId` of standard
+//! Raft, which allows one leader per term. So a log id is a term and an index.
 //!
 //! *Invariant*: a conversion to the log's types and back yields the same value. No conversion
 //! copies a command's bytes.
@@ -36,12 +36,13 @@ impl fmt::Debug for Command {
     }
 }
 
-/// Result of one delta of a command, or of a whole command of another kind. It depends on
-/// replicated facts only. But a copy that is damaged or already has the delta reports `Applied`.
+/// Result of applying a command. A command with deltas has one outcome for each delta. All nodes
+/// get the same outcome, with one exception: a node reports `Applied` if its copy of the database
+/// is damaged or already has the delta.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     Applied,
-    /// The part is stored, and other parts of the same delta follow.
+    /// One part of a large delta is stored. The delta is applied when its last part arrives.
     Staged,
     /// The delta was not applied: the fence refused it, or one of its parts came out of order.
     Refused,
@@ -90,7 +91,8 @@ pub(crate) type RaftLogId = LogIdOf<TypeConfig>;
 pub(crate) type RaftVote = VoteOf<TypeConfig>;
 /// A term and its leader.
 pub(crate) type RaftLeaderId = <TypeConfig as RaftTypeConfig>::LeaderId;
-/// Members of the cluster: learners, and voters of one or two configurations.
+/// Members of the cluster: voters and non-voters. While the voters change, it holds both the old
+/// and the new set of voters.
 pub(crate) type Membership = openraft::Membership<u64, Peer>;
 /// Membership with the log id of its entry.
 pub(crate) type StoredMembership = StoredMembershipOf<TypeConfig>;
@@ -108,8 +110,8 @@ pub(crate) type TransferRequest = openraft::raft::TransferLeaderRequest<TypeConf
 pub(crate) type TransferAnswer = openraft::raft::TransferLeaderResponse<TypeConfig>;
 pub(crate) type WriteResult = openraft::raft::ClientWriteResult<TypeConfig>;
 
-/// Returns the term that this node leads, if any. openraft's `as_leader` checks only the saved
-/// vote, so it treats a restarted leader as still leading.
+/// Returns the current term if this node is the leader. openraft's `as_leader` checks only the
+/// saved vote, so it treats a restarted leader as still leading.
 pub(crate) fn leading_term(metrics: &Metrics) -> Option<u64> {
     let vote = &metrics.vote;
     let is_own_vote = vote.committed && vote.leader_id.voted_for == metrics.id;

@@ -1,6 +1,7 @@
 //! Adapters that let the page store send and receive snapshots.
 //!
-//! *Invariant*: a source holds its view, and the log after it, until it is dropped.
+//! *Invariant*: until a source is dropped, it keeps its view (all databases at one log index), and
+//! the log entries after that index are not purged.
 
 use std::io;
 use std::sync::Arc;
@@ -44,7 +45,8 @@ pub(crate) fn offer_of(described: &DatabaseDescription) -> DatabaseOffer {
     }
 }
 
-/// Reads the description of an offered database. Fails if the page counts differ.
+/// Decodes the description of an offered database from `offer.about`. Fails if the page count in
+/// the description differs from `offer.page_count`.
 pub(crate) fn described_of(offer: &DatabaseOffer) -> io::Result<DatabaseDescription> {
     let page_size = usize::try_from(offer.page_bytes).unwrap_or(0);
     let described =
@@ -71,7 +73,7 @@ impl SnapshotSource for ViewSource {
     }
 }
 
-/// Receives a whole snapshot for a catalog.
+/// Sink that receives a snapshot of all databases into this node's page store.
 pub(crate) struct IncomingSink {
     catalog: Arc<Catalog>,
     incoming: Option<Incoming>,

@@ -49,7 +49,8 @@ pub(super) async fn tell_schema(
     }
 }
 
-/// Ends the session `number`. `by` is the operator's own session.
+/// Ends the session `number`. `by` is the number of the operator's own session, which cannot be
+/// ended this way.
 pub(super) async fn end_session(
     sessions: Arc<SessionRecords>,
     by: u64,

@@ -27,8 +27,9 @@ impl From<ChangeFailure> for Refusal {
     }
 }
 
-/// Runs a change to its end, even if its connection closes. A handover that stopped half-way would
-/// leave the writes paused. `running` limits the number of such tasks.
+/// Runs a change in its own task, so that it finishes even if the client disconnects. A leadership
+/// transfer pauses all writes, and would leave them paused if it stopped half-way. `running` limits
+/// the number of such tasks.
 pub(super) async fn change(
     member: &Arc<Member>,
     running: &Arc<Semaphore>,

@@ -1,6 +1,6 @@
 //! Log lines about closed connections.
 //!
-//! *Invariant*: clients cause only a bounded number of lines a minute.
+//! *Invariant*: the number of log lines per minute is bounded, however many connections close.
 
 use std::collections::BTreeMap;
 

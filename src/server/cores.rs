@@ -1,7 +1,8 @@
-//! Keeps a polling thread off the core of its client. Linux often wakes a thread on the core that
-//! sent the message. If both sides then poll, they take turns on that core while another is idle.
+//! Moves a server thread off the CPU core of a client that runs on the same machine. Linux often
+//! wakes the receiver of a message on the sender's core. If both threads then poll their sockets in
+//! a loop, they take turns on that core while another core is idle.
 //!
-//! *Invariant*: no thread stays bound to a core, or runs on one that the operator has excluded.
+//! *Invariant*: no thread stays bound to a core, or runs on a core that the operator has excluded.
 
 #[cfg(target_os = "linux")]
 pub(crate) use linux::avoid_senders_core;
@@ -19,8 +20,8 @@ mod linux {
     use rustix::thread::{sched_getaffinity, sched_getcpu, sched_setaffinity};
     use tokio::net::TcpStream;
 
-    /// Shortest time between two moves of a thread. Linux may wake the client on the new core,
-    /// which would cause the next move.
+    /// Shortest time between two moves of a thread. Linux may wake the client on the thread's new
+    /// core. Without this limit, the thread could then move after every request.
     const STAY_MIN: Duration = Duration::from_millis(1);
 
     thread_local! {
@@ -40,7 +41,7 @@ mod linux {
         }
     }
 
-    /// Excludes `core` for a moment, which makes the system move this thread.
+    /// Removes `core` from this thread's allowed cores for a moment, so Linux moves the thread.
     fn leave(core: usize) -> rustix::io::Result<()> {
         let allowed = sched_getaffinity(None)?;
         let mut others = allowed;

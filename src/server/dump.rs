@@ -1,14 +1,15 @@
-//! Dump: a database at one applied version, page by page in one Files message. Every node answers
-//! from its own copy.
+//! Answers a dump request: sends all pages of a database, at one applied version, in one `Files`
+//! message of the client protocol. Every node answers from its own copy.
 //!
 //! As in dqlite, the answer has two files: the database and a write-ahead log, which is empty here.
-//! The answer announces its length before the first page is read. So after a later error, the node
-//! can only close the connection.
+//! The answer announces its length before the first page is read. So if reading a page fails, the
+//! node cannot send an error. It can only close the connection.
 //!
 //! A dump is not a backup of the node: other databases and later transactions are missing.
 //!
-//! *Invariant*: all pages are of one version, and each matches its hash. Memory holds one piece of
-//! [`limits::DUMP_PIECE_BYTES`], even for a large database and a slow client.
+//! *Invariant*: all pages are of one version, and each matches its hash. The answer is sent in
+//! pieces of [`limits::DUMP_PIECE_BYTES`], and only one piece is in memory at a time, even for a
+//! large database and a slow client.
 
 use std::sync::Arc;
 
@@ -42,7 +43,8 @@ pub(super) struct Dumping {
 }
 
 impl Dumping {
-    /// Begins a dump of the database `name`, and returns the head of the answer.
+    /// Begins a dump of the database `name`, and returns the start of the answer, up to the first
+    /// page.
     pub(super) fn begin(member: &Member, name: &Text) -> Result<(Dumping, BytesMut), DumpFailure> {
         let snapshot = Arc::new(snapshot(member, name)?);
         let store = snapshot.store();
@@ -50,7 +52,7 @@ impl Dumping {
         Ok((Dumping { snapshot, next: 1 }, head))
     }
 
-    /// Returns the next piece, and true if it is the last one.
+    /// Returns the next piece of the answer, and true if that piece is the last.
     pub(super) async fn next(&mut self, member: &Member) -> Result<(BytesMut, bool), DumpFailure> {
         let store = self.snapshot.store();
         let pages = self.snapshot.point().page_count;
@@ -119,7 +121,8 @@ fn read(snapshot: &Snapshot, first: PageNo, count: u32) -> Result<BytesMut, Page
 mod tests {
     use super::*;
 
-    /// The length of a message is a 32-bit count of words. A larger database is refused at once.
+    /// The length of a message is a 32-bit count of 8-byte words. A database that does not fit into
+    /// one message is refused before the answer begins.
     #[test]
     fn a_database_that_no_message_carries_is_refused() {
         let name = DatabaseName::new("shop").unwrap();

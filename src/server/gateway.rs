@@ -1,12 +1,13 @@
-//! One client's connection: frames in, answers out, in order. The connection is also read while a
-//! statement runs. So an Interrupt, or the end of the connection, stops the statement.
+//! One client's connection: frames in, answers out, in order. The socket is also read while a
+//! statement runs. So an Interrupt request, or the end of the connection, stops the statement.
 //!
 //! A connection begins on the consensus thread, which is never busy for long. So an operator can
-//! always ask for the leader, however many statements run. The connection moves to the clients'
-//! threads with its first request that may need SQL or a file.
+//! always ask which node leads, even while many statements run. The connection moves to the
+//! clients' threads with its first request that may need SQL or a file.
 //!
-//! *Invariant*: each request gets its documented answer, in the order of the requests. Exactly one
-//! Empty answers an Interrupt. That Empty also ends the answer to an interrupted query.
+//! *Invariant*: each request gets the answer that `docs/format.md` lists, in the order of the
+//! requests. An Interrupt gets exactly one `Response::Empty`. If the Interrupt stopped a query,
+//! that response also ends the query's answer.
 
 use std::collections::VecDeque;
 use std::io;
@@ -40,9 +41,9 @@ struct Socket {
     peek: Peek,
     ahead: VecDeque<Frame>,
     ended: bool,
-    /// Size limit of a frame. It applies after the client asks to open a database.
+    /// Size limit of a frame after the client's Open request. Before Open, the limit is smaller.
     frame_bytes_max: usize,
-    /// Memory of the requests, charged to the connection's account.
+    /// Memory of the received requests. It is charged to the connection's memory account.
     held: Held,
     running_bytes: usize,
     /// Start of the current wait for memory.
@@ -52,13 +53,14 @@ struct Socket {
     place: Arc<SocketState>,
 }
 
-/// Last progress of a frame that is still arriving.
+/// Time and size of an incomplete frame when its timeout last started.
 struct Progress {
     at: Instant,
     bytes: usize,
 }
 
-/// Maximum number of answered requests before a connection moves to the clients' threads.
+/// Most requests that the consensus thread answers for one connection. With the next request, the
+/// connection moves to the clients' threads.
 const REQUESTS_BEFORE_MOVE_MAX: u32 = 100;
 
 /// True when the answer needs neither SQL nor a file.
@@ -120,7 +122,8 @@ impl Socket {
         Ok(())
     }
 
-    /// Reads once and queues the complete frames. If there is no memory, waits a moment instead.
+    /// Reads once and queues the complete frames. If the connection's memory account has no room
+    /// for the read, only sleeps a moment. Fails if there is no room for too long.
     async fn read_more(&mut self) -> io::Result<()> {
         if let Err(exhausted) = self.take_memory() {
             self.progress = None;
@@ -156,7 +159,8 @@ impl Socket {
         self.held.resize_arriving(u64::try_from(charged).unwrap_or(u64::MAX))
     }
 
-    /// Returns the time by which the current frame must be complete or have made progress.
+    /// Returns the time by which the incomplete frame must be complete, or have grown by
+    /// `FRAME_PROGRESS_BYTES`. `None`: no frame has begun to arrive.
     fn deadline(&mut self) -> Option<Instant> {
         let bytes = self.decoder.buffered_bytes();
         if bytes == 0 {
@@ -177,7 +181,8 @@ impl Socket {
                 Ok(Some(frame)) => {
                     self.progress = None;
                     if frame.header.kind == request::kind::OPEN {
-                        // Large requests may follow at once.
+                        // Raises the size limit now, because the client may send a large request
+                        // without waiting for the answer to Open.
                         self.decoder.set_frame_bytes_max(self.frame_bytes_max);
                     }
                     self.ahead.push_back(frame);
@@ -189,8 +194,8 @@ impl Socket {
         Ok(())
     }
 
-    /// True when an Interrupt for the running request has arrived. An Interrupt behind another
-    /// request belongs to that request.
+    /// True when an Interrupt for the running request has arrived. An Interrupt applies to the
+    /// request directly before it, so only the first queued frame counts.
     fn interrupted(&self) -> bool {
         self.ahead.front().is_some_and(|frame| frame.header.kind == request::kind::INTERRUPT)
     }
@@ -200,7 +205,8 @@ fn frame_bytes(frame: &Frame) -> usize {
     Header::BYTES + frame.body.len()
 }
 
-/// Serves one client until it leaves, breaks the protocol, or the node stops. Then drops `serving`.
+/// Serves one client until it leaves or breaks the protocol, or the node stops. Holds `serving`
+/// until then, so that a stopping listener can wait for this client.
 pub(crate) async fn serve(
     stream: WatchedStream,
     place: SocketPlace,
@@ -256,6 +262,7 @@ async fn part(
     ended: io::Result<ConnectionEnd>,
     context: &ConnectionContext,
 ) {
+    // Removes the peeked bytes, because closing a socket with unread bytes resets the connection.
     // An error means that the client has gone.
     let _ = socket.peek.take(&socket.stream);
     match ended {
@@ -281,7 +288,7 @@ async fn part(
     }
 }
 
-/// Sends the reason for closing the connection, even in the middle of a request.
+/// Sends the reason for closing the connection, even if a request has only partly arrived.
 async fn refuse(mut socket: Socket, why: &Response) {
     let mut out = BytesMut::new();
     if why.encode(&mut out).is_ok() && socket.send(&out, limits::REFUSAL_READ_MAX).await.is_ok() {
@@ -290,8 +297,8 @@ async fn refuse(mut socket: Socket, why: &Response) {
 }
 
 /// Lets a client read why it was refused, before the connection is closed. A client reads only
-/// after it has sent its whole request, and closing earlier would lose the answer. So the rest of
-/// the request is read and dropped.
+/// after it has sent its whole request. If the node closed earlier, the client's write would fail
+/// and it would miss the answer. So the node reads and drops the rest of the request.
 async fn let_read(socket: Socket) {
     let Socket { mut stream, place, held, decoder, ahead, .. } = socket;
     drop((decoder, ahead, held));
@@ -308,8 +315,9 @@ async fn let_read(socket: Socket) {
     }
 }
 
-/// Sends "not leader" to an idle client before its connection is closed. The client reads it as the
-/// answer to its next request. Go's database/sql does not retry on a closed connection.
+/// Sends "not leader" to an idle client before its connection is closed. The client reads this
+/// error as the answer to its next request. Go's database/sql retries after "not leader", but would
+/// not retry if it only found the connection closed.
 async fn answer_ahead(socket: &mut Socket) {
     let mut out = BytesMut::new();
     let not_leader = Response::failure(code::NOT_LEADER, code::NOT_LEADER_TEXT);
@@ -344,7 +352,8 @@ async fn answer_requests(
                 return Ok(ConnectionEnd::ByOperator);
             }
         }
-        // Checks the time limit here too, because pipelined requests skip the `select!` below.
+        // Rolls back a transaction that has blocked other sessions for too long. The `select!`
+        // below does that too, but it is skipped while more requests are queued.
         if client.is_overdue() {
             client.expire();
         }
@@ -354,8 +363,7 @@ async fn answer_requests(
         {
             return Ok(ConnectionEnd::Moves);
         }
-        // A socket without a database is not counted as a client. So it may be closed to make room
-        // for another one.
+        // Only a socket without an open database may be closed to make room for another socket.
         let may_close = !client.has_database();
         let Some(frame) = socket.ahead.pop_front() else {
             if socket.ended {
@@ -400,7 +408,7 @@ async fn answer_requests(
 
 /// Waits until the node stops and the client has been idle for a moment.
 async fn stopped_and_quiet(stopping: &mut watch::Receiver<bool>) {
-    // An error means that the node is gone.
+    // An error means that the sender was dropped, so the node has stopped.
     let _ = stopping.wait_for(|stop| *stop).await;
     tokio::time::sleep(limits::SHUTDOWN_QUIET).await;
 }
@@ -421,7 +429,7 @@ async fn answer(
         socket.peek.take(&socket.stream)?;
     }
     let mut said = {
-        // This future is large, so it is pinned here and not copied.
+        // This future is large. Pinning it here avoids moving it into `run_while_reading`.
         let first = std::pin::pin!(client.answer(request, &cancel, &mut out));
         run_while_reading(socket, record, &cancel, first).await?
     };
@@ -429,12 +437,14 @@ async fn answer(
         match said {
             Said::All => {
                 send_part(socket, client, record, &cancel, &out).await?;
-                // The next request is probably of the same kind.
+                // After a read-only query, the next request is probably another such query. So the
+                // next read of the socket only peeks (see `peek.rs`).
                 socket.peek.is_wanted = may_peek && socket.decoder.buffered_bytes() == 0;
                 return Ok(());
             }
             Said::Part => {}
-            // The Empty that answers the Interrupt also ends the query.
+            // Sends nothing. The Interrupt is the next request, and its `Response::Empty` also ends
+            // the answer to this query.
             Said::Interrupted => return Ok(()),
             Said::Close(why) => return Err(io::Error::new(io::ErrorKind::InvalidData, why)),
             Said::BrokenOff(why) => return Err(io::Error::other(why)),
@@ -446,8 +456,9 @@ async fn answer(
     }
 }
 
-/// Sends a part of an answer. A client that does not read causes an error after a timeout. The
-/// error comes earlier if other sessions wait for its transaction, or an operator ends the session.
+/// Sends a part of an answer. Fails if the client reads nothing for `WRITE_STALL_MAX`. Fails
+/// earlier if other sessions have waited too long for the client's transaction, or if an operator
+/// ends the session.
 async fn send_part(
     socket: &mut Socket,
     client: &mut Client,
@@ -467,7 +478,8 @@ async fn send_part(
         }
         () = record.asked_to_end() => cancel.cancel(),
     }
-    // An operator ended the session. The client gets that reason after this part is sent.
+    // An operator ended the session. The client gets a short time to read the rest of this part,
+    // because an error message can only follow a complete part.
     let sent = tokio::time::timeout(limits::SHUTDOWN_CLOSE_MAX, sending).await;
     sent.map_err(|_| stalled("an operator ended the session"))?
 }
@@ -488,7 +500,8 @@ async fn run_while_reading<T>(
         let has_room = socket.ahead.len() < limits::REQUESTS_AHEAD_MAX;
         let reads = !socket.ended && has_room && socket.take_memory().is_ok();
         if !reads {
-            // The frame's time limit pauses while nothing is read.
+            // The node does not read now, so an incomplete frame must not time out. Its timeout
+            // starts again with the next read.
             socket.progress = None;
         }
         tokio::select! {

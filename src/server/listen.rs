@@ -1,7 +1,9 @@
 //! Listener and addresses: `host:port`, the path of a Unix socket (`/run/q.sock`, `unix:q.sock`),
-//! or an abstract Unix name (`@name`). A connection must name its protocol within a time limit.
+//! or an abstract Unix name (`@name`). The first eight bytes of a connection name its protocol, and
+//! must arrive within a time limit.
 //!
-//! An application or a test can also pass in streams.
+//! An application that embeds the node, or a test, can also hand over connected streams through a
+//! channel (`Listener::Streams`).
 //!
 //! *Invariant*: [`Sockets`] counts each connection from accept to close. Clients cannot use up the
 //! file descriptors: some are reserved for the rest of the node.
@@ -43,10 +45,11 @@ use quire_client::Stream;
 /// Pause after a failed accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Pause while an idle connection is being closed to make room.
+/// Pause of the accept loop after it told an idle connection to close. The pause lets that
+/// connection's task free its file descriptor.
 const CLOSE_PAUSE: Duration = Duration::from_millis(1);
 
-/// Limit of the connections that are served at a time while the log is repaired.
+/// Most connections that `Listener::lend_entries` serves at a time.
 const BORROWERS_MAX: usize = 32;
 
 /// Reason in the log when an idle connection is closed to make room for another one.
@@ -57,7 +60,8 @@ pub enum Listener {
     Tcp(TcpListener),
     /// A Unix socket with a path or an abstract name.
     Unix(UnixListener),
-    /// Streams from the application. None come after the sender is dropped.
+    /// Streams that the application hands over. After the channel's sender is dropped, `accept`
+    /// never returns.
     Streams(mpsc::Receiver<Box<dyn Stream>>),
 }
 
@@ -68,18 +72,20 @@ struct Accepted {
     descriptors: Descriptors,
 }
 
-/// State of the file descriptors that are reserved for the node.
+/// How close the process is to its limit of file descriptors. The last descriptors below the limit
+/// are a reserve for the node's own use.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Descriptors {
     Plenty,
-    /// The reserve is in use.
+    /// The process has begun to use the reserve.
     Scarce,
-    /// Half of the reserve is in use.
+    /// At least half of the reserve is in use.
     Last,
 }
 
 impl Descriptors {
-    /// The system assigns the lowest free number, so all numbers below that of `socket` are in use.
+    /// Estimates the state from the descriptor number of a new `socket`. The system assigns the
+    /// lowest free number, so all lower numbers are in use.
     fn at(socket: &impl AsRawFd) -> Descriptors {
         let Some(max) = getrlimit(Resource::Nofile).current else { return Descriptors::Plenty };
         let left = max.saturating_sub(u64::try_from(socket.as_raw_fd()).unwrap_or_default());
@@ -92,7 +98,7 @@ impl Descriptors {
 }
 
 impl Listener {
-    /// Listens at `address`. Replaces the Unix socket that a crashed node has left.
+    /// Listens at `address`. Replaces a Unix socket file that a crashed node has left behind.
     pub async fn bind(address: &str) -> io::Result<Listener> {
         match Kind::of(address) {
             Kind::Tcp => {
@@ -124,7 +130,8 @@ impl Listener {
         })
     }
 
-    /// Serves log entries to other nodes while this node repairs its log. Never returns.
+    /// Serves log entries to other nodes while this node repairs its log at startup. The other
+    /// nodes may need the entries to repair their own logs. Never returns.
     pub async fn lend_entries(
         &mut self,
         identity: &Identity,
@@ -192,9 +199,9 @@ pub struct ConnectionContext {
     pub sessions: Arc<SessionRecords>,
     pub sockets: Arc<Sockets>,
     pub closings: Arc<Closings>,
-    /// Permits for clients' changes of the membership.
+    /// Limits how many requests to change the cluster's members run at a time.
     pub changes: Arc<Semaphore>,
-    /// Size limit of a frame. It applies after the client asks to open a database.
+    /// Size limit of a frame after the client's Open request. Before Open, the limit is smaller.
     pub frame_bytes_max: usize,
     /// Time in which a frame must be complete or have grown by [`limits::FRAME_PROGRESS_BYTES`].
     pub frame_timeout: Duration,
@@ -226,8 +233,8 @@ pub async fn serve(
         };
         match accepted {
             Ok(Accepted { stream, from, descriptors }) => {
-                // The last descriptors are needed for files. So an idle socket is closed, even if
-                // it was active a moment ago.
+                // The node needs the last descriptors for its files. So it closes the socket that
+                // has been idle longest, even if that socket was active a moment ago.
                 if descriptors == Descriptors::Last && context.sockets.close_silent() {
                     tokio::time::sleep(CLOSE_PAUSE).await;
                 }
@@ -255,7 +262,7 @@ pub async fn serve(
         }
     }
     drop((listener, in_process, serving));
-    // Connections that are still open after this time are cut off.
+    // Waits only a limited time for the clients' connections to end.
     let _ = tokio::time::timeout(limits::SHUTDOWN_CLOSE_MAX, served.recv()).await;
     context.closings.log_repeated();
 }
@@ -275,13 +282,14 @@ async fn welcome(
         client = identify(stream, &place, &context) => client,
     };
     let Some((stream, handshake, origin)) = client else { return };
-    // `None` means that the node stops.
+    // The upgrade fails if the node is stopping and no longer waits for clients.
     let Some(serving) = serving.upgrade() else { return };
     gateway::serve(stream, place, handshake, origin, context, stopping, serving).await;
 }
 
-/// Reads the first eight bytes of a connection. Also serves a peer until its connection ends or
-/// switches to the client protocol.
+/// Reads the first eight bytes of a connection, and returns the stream if a client sent them. If a
+/// peer sent them, serves the peer here. A peer's stream is returned only if the peer switches to
+/// the client protocol.
 async fn identify(
     mut stream: WatchedStream,
     place: &SocketPlace,
@@ -290,8 +298,9 @@ async fn identify(
     let mut word = first_word(&mut stream, context).await?;
     let mut origin = Origin::Client;
     if word == PREAMBLE {
-        // Connections for log entries and snapshots are never closed to make room. Only members
-        // open those. Other channels may come from nodes that are not members.
+        // Connections for log entries and snapshots are never closed to make room, because only
+        // members open them. Other kinds of peer connection may come from nodes that are not
+        // members, so they may be closed.
         let admitted = |channel| {
             place.state().keep(matches!(channel, Channel::Append | Channel::Snapshot));
         };

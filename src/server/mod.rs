@@ -4,12 +4,12 @@
 //! | file | content |
 //! |---|---|
 //! | [`listen`] | addresses, sockets, the accept loop |
-//! | `sockets` | places for all sockets, and for clients with an open database |
+//! | `sockets` | limits on the number of sockets, and of clients with an open database |
 //! | `closings` | log lines about closed connections |
 //! | [`gateway`] | one client's connection: requests in, answers out |
-//! | `cores` | moves a polling thread away from the CPU core of its client |
+//! | `cores` | moves a thread that busy-polls a socket off the CPU core of its client |
 //! | `peek` | saves one packet for each query of go-dqlite |
-//! | `request` | the answer to each request; `request::batch`: several statements in one |
+//! | `request` | the answer to each request; `request::batch`: requests with many statements |
 //! | `refusal` | the code and the text of each error |
 //! | `change` | requests that change the members of the cluster |
 //! | `admin` | requests of operators that change no member |
@@ -20,8 +20,9 @@
 //! | `sessions` | the list of sessions, and how an operator ends one |
 //!
 //! *Invariant*: `member` makes all decisions, and this module only asks. A connection's memory is
-//! bounded by its requests and prepared texts, one batch of rows, and some dump pieces. A request
-//! is charged to the client's memory account before it is read.
+//! bounded by its requests, its prepared statements, one message of rows, and a few pieces of a
+//! dump. A request is charged to the client's memory account (`quire_base::memory`) before it is
+//! read.
 
 mod admin;
 mod change;

@@ -1,8 +1,9 @@
 //! Saves one packet for each query of go-dqlite.
 //!
-//! That client sends a request as two small packets. Linux then sends an acknowledgement of its own
-//! when a read empties the socket. So the node only *peeks* at such a request, and the answer
-//! carries the acknowledgement. One later read takes the bytes of several requests from the socket.
+//! go-dqlite sends a request as two small packets. If a read then empties the socket, Linux sends a
+//! TCP acknowledgement in a separate packet. So the node only *peeks* at such a request
+//! (`MSG_PEEK`), which leaves the bytes in the socket. The acknowledgement then travels in the
+//! packet of the answer. Later, one read removes the bytes of several requests from the socket.
 //!
 //! Closing a socket with unread bytes resets the connection. After a reset, go-dqlite repeats the
 //! statement. That is harmless only for a statement that reads.
@@ -29,12 +30,13 @@ const BYTES_MAX: usize = 512;
 pub(crate) struct Peek {
     /// Set when the next read should only peek.
     pub is_wanted: bool,
-    /// Bytes that the decoder has got, and that are still in the socket.
+    /// Number of peeked bytes: the decoder has a copy of them, but they are still in the socket.
     bytes: usize,
 }
 
 impl Peek {
-    /// Adds the next bytes of `stream` to `decoder`. Returns 0 at the end. Can be cancelled.
+    /// Adds the next bytes of `stream` to `decoder`, and returns their number: 0 at the end of the
+    /// stream. Dropping the future loses no bytes.
     pub(crate) async fn read(
         &mut self,
         stream: &mut WatchedStream,
@@ -54,12 +56,13 @@ impl Peek {
         stream.read_buf(decoder.space()).await
     }
 
-    /// Returns true if the socket had new bytes.
+    /// Copies new bytes to `decoder` and leaves them in the socket. Returns true if there were any.
     fn peek(&mut self, socket: &TcpStream, decoder: &mut FrameDecoder) -> io::Result<bool> {
         let (mut buffer, before) = ([0; BYTES_MAX], self.bytes);
         let peeked = socket.try_io(Interest::READABLE, || {
             (self.bytes, _) = recv(socket, &mut buffer, RecvFlags::PEEK)?;
-            // After a short peek the socket has nothing new. This error makes tokio wait for more.
+            // If the peek did not fill the buffer, the socket has no further bytes. `WouldBlock`
+            // tells tokio to wait for new bytes before it reports the socket as readable again.
             if self.bytes < BYTES_MAX { Err(ErrorKind::WouldBlock.into()) } else { Ok(()) }
         });
         decoder.space().extend_from_slice(&buffer[before.min(self.bytes)..self.bytes]);
@@ -95,7 +98,7 @@ mod tests {
     use super::super::Sockets;
     use super::*;
 
-    /// Each byte arrives once, also when a request comes in pieces or is longer than a peek.
+    /// The decoder gets each byte once, even if a request comes in pieces or exceeds `BYTES_MAX`.
     #[tokio::test]
     async fn peeked_bytes_stay_in_the_socket_and_are_read_once() -> io::Result<()> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;

@@ -1,7 +1,8 @@
 //! Answers to the requests of one client, and the state of its connection: database, prepared
 //! statements and session.
 //!
-//! *Invariant*: the checks come in the documented order: leader, database, statement, parameters.
+//! *Invariant*: a request is checked in this order, and the first failed check gives the error:
+//! this node leads, the database is open, the statement exists, the parameters are valid.
 
 mod batch;
 mod end;
@@ -47,7 +48,8 @@ pub(crate) enum Said {
     All,
     /// A part is written, and [`Client::answer_more`] writes the next one.
     Part,
-    /// Nothing is written. The answer to the Interrupt replaces this answer.
+    /// An Interrupt request stopped the query, and nothing is written. The answer to the Interrupt
+    /// also ends the answer to the query.
     Interrupted,
     /// The client broke the protocol, so the connection is closed.
     Close(String),
@@ -72,7 +74,8 @@ struct Open {
     statements: Statements,
     /// Term in which the database was opened. `None` if the client also reads on followers.
     term: Option<u64>,
-    /// Time that other sessions had waited for the transaction when its last statement ended.
+    /// Total time that other sessions had waited for this session's write slot when its last
+    /// statement ended. The limit for an idle transaction counts only the waiting after that.
     waited: Duration,
 }
 
@@ -103,7 +106,8 @@ pub(crate) struct Client {
     changes: Arc<Semaphore>,
     origin: Origin,
     place: SocketPlace,
-    /// Set when a limit on clients or file descriptors was reached. The connection is then closed.
+    /// Set when Open was refused because of a limit on clients or file descriptors. The gateway
+    /// then closes the connection.
     refused: bool,
     legacy: bool,
     /// Set when the client has sent Hello, so it knows Quire's extensions of the protocol.
@@ -111,19 +115,20 @@ pub(crate) struct Client {
     follower_reads: bool,
     /// Set when the client accepts texts that contain a NUL.
     takes_nul: bool,
-    /// True if the last answer to Leader on this connection named this node as the leader.
+    /// True if this node named itself in its last answer to a Leader request on this connection.
     named_itself: bool,
     level: Freshness,
     /// Account for all memory that the client uses.
     account: Arc<Account>,
-    /// Memory of the answer that is being sent.
+    /// Memory that is charged to `account` for the answer that is being sent.
     sending: Option<Held>,
     open: Option<Box<Open>>,
     more: Option<More>,
     /// Request id for the next statement, so that it runs at most once.
     request: Option<Once>,
-    /// Time of the last answer, or of the connection's start, on the monotonic clock. The next
-    /// request counts as sent after this time, which bounds that request's age.
+    /// Time of the last answer, or of the connection's start, on the monotonic clock. The node
+    /// assumes that the next request was sent after this time. That gives an upper bound for the
+    /// time that the request spent in transit.
     answered: Duration,
 }
 
@@ -184,13 +189,15 @@ impl Client {
         self.refused
     }
 
-    /// Closes the database and gives the client's place back.
+    /// Closes the database. The connection no longer counts against the limits on clients.
     pub(crate) fn close(&mut self) {
         self.open = None;
         self.place.give_client_back();
     }
 
-    /// True for a query that only reads, from a client without Hello and without the write slot.
+    /// True for a read-only query of a plain dqlite client (one that sent no Hello) that does not
+    /// hold the write slot. Only such a request may run while its bytes are still in the socket:
+    /// see `peek.rs`.
     pub(crate) fn is_dqlite_read(&self, request: &Request) -> bool {
         let Some(open) = self.open.as_ref().filter(|_| !self.said_hello) else { return false };
         let only_reads = match request {
@@ -314,7 +321,8 @@ impl Client {
             }
             Request::Checkpoint { database } => self.checkpoint(&database).await?,
             Request::Status => Response::StatusOk(admin::status(&self.member)),
-            // RequestId must never fail. Otherwise the next statement could run without its id.
+            // This request must never fail. The client sends the next statement without waiting for
+            // this answer, so that statement would run without its id.
             Request::RequestId { id, age_ms, .. } => {
                 let (id, age) = (RequestId(id), Duration::from_millis(age_ms));
                 self.request = Some(Once { id, age, sent_after: self.answered });
@@ -346,8 +354,8 @@ impl Client {
         if format > 1 {
             return failure(code::PARSE, code::BAD_CLUSTER_FORMAT);
         }
-        // Reads the members from the Raft core, which sees a role change first. A client may ask
-        // right after such a change.
+        // Reads the members directly from Raft, because `Member` learns of a role change a little
+        // later. A client may ask right after such a change.
         let nodes = self.member.core().view().members.into_iter();
         let nodes = nodes.map(|member| NodeInfo {
             id: member.id,
@@ -456,8 +464,8 @@ impl Client {
         }
     }
 
-    /// Fails unless the database is open under this id. If it was opened in a term, this node must
-    /// still lead that term.
+    /// Fails unless a database is open and `database` is its id. Unless the client also reads on
+    /// followers, this node must still lead in the term in which the database was opened.
     fn check_open(&mut self, database: u64) -> Result<(), Refusal> {
         self.check_belongs()?;
         let leading = self.member.leading_term();
@@ -481,7 +489,8 @@ impl Client {
         Ok(())
     }
 
-    /// Fails on a removed member, so that clients look for another one.
+    /// Fails with the code of "not leader" if this node was removed from the cluster. Clients then
+    /// look for another node.
     fn check_belongs(&self) -> Result<(), Refusal> {
         let failed = |failure: Failure| Refusal::new(code::NOT_LEADER, &failure.to_string());
         self.member.check_belongs().map_err(failed)
@@ -523,7 +532,8 @@ impl Client {
         let database = match term {
             Some(_) => match self.member.open_database(&name).await {
                 Ok(database) => database,
-                // The database may have been created. If so, the next leader finds it.
+                // The database may have been created despite the error. That is harmless: the
+                // client then opens the existing database on the next leader.
                 Err(Failure::NotLeader | Failure::LeadershipLost) => return self.open_elsewhere(),
                 Err(failure) => return Err(failure.into()),
             },
@@ -555,9 +565,9 @@ impl Client {
     }
 
     /// Answers Open on a node that does not lead. go-dqlite passes an error of Open to the
-    /// application, and does not retry. So if this node has just named itself as the leader, it
-    /// reports success and opens nothing. The next request gets "not leader", and the client
-    /// searches again.
+    /// application, and does not retry. So if this node has told this client that it leads, it
+    /// reports success but opens nothing. The client's next request gets "not leader", and
+    /// go-dqlite then searches for the leader again.
     fn open_elsewhere(&mut self) -> Result<Response, Refusal> {
         self.open = None;
         match self.named_itself {
@@ -598,7 +608,7 @@ impl Client {
         sql.ok_or_else(|| Refusal::new(code::NOTFOUND, code::NO_STATEMENT))
     }
 
-    /// Returns the open database and assigns `request` to its next statement.
+    /// Returns the open database. Gives the request id, if any, to the session's next statement.
     fn opened(&mut self, request: Option<Once>) -> Result<&mut Open, Refusal> {
         let Some(open) = &mut self.open else {
             return Err(Refusal::new(code::NOTFOUND, code::NO_DATABASE));
@@ -607,7 +617,8 @@ impl Client {
         Ok(open)
     }
 
-    /// Charges the decoded form of a large request, which can be larger than its frame.
+    /// Charges `bytes` for a decoded request to the client's memory account, unless they are few.
+    /// The decoded request can be larger than its frame.
     fn hold_decoded(&self, bytes: usize) -> Result<Option<Held>, Refusal> {
         let held = (bytes > limits::REQUEST_BYTES_FREE).then(|| self.account.hold(bytes as u64));
         held.transpose().map_err(|why| Refusal::new(code::NOMEM, &why.to_string()))
@@ -630,12 +641,13 @@ impl Client {
         let term = member.leading_term().ok();
         let (clock, began) = (&member.env().clock, member.env().clock.monotonic());
         let mut ran = open.session.exec(sql.as_ref(), given, cancel).await;
-        // No retry after `commit_timeout` has passed, because the client would not wait for it.
+        // The statement may be retried below, but only if `commit_timeout` has not passed. After
+        // that time the client would not wait for the retry.
         let may_repeat =
             may_repeat && clock.monotonic().saturating_sub(began) < member.options().commit_timeout;
         if may_repeat && term.is_some() && matches!(ran, Err(Failure::NotLeader)) {
-            // The statement was certainly not executed. If this node soon leads again in the same
-            // term, the client sees a delay and no error.
+            // `NotLeader` means that the statement was not executed, so a retry is safe. If this
+            // node soon leads again in the same term, the client sees only a delay.
             member.wait_for_leader(limits::LEASE_GAP_WAIT_MAX).await;
             if member.leading_term().ok() == term {
                 open.take_request(request, &member);
@@ -644,7 +656,9 @@ impl Client {
         }
         open.waited = open.session.waited();
         if matches!(ran, Err(Failure::NotLeader)) && sql::control(sql.as_ref()).is_some() {
-            // Closes the database, so that pipelined statements do not run without their BEGIN.
+            // A transaction control statement such as BEGIN failed. The client may have sent more
+            // statements already. Closing the database keeps them from running without a
+            // transaction.
             self.open = None;
         }
         match ran {
@@ -693,7 +707,8 @@ impl Client {
                 }
                 Err(error) => Ok(Said::Close(error.to_string())),
             },
-            // If an operator ended the session, there is no Interrupt to answer.
+            // The answer to the client's Interrupt request will also end this query. If an operator
+            // stopped the query, no Interrupt was sent, so the next arm reports the error.
             Err(Failure::Interrupted)
                 if cancel.is_cancelled() && !self.record.is_asked_to_end() =>
             {
@@ -738,8 +753,8 @@ impl Client {
         }))
     }
 
-    /// Makes a checkpoint of all databases. Fails if `database` does not exist, or if another
-    /// program reads its file and so blocks its checkpoint.
+    /// Makes a checkpoint of all databases. Fails if `database` does not exist. Also fails if
+    /// another program reads the file of `database`, which blocks the checkpoint of that file.
     async fn checkpoint(&mut self, database: &Text) -> Result<Response, Refusal> {
         self.member.try_to_catch_up().await;
         let store = self.known_store(database)?;

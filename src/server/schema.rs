@@ -1,4 +1,5 @@
-//! Report about the schema gate: the state of this node's gate, and the leader's table of nodes.
+//! Report about the schema gate: the state of this node's gate, and the SQL table in which each
+//! node records its level and its heartbeat. The table is read from the leader.
 //!
 //! *Invariant*: this module only reads, and takes no write lock.
 
@@ -10,17 +11,18 @@ use quire_client::wire::{SchemaNode, SchemaStatus};
 use quire_client::{Begin, Client, Text};
 use quire_schema::{Cluster, Error, Gate, NodeStatus, nodes, with_present_names};
 
-/// Time limit for reading the table.
+/// Time limit for reading the table of nodes.
 const READ_MAX: Duration = Duration::from_secs(5);
 
-/// Status and message of a node that has never passed its gate.
+/// Status and message for a node that is still joining: it has never passed the schema gate.
 const PENDING: (&str, &str) = ("Pending", "has not passed its gate yet");
 
 /// Source of reports about the schema gate.
 pub struct SchemaReporter {
     pub node: NodeId,
     pub cluster: Cluster,
-    /// Client that reads from the leader. Members accept it even while they let no clients in.
+    /// Client that reads the table of nodes from the leader. It connects as a member, so the leader
+    /// serves it even while ordinary clients are refused.
     pub client: Client,
     pub database: String,
     /// Clock that measures the time since the last heartbeats.
@@ -61,7 +63,8 @@ impl SchemaReporter {
         let now = i64::try_from(self.clock.unix().as_secs()).unwrap_or(i64::MAX);
         let migrating =
             if let Gate::Migrating(since) = gate { Some(since.elapsed()) } else { None };
-        // A migration holds the write lock, so the leader cannot write heartbeats meanwhile.
+        // A migration holds the write lock, so no heartbeats can be written while it runs. Its
+        // duration is added to the threshold, so that nodes do not wrongly count as offline.
         let statuses =
             NodeStatus::of(&all, now, threshold.saturating_add(migrating.unwrap_or_default()));
         let reply = all.into_iter().zip(statuses).map(|(node, status)| {

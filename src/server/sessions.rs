@@ -4,7 +4,8 @@
 //! An operator's request to end a session is noted in the record. The connection's own task
 //! ([`super::gateway`]) ends the session between two requests.
 //!
-//! *Invariant*: a statement takes no lock here that statements of other connections take.
+//! *Invariant*: a statement locks only the record of its own connection. So statements of different
+//! connections never wait for each other in this module.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -59,12 +60,12 @@ pub struct SessionRecord {
 #[derive(Default)]
 struct State {
     database: String,
-    /// Start of the text of the running or last statement.
+    /// First bytes of the SQL text of the running or last statement.
     statement: String,
     is_running: bool,
     /// Time at which the statement began or ended, on the monotonic clock.
     since: Duration,
-    /// Start of the open transaction.
+    /// Time at which the open transaction began, on the monotonic clock.
     transaction: Option<Duration>,
     /// Set while the open transaction is exempt from time limits.
     is_exempt: bool,
@@ -122,9 +123,11 @@ impl SessionRecords {
         record
     }
 
-    /// Lists all sessions except number `without`. Sessions that block others most come first.
+    /// Lists all sessions except the session with the number `without`. The sessions that block
+    /// others most come first.
     pub fn list(&self, member: &Member, without: u64) -> Sessions {
-        // Dropping a record takes this lock, so no record may be dropped while it is held.
+        // Dropping a record locks `self.open`. So the records are only collected under that lock,
+        // and are filtered and dropped after it is released.
         let records: Vec<Arc<SessionRecord>> =
             self.open.lock().records.values().filter_map(Weak::upgrade).collect();
         let slots = member.write_slots();
@@ -151,7 +154,8 @@ impl SessionRecords {
     }
 }
 
-/// Adds the use of a write slot to `sessions`, which are sorted by number.
+/// Notes in `sessions` how long each session has held `slot` or waited for it. `sessions` must be
+/// sorted by number.
 fn note_slot(slot: &SlotUse, now: Duration, sessions: &mut [SessionInfo]) {
     let mut find = |number: u64, note: &mut dyn FnMut(&mut SessionInfo)| {
         if let Ok(at) = sessions.binary_search_by_key(&number, |session| session.id)
@@ -277,7 +281,7 @@ fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(NEVER_MS)
 }
 
-/// Replaces blanks and control characters by single blanks.
+/// Replaces each run of whitespace and control characters by one space.
 fn in_one_line(sql: &str) -> String {
     let is_blank = |c: char| c.is_whitespace() || c.is_control();
     let words: Vec<&str> = sql.split(is_blank).filter(|word| !word.is_empty()).collect();

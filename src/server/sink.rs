@@ -1,8 +1,8 @@
 //! Encoder that writes rows from SQLite straight into Rows messages. A small result is one message.
-//! For a large result of a query that only reads, each message leaves before the next one is made.
-//! Rows of a statement that writes are held until it is committed.
+//! For a large result of a read-only query, each message is sent before the next one is built. The
+//! rows of a statement that writes are held until the statement is committed.
 //!
-//! *Invariant*: for a result that is read in slices, only one message is in memory at a time.
+//! *Invariant*: with `Delivery::Stream`, only one message is in memory at a time.
 
 use std::sync::Arc;
 
@@ -16,26 +16,27 @@ use quire_client::wire::{self, Batch, Declared, End, RowsEncoder};
 /// Limit of a result that is held until its transaction is committed.
 const HELD_BYTES_MAX: usize = 64 << 20;
 
-/// Step in which memory for rows is charged to the client's account.
+/// Memory for rows is charged to the client's memory account in multiples of this size.
 const STEP_BYTES: usize = 64 << 10;
 
-/// Column names up to this size are not charged, so the names of a usual result cost nothing.
+/// Bytes of column names that are not charged to the client's account. Usual results have fewer.
 const NAMES_BYTES_FREE: usize = 4 << 10;
 
 /// First size of the buffer, enough for a usual row.
 const FIRST_BYTES: usize = 256;
 
 pub(crate) struct RowsSink {
-    /// Memory of the messages in `out`.
+    /// Memory that is charged to the client's account for the messages in `out`.
     held: Held,
     encoder: RowsEncoder,
-    /// Charged bytes of the column names. They count twice: in the encoder and in the message.
+    /// Bytes of the column names beyond `NAMES_BYTES_FREE`. They are charged twice, because the
+    /// encoder and the message each have a copy.
     names_bytes: usize,
     declared: Vec<Declared>,
     out: BytesMut,
     /// Set while the last message in `out` is unfinished.
     begun: bool,
-    /// Set when the last message has reached its size.
+    /// Set when a message has reached its size limit, until `take_part` takes it.
     full: bool,
     delivery: Delivery,
     /// Set when the client accepts texts that contain a NUL.
@@ -58,13 +59,14 @@ impl RowsSink {
         }
     }
 
-    /// Returns the messages since the previous call. More messages follow.
+    /// Takes the messages that were encoded since the previous call. More messages follow.
     pub(crate) fn take_part(&mut self) -> BytesMut {
         self.full = false;
         self.out.split()
     }
 
-    /// Ends the result. Returns all messages that were not taken yet, and their memory.
+    /// Ends the result. Returns the messages that were not taken yet, and the memory that is
+    /// charged for them.
     pub(crate) fn finish(mut self) -> Result<(BytesMut, Held), wire::WireError> {
         self.begin_message();
         self.encoder.finish(&mut self.out, End::Done)?;
@@ -93,7 +95,7 @@ impl RowsSink {
         }
     }
 
-    /// Ends a message that has reached its size. More rows may follow.
+    /// Ends a message that has reached its size limit. More rows may follow.
     fn end_part(&mut self) -> Result<(), SqlError> {
         if self.delivery == Delivery::Quick {
             return Err(SqlError::new(ffi::SQLITE_INTERRUPT, "too many rows"));

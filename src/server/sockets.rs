@@ -2,8 +2,9 @@
 //! open database counts for `limits.connections`. So health checks, administration and members can
 //! still connect when clients have reached that limit.
 //!
-//! *Invariant*: the number of sockets is bounded. If there are too many, the node closes the
-//! longest idle one. Sockets with an open database, or for log entries or snapshots, stay open.
+//! *Invariant*: the number of sockets is bounded. If there are too many, the node closes the socket
+//! that has been idle longest. It never chooses a socket that has an open database, or that carries
+//! log entries or snapshots.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -54,7 +55,8 @@ pub struct SocketPlace {
     id: u64,
     state: Arc<SocketState>,
     from: Option<IpAddr>,
-    /// Set when few file descriptors were left at the accept.
+    /// Set if few file descriptors were left when the socket was accepted. Such a socket cannot be
+    /// counted as a client, so `take_client` fails.
     scarce: bool,
     is_client: bool,
 }
@@ -109,7 +111,8 @@ impl Sockets {
                 return None;
             }
         } else if scarce {
-            // If this finds none to close, the new socket is still accepted.
+            // Closes a socket only if it has been idle for `SOCKET_SILENCE_MIN`. If there is no
+            // such socket, the new socket is still accepted.
             taken.close_silent(now_ms.saturating_sub(millis(limits::SOCKET_SILENCE_MIN)));
         }
         let state = Arc::new(SocketState {
@@ -224,7 +227,7 @@ impl Drop for SocketPlace {
     }
 }
 
-/// A socket that records its activity.
+/// A socket that records the time of its last read or write, so that idle sockets can be found.
 pub(crate) struct WatchedStream {
     stream: Box<dyn Stream>,
     state: Arc<SocketState>,
@@ -239,8 +242,8 @@ impl WatchedStream {
         &*self.stream
     }
 
-    /// Moves the socket to the current runtime. Otherwise its I/O would also wait for the runtime
-    /// that accepted it.
+    /// Moves the socket to the current tokio runtime. Otherwise the runtime that accepted the
+    /// socket would still deliver its I/O events, and would delay them when busy.
     pub(crate) fn move_here(self) -> io::Result<WatchedStream> {
         let WatchedStream { stream, state } = self;
         let stream: Box<dyn Stream> = match unbox::<TcpStream>(stream) {

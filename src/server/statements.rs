@@ -1,7 +1,8 @@
 //! Texts of a client's prepared statements, by id. Only the text is kept here. The SQLite
 //! connection that runs a statement prepares it.
 //!
-//! *Invariant*: the number and bytes of the texts are bounded. The next id is the lowest free one.
+//! *Invariant*: the number of texts and their total size are bounded. A new statement gets the
+//! lowest free id.
 
 use std::sync::Arc;
 

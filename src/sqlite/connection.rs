@@ -41,7 +41,8 @@ use super::{functions, pragma, vfs};
 pub use batch::BatchStatement;
 pub use once::{Request, RequestClock, Retention};
 
-/// Limit of the node's own prepared statements that a connection keeps for reuse.
+/// Most prepared statements that a connection caches for the node's internal SQL. Clients'
+/// statements have a separate cache.
 const OWN_STATEMENTS_MAX: usize = 16;
 
 /// Bytes of the longest statement that is accepted.
@@ -50,7 +51,7 @@ const SQL_BYTES_MAX: i32 = 16 << 20;
 /// Makes SQLite load the schema again before the next statement. Reads nothing itself.
 const FORGET_SCHEMA: &str = "PRAGMA writable_schema = RESET";
 
-/// Size of the first piece of a script that SQLite parses to find the end of a statement.
+/// Bytes of SQL text that `first_statement_bytes` gives to SQLite in its first attempt.
 const FIRST_PIECE_BYTES: usize = 4 << 10;
 
 /// Error of a statement, in SQLite's own words.
@@ -116,7 +117,7 @@ pub struct Columns<'a>(Source<'a>);
 #[derive(Clone, Copy)]
 enum Source<'a> {
     Statement(&'a Statement),
-    /// Columns of a statement that ran before.
+    /// Columns without a prepared statement: those of a stored result, or of a batch's answer.
     Listed(&'a [Column<'a>]),
 }
 
@@ -157,7 +158,7 @@ pub trait RowSink {
         true
     }
 
-    /// True when the sink takes no more rows for now. Only [`Connection::read_on`] asks.
+    /// True when the sink takes no more rows for now. Only [`Connection::read_on`] calls this.
     fn is_full(&self) -> bool {
         false
     }
@@ -165,9 +166,9 @@ pub trait RowSink {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
-    /// One message. If the rows do not fit, the statement runs again as `Stream` or `Hold`.
+    /// All rows in one message. If they do not fit, the statement runs again as `Stream` or `Hold`.
     Quick,
-    /// Slices. Each slice is sent before the next one is read.
+    /// The rows are read in slices. Each slice is sent before the next one is read.
     Stream,
     /// All rows together, after the statement has ended.
     Hold,
@@ -176,16 +177,16 @@ pub enum Delivery {
 /// Rule for extra parameters, when a request has more than its statement takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Surplus {
-    /// They belong to the statements that follow.
+    /// The extra parameters belong to the following statements of the request.
     Kept,
-    /// They are an error: the statement does not run.
+    /// Extra parameters are an error: the statement does not run.
     Refused,
 }
 
 /// Result of a statement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ran {
-    /// True when the statement could write. Otherwise the next three fields are 0.
+    /// True when the statement is not read-only. Otherwise the next three fields are 0.
     pub wrote: bool,
     pub last_insert_rowid: i64,
     pub changes: u64,
@@ -204,8 +205,8 @@ pub struct Described {
     /// Highest parameter number.
     pub parameters: usize,
     pub columns: usize,
-    /// True when the statement needs a connection that only this session uses. On a shared
-    /// connection, all other fields are then empty.
+    /// True when the statement cannot run on a connection that several sessions share. If a shared
+    /// connection described such a statement, all other fields have their default values.
     pub needs_own_connection: bool,
 }
 
@@ -223,7 +224,8 @@ pub struct ConnectionOptions {
     pub requests: Arc<RequestClock>,
 }
 
-/// Counters of a session. [`Connection::seed`] copies them to the session's own connection.
+/// A session's values of the SQL functions with the same names. [`Connection::seed`] copies them to
+/// a connection that only this session uses.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counters {
     pub last_insert_rowid: i64,
@@ -252,13 +254,14 @@ struct QueryProgress {
 }
 
 pub struct Connection {
-    /// Declared before `raw`, so that it is dropped first.
+    /// The open query. Declared before `raw`, so that its statement is finalized before the SQLite
+    /// connection is closed.
     query: RefCell<Option<QueryProgress>>,
     /// Declared before `raw` for the same reason.
     statements: RefCell<StatementCache>,
     raw: rusqlite::Connection,
     heap: Heap,
-    /// Account that pays for the connection while no client uses it.
+    /// Account that is charged for the connection's memory while no client uses the connection.
     idle: Option<Arc<Account>>,
     link: Arc<Link>,
     guard: Guard,
@@ -266,7 +269,7 @@ pub struct Connection {
     stop: Arc<Stop>,
     requests: Arc<RequestClock>,
     counters: Arc<SeededCounters>,
-    /// Counters after the last statement that could write.
+    /// Counters after the last statement. `None` if that statement was read-only or did not run.
     ran: Cell<Option<Ran>>,
     /// Set while a failed statement is reset, so that the reset does not commit.
     refuses_commit: Arc<AtomicBool>,
@@ -290,7 +293,7 @@ impl Connection {
         heap.enter();
         let open = || rusqlite::Connection::open_with_flags_and_vfs(&name, flags, vfs::VFS_NAME);
         let opened = vfs::with_link(link.clone(), open);
-        // SQLite reads the header of the file during this call.
+        // SQLite reads the file's header while it opens, so an error may come from the store.
         let raw = opened.map_err(|error| with_cause(&link, error.into()))?;
         let mut connection = Connection {
             raw,
@@ -333,8 +336,8 @@ impl Connection {
             guard.authorize(&context)
         }))?;
         let (stop, link) = (self.stop.clone(), self.link.clone());
-        // SQLite also calls this handler after a commit. Stopping then would report a committed
-        // statement as interrupted.
+        // The progress handler stops a statement by returning true. SQLite also calls it after a
+        // commit. It must return false then, or a committed statement is reported as interrupted.
         let is_due =
             move || !link.has_committed() && (stop.is_due() || link.store().node_end().has_ended());
         raw.progress_handler(STEPS_BETWEEN_CHECKS, Some(is_due))?;
@@ -346,8 +349,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Makes `last_insert_rowid()`, `changes()` and `total_changes()` answer for the session. They
-    /// return the session's earlier values until this connection makes a change.
+    /// Replaces the SQL functions `last_insert_rowid()`, `changes()` and `total_changes()`. The new
+    /// functions also count the session's earlier statements on other connections: see `seed`.
     fn override_counters(&mut self) -> Result<(), SqlError> {
         type Answer = fn(&SeededCounters, &vfs::Counts) -> i64;
         let functions: [(&str, Answer); 3] = [
@@ -374,26 +377,28 @@ impl Connection {
         Ok(())
     }
 
-    /// Charges SQLite's memory and temporary files on this thread to this connection.
+    /// From now on, charges this connection for the memory and temporary files that SQLite uses on
+    /// the current thread.
     #[inline]
     fn enter(&self) {
         self.space.enter();
         self.heap.enter();
     }
 
-    /// Makes `account` pay for the connection while no client uses it.
+    /// Sets the account that is charged for the connection's memory while no client uses it.
     pub fn shared_by(mut self, account: &Arc<Account>) -> Connection {
         self.heap.charge(Some(account));
         self.idle = Some(account.clone());
         self
     }
 
-    /// Makes a client's `account` pay for the connection from now on.
+    /// Charges the connection's memory to a client's `account` from now on.
     pub fn lend(&self, account: &Arc<Account>) {
         self.heap.charge(Some(account));
     }
 
-    /// Ends a client's use. Frees the cache if idle connections use too much memory.
+    /// Stops charging the connection's memory to the client. Frees SQLite's page cache if the idle
+    /// connections together use too much memory.
     pub fn put_aside(&self) {
         self.heap.charge(self.idle.as_ref());
         if self.idle.as_ref().is_some_and(|idle| idle.is_beyond_idle()) {
@@ -407,7 +412,7 @@ impl Connection {
         }
     }
 
-    /// Copies the counters of the session that now owns this connection.
+    /// Sets this connection's counters to those of the session that now owns it.
     pub fn seed(&self, counters: &Counters) {
         let as_i64 = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
         vfs::set_last_insert_rowid(&self.raw, counters.last_insert_rowid);
@@ -456,23 +461,25 @@ impl Connection {
         if let Some(bytes) = sql::single_bytes(sql) {
             return bytes;
         }
-        // SQLite copies its input. So it gets growing pieces until a statement ends inside one.
+        // SQLite copies the whole text that it gets, which is slow for a long script. So it gets a
+        // prefix of `sql`. The prefix is doubled until the first statement ends inside it.
         let mut piece = sql.len().min(FIRST_PIECE_BYTES);
         self.enter();
         loop {
             let part = &sql.as_bytes()[..piece];
             match vfs::first_statement_bytes(&self.raw, part) {
                 Some(bytes) if (1..piece).contains(&bytes) => return bytes,
-                // Also reached if the text does not compile, or begins with a NUL, where SQLite
-                // stops. A later prepare reports the compile error.
+                // The whole text is one statement, or it does not compile, or it begins with a NUL
+                // (SQLite stops parsing there). A later prepare reports any compile error.
                 _ if piece == sql.len() => return sql.len(),
                 _ => piece = sql.len().min(piece * 2),
             }
         }
     }
 
-    /// Prepares `sql`, uses the statement and puts it into the cache. A statement that changes the
-    /// connection's state is not cached, because most PRAGMAs act while they are prepared.
+    /// Prepares `sql`, calls `with` on the statement, and then caches the statement. A statement
+    /// that changes the connection's state is not cached. Most PRAGMAs take effect while they are
+    /// prepared, so a cached PRAGMA would have no effect the next time.
     fn with_prepared<T>(
         &self,
         sql: &str,
@@ -496,7 +503,7 @@ impl Connection {
     /// Prepares the connection for the next client statement. Returns the text to prepare.
     fn before_statement<'a>(&self, sql: &'a str) -> Result<Cow<'a, str>, SqlError> {
         self.enter();
-        // Clears the errors and notes of the previous statement.
+        // Clears what the VFS and the guard (`guard.rs`) recorded about the previous statement.
         self.link.begin_statement();
         self.guard.begin();
         self.ran.set(None);
@@ -507,15 +514,16 @@ impl Connection {
         if begins_as_read(sql) { Ok(Cow::Borrowed(sql)) } else { self.judge_text(sql) }
     }
 
-    /// Loads the schema again if another connection has changed it. SQLite itself notices this only
-    /// in statements that read a table. Schema PRAGMAs, EXPLAIN, REINDEX and `SELECT *` in a union
-    /// would use the old schema.
+    /// Loads the schema again if another connection has changed it. SQLite itself notices a change
+    /// only when a statement reads a table. Without this function, PRAGMAs about the schema,
+    /// EXPLAIN, REINDEX and `SELECT *` in a union would use the old schema.
     fn follow_schema(&self, sql: &str) -> Result<(), SqlError> {
         if self.link.knows_schema() || sql::control(sql).is_some() {
             return Ok(());
         }
-        // The first read of a transaction selects its snapshot. `PRAGMA schema_version` is a read,
-        // so it must not run before the client's first read.
+        // The first read of a transaction selects its snapshot, and `PRAGMA schema_version` is a
+        // read. So until the client's transaction has read, the schema version is taken directly
+        // from the store.
         let reads_nothing = !self.is_autocommit() && !self.link.holds_version();
         let version = match reads_nothing.then(|| self.link.newest_schema()) {
             Some(Ok(version)) => version,
@@ -551,7 +559,8 @@ impl Connection {
         Ok(replaced.sql)
     }
 
-    /// Sets the value that `PRAGMA busy_timeout` answers. SQLite itself never waits here.
+    /// Sets the value that `PRAGMA busy_timeout` returns. SQLite itself never waits for a lock:
+    /// sessions wait for the write slot instead.
     pub fn set_busy_timeout(&self, timeout: Duration) -> Result<(), SqlError> {
         Ok(self.raw.busy_timeout(timeout)?)
     }
@@ -575,8 +584,9 @@ impl Connection {
         described.or_else(|error| {
             let notes = self.guard.notes();
             let needs_own_connection = notes.needs_own_connection;
-            // Checks the guard's notes instead of the error code. SQLite uses different codes for a
-            // refused function and a refused action.
+            // On a shared connection, the guard refuses a statement that needs the session's own
+            // connection. That refusal is a result here, not an error. The guard's notes identify
+            // it, because SQLite's error code depends on what was refused.
             if self.guard.is_shared() && needs_own_connection && notes.denied.is_none() {
                 return Ok(Described { needs_own_connection, ..Described::default() });
             }
@@ -609,9 +619,9 @@ impl Connection {
         }
     }
 
-    /// Runs a short statement. Must not be called in a transaction that has written, because an
-    /// interrupt may roll back the whole transaction. Returns `None` when the statement takes too
-    /// many steps or its rows exceed one message. Then nothing has changed.
+    /// Runs a statement, but interrupts it if it takes too many steps or its rows exceed one
+    /// message. Then returns `None`, and nothing has changed. Must not be called in a transaction
+    /// that has written, because the interrupt may roll back the whole transaction.
     pub fn try_short(
         &self,
         sql: &str,
@@ -627,7 +637,8 @@ impl Connection {
         self.within_budget(cancel, work)
     }
 
-    /// Runs `work` within a budget of steps. Returns `None` when the budget was too small.
+    /// Runs `work` with a limit on the steps of SQLite's virtual machine. Returns `None` if that
+    /// limit or the sink interrupted `work`.
     fn within_budget(
         &self,
         cancel: &Cancel,
@@ -680,7 +691,7 @@ impl Connection {
         sink: &mut dyn RowSink,
     ) -> Result<Ran, SqlError> {
         if statement.is_readonly() {
-            // COMMIT is read-only for SQLite, so it comes here.
+            // SQLite counts COMMIT as read-only, so this branch can commit a transaction too.
             let (columns, rows) = self.unless_committed(step_all(statement, sink))?;
             return Ok(Ran { columns, rows, ..Ran::default() });
         }
@@ -694,11 +705,12 @@ impl Connection {
         let interrupted =
             |error: &SqlError| error.primary() == ffi::SQLITE_INTERRUPT && !self.is_autocommit();
         if stepped.as_ref().is_err_and(interrupted) {
-            // An interrupt after the last step leaves the changes, so they are undone here.
+            // SQLite usually rolls back the transaction when a write is interrupted. It does not if
+            // the interrupt comes after the statement's last step, so the rollback is done here.
             self.roll_back();
         }
         if stepped.is_err() && Verb::of(sql) == Verb::Alter {
-            // SQLite has undone the change in the database, but not in its loaded schema.
+            // SQLite has undone the failed ALTER in the database, but not in its cached schema.
             self.internally(FORGET_SCHEMA)?;
         }
         if Verb::of(sql).counts_changes() {
@@ -718,7 +730,7 @@ impl Connection {
     }
 
     /// Turns an error after the commit into success. SQLite can run out of memory or temporary
-    /// files after a transaction was published. The transaction is committed all the same.
+    /// space after the VFS has published the transaction. The error does not undo the commit.
     fn unless_committed<T: Default>(&self, stepped: Result<T, SqlError>) -> Result<T, SqlError> {
         match stepped {
             Err(error) if error.undoes() && self.link.has_committed() => {
@@ -730,7 +742,8 @@ impl Connection {
         }
     }
 
-    /// Takes the counters after the last statement that could write, even if it failed.
+    /// Takes the counters after the last statement, even if it failed. `None` if that statement was
+    /// read-only or did not run.
     pub fn take_ran(&self) -> Option<Ran> {
         self.ran.take()
     }
@@ -776,7 +789,8 @@ impl Connection {
         let read = self.within_time(read.map_err(|error| self.explain(error)))?;
         if read.is_none() {
             *self.query.borrow_mut() = Some(reading);
-            // Many clients may read their rows slowly, and each connection has a page cache.
+            // The connection now waits for the client to read the rows. Many connections may wait
+            // like this, each with a page cache. So the cache is freed if memory is scarce.
             if self.heap.is_scarce() {
                 self.release_cache();
             }
@@ -835,8 +849,8 @@ impl Connection {
         })
     }
 
-    /// Runs `work` in a savepoint, which is the whole transaction if none is open. `work` also
-    /// returns true when its changes must be undone.
+    /// Runs `work` in a savepoint. If no transaction is open, the savepoint is the transaction.
+    /// `work` returns its result, and a flag that is true if its changes must be undone.
     fn in_savepoint<T>(
         &self,
         work: impl FnOnce() -> (Result<T, SqlError>, bool),
@@ -857,7 +871,8 @@ impl Connection {
             true => self.internally("ROLLBACK TO quire_internal"),
             false => Ok(()),
         };
-        // Outside of a transaction the release commits. It can fail and leave the savepoint open.
+        // If the savepoint is the whole transaction, RELEASE commits. RELEASE can fail and leave
+        // the savepoint open, so the changes are then undone below.
         let released = undone.and_then(|()| self.internally("RELEASE quire_internal"));
         let released = self.unless_committed(released);
         let undo_all = "ROLLBACK TO quire_internal; RELEASE quire_internal";
@@ -867,7 +882,7 @@ impl Connection {
         released.and(done)
     }
 
-    /// Runs one of the node's own statements, without the guard's checks.
+    /// Runs the node's internal SQL, without the checks that `guard.rs` applies to clients' SQL.
     fn internally(&self, sql: &str) -> Result<(), SqlError> {
         Ok(self.unjudged(|| self.raw.execute_batch(sql))?)
     }
@@ -903,7 +918,8 @@ impl Connection {
             error.message = cause.to_string();
         }
         if let Some(what) = self.guard.notes().denied {
-            // SQLite has another code and text for refused functions.
+            // SQLite reports a refused function with a different code and text than a refused
+            // action. The client gets the same code for both.
             (error.code, error.message) = (ffi::SQLITE_AUTH, format!("not authorized: {what}"));
             tracing::warn!(database = %self.link.store().name(), refused = %what,
                 "a statement was refused: not authorized");
@@ -912,13 +928,13 @@ impl Connection {
     }
 }
 
-/// Adds the cause that the database file has noted.
+/// Sets the cause of `error` to the store's error that the VFS has recorded in `link`, if any.
 fn with_cause(link: &Link, error: SqlError) -> SqlError {
     let cause = link.take_error().map(Box::new).or(error.cause);
     SqlError { cause, ..error }
 }
 
-/// Returns the error of every statement on a connection that held a dropped version.
+/// Returns the error that a connection gives after a rewind dropped a version that it has seen.
 fn rewound() -> SqlError {
     let error = PagesError::Rewound;
     SqlError { code: ffi::SQLITE_IOERR, message: error.to_string(), cause: Some(Box::new(error)) }
@@ -934,7 +950,7 @@ fn timed_out(error: SqlError, max: Duration) -> SqlError {
     SqlError { message, ..error }
 }
 
-/// Sink that notes when the inner sink refused something.
+/// Sink that forwards to another sink, and records whether that sink returned an error.
 struct RefusalNotingSink<'a> {
     sink: &'a mut dyn RowSink,
     refused: bool,
@@ -967,8 +983,8 @@ fn step_all(statement: &mut Statement, sink: &mut dyn RowSink) -> Result<(usize,
     stepped
 }
 
-/// Steps a statement to its end. The first step prepares the statement again if the schema changed.
-/// So the columns are read after it.
+/// Steps a statement to its end. If the schema has changed, SQLite prepares the statement again in
+/// the first step, which may change its columns. So the columns are read after that step.
 fn step_rows(statement: &mut Statement, sink: &mut dyn RowSink) -> Result<(usize, u64), SqlError> {
     let mut columns = None;
     let mut count = 0;
@@ -977,7 +993,7 @@ fn step_rows(statement: &mut Statement, sink: &mut dyn RowSink) -> Result<(usize
             Some(columns) => columns,
             None => *columns.insert(tell_columns(statement, sink)?),
         };
-        // `PRAGMA incremental_vacuum` steps once for each page, and has no columns.
+        // `PRAGMA incremental_vacuum` returns a row without columns for each page. Skips such rows.
         if columns > 0 {
             let mut row = Row::new();
             statement.read_row(&mut row)?;

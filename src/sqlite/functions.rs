@@ -1,8 +1,10 @@
 //! SQL functions that SQLite has only with build flags: mathematics, percentiles, `regexp` and
-//! `generate_series`. A program that embeds a node cannot set these flags. The answers equal
-//! SQLite's, except that `regexp` has the syntax of the crate `regex`.
+//! `generate_series`. A program that embeds a node cannot set these flags, so the functions are
+//! written in Rust here. The answers equal SQLite's, except that `regexp` has the syntax of the
+//! crate `regex`.
 //!
-//! All are deterministic and harmless, so indexes, generated columns and views may use them.
+//! All these functions are deterministic and have no side effects, so indexes, generated columns
+//! and views may use them.
 
 mod percentile;
 mod series;
@@ -19,18 +21,20 @@ const FLAGS: FunctionFlags = FunctionFlags::SQLITE_UTF8
     .union(FunctionFlags::SQLITE_DETERMINISTIC)
     .union(FunctionFlags::SQLITE_INNOCUOUS);
 
-/// Bytes of the largest compiled pattern of `regexp`. Its cache has the same limit.
+/// Size limit of a compiled pattern of `regexp`. The same limit applies to the cache that the crate
+/// `regex` builds while it matches the pattern.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
 
-/// Length of the longest pattern. The parser has no limit, and needs up to 3 KB for each byte.
+/// Length limit of a pattern's text. The parser of the crate `regex` has no memory limit, and needs
+/// up to 3 KB for each byte of the text.
 const PATTERN_TEXT_BYTES_MAX: usize = 4 << 10;
 
 /// Number of compiled patterns that a thread keeps.
 const PATTERNS_MAX: usize = 8;
 
 thread_local! {
-    /// Patterns that this thread compiled last. A cache in each statement would have no limit on
-    /// its total memory.
+    /// Cache of the patterns that this thread compiled last. There is one cache for each thread,
+    /// not for each statement, so that the total memory is bounded.
     static COMPILED: RefCell<Vec<Regex>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -98,7 +102,7 @@ pub(crate) fn register(connection: &Connection) -> Result<()> {
     series::register(connection)
 }
 
-/// Returns the argument of a logarithm: NaN if `x` has no logarithm.
+/// Returns `x` if it is positive, else NaN. The logarithm of 0 then becomes NULL, not -infinity.
 fn positive(x: f64) -> f64 {
     if x > 0.0 { x } else { f64::NAN }
 }
@@ -122,7 +126,7 @@ fn real(context: &Context<'_>, argument: usize) -> Option<f64> {
     number(context.get_raw(argument)).map(Number::as_real)
 }
 
-/// Reads a number, or a text that spells one.
+/// Converts a value to a number. A text is accepted if it is a number, such as `'2.5'`.
 fn number(value: ValueRef<'_>) -> Option<Number> {
     match value {
         ValueRef::Integer(integer) => Some(Number::Integer(integer)),
@@ -133,7 +137,7 @@ fn number(value: ValueRef<'_>) -> Option<Number> {
             if let Ok(integer) = text.parse() {
                 return Some(Number::Integer(integer));
             }
-            // Rust also parses "inf" and "nan".
+            // Rust also parses "inf" and "nan", but SQLite does not. `plain` excludes these words.
             let plain = text.bytes().all(|byte| byte.is_ascii_digit() || b"+-.eE".contains(&byte));
             text.parse().ok().filter(|_| plain).map(Number::Real)
         }
@@ -141,8 +145,8 @@ fn number(value: ValueRef<'_>) -> Option<Number> {
     }
 }
 
-/// `regexp(pattern, text)`, which `text REGEXP pattern` calls. The time grows only in proportion to
-/// the text, for any pattern.
+/// Implements `regexp(pattern, text)`, which SQLite calls for `text REGEXP pattern`. For any
+/// pattern, the running time is linear in the length of the text.
 fn regexp(context: &Context<'_>) -> Result<Option<bool>> {
     let (pattern, text) = (text(context.get_raw(0)), text(context.get_raw(1)));
     let (Some(pattern), Some(text)) = (pattern, text) else { return Ok(None) };
@@ -186,7 +190,8 @@ fn text(value: ValueRef<'_>) -> Option<Cow<'_, [u8]>> {
 mod tests {
     use super::*;
 
-    /// Evaluates `values`, separated by "; ", and returns them as SQL literals.
+    /// Evaluates the SQL expressions in `values`, which are separated by "; ". Returns the results
+    /// as SQL literals.
     fn ask(values: &str) -> Result<String> {
         let connection = Connection::open_in_memory()?;
         register(&connection)?;
@@ -272,7 +277,8 @@ mod tests {
         assert_eq!(ask(window).unwrap(), "'1.5 2.0 3.0 4.0 4.5'");
     }
 
-    /// Some series end at SQLite's 64-bit limits. An overflow in a call from C would end the node.
+    /// Some series here reach the limits of `i64`. An overflow would panic inside a callback from
+    /// SQLite, which aborts the process.
     #[test]
     fn series() {
         let of = |sql: &str| ask(&format!("(SELECT group_concat(value) FROM {sql})"));

@@ -1,8 +1,10 @@
-//! Rules for a client's SQL: the verdicts of SQLite's authorizer, and notes about where a statement
-//! has to run. [`pragma`] has the verdicts on PRAGMAs.
+//! Rules for a client's SQL. While SQLite prepares a statement, it asks a callback (the authorizer)
+//! to allow or deny each action. This module answers, and notes which kind of connection the
+//! statement needs. [`pragma`] has the rules for PRAGMAs.
 //!
-//! The state of a shared connection must not change. So a statement that touches this state is
-//! refused there. The session then prepares the statement on a connection of its own.
+//! A shared connection serves several sessions. So it refuses a statement that uses per-connection
+//! state, such as a transaction or a temp table. The session then prepares the statement on a
+//! connection of its own.
 //!
 //! *Invariant*: unknown actions are denied. No statement names a file. No statement of a client
 //! writes to a table of the node itself.
@@ -17,16 +19,17 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use super::pragma;
 use quire_base::sql::Verb;
 
-/// Notes that the authorizer takes while SQLite prepares a statement. A cached statement has no
-/// notes: it was already allowed, and does not change the connection's state.
+/// Findings of the authorizer about the statement that SQLite prepares. A statement from the cache
+/// is not prepared again, so its notes are empty. Only allowed statements with `keeps_connection`
+/// false are cached.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Notes {
     pub needs_own_connection: bool,
     /// True when the statement changes state that outlives the transaction, such as a temp table.
     pub keeps_connection: bool,
-    /// Refused action, in words for the client and for the node's log.
+    /// Description of the refused action, for the client's error message and the node's log.
     pub denied: Option<String>,
-    /// Timeout of `PRAGMA busy_timeout = N`: the session's wait for the write slot.
+    /// Value of `PRAGMA busy_timeout = N`: the longest time the session waits for the write slot.
     pub busy_timeout: Option<Duration>,
 }
 
@@ -35,7 +38,8 @@ pub(super) enum Verdict {
     Allow,
     /// The statement runs without effect.
     Ignore,
-    /// The statement needs an unshared connection. `keeps`: the session then keeps that connection.
+    /// The statement needs an unshared connection. If `keeps` is true, the session keeps that
+    /// connection even after the transaction ends.
     Own {
         keeps: bool,
     },
@@ -93,8 +97,8 @@ pub(crate) fn defines_reserved(sql: &str) -> bool {
     })
 }
 
-/// True when the action writes to a reserved table in the database `main`. Other databases do not
-/// count, because VACUUM copies the reserved tables into a temporary database.
+/// True when the action writes to a reserved table in the database `main`. Such writes to other
+/// databases must be allowed, because VACUUM copies the reserved tables into a temporary database.
 fn writes_reserved(action: &AuthAction<'_>, database: Option<&str>) -> bool {
     let name = match action {
         AuthAction::Insert { table_name }
@@ -136,7 +140,8 @@ pub(crate) struct Guard {
 
 #[derive(Default)]
 struct SeenByAuthorizer {
-    /// Set while the notes are not empty. This avoids the lock before each statement.
+    /// Set while `notes` is not empty. Most statements read only this flag and need not lock
+    /// `notes`.
     noted: AtomicBool,
     notes: Mutex<Notes>,
     internal: AtomicBool,
@@ -180,7 +185,7 @@ impl Guard {
         self.seen.noted.store(true, Ordering::Relaxed);
     }
 
-    /// Notes a statement that was refused by its text alone.
+    /// Records that the node refused a statement because of its text, before SQLite prepared it.
     pub(crate) fn note_denied(&self, what: &str) {
         self.note(|notes| {
             notes.denied.get_or_insert(what.to_owned());

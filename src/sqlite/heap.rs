@@ -1,14 +1,15 @@
-//! Allocator for SQLite. It counts the memory of each SQLite connection. The account of the client
-//! that uses the connection pays for it. A client beyond its limit gets SQLITE_NOMEM, and other
-//! clients are not affected.
+//! Allocator for SQLite. It counts the memory of each SQLite connection, and charges that memory to
+//! an `Account`: the memory budget of the client that uses the connection. A client beyond its
+//! limit gets SQLITE_NOMEM, and other clients are not affected.
 //!
 //! A [`Heap`] belongs to one SQLite connection. [`Heap::enter`] selects it for the current thread.
 //! Each allocation records its heap, so any thread can free it correctly.
 //!
-//! An allocation also fails when the stack is too deep. That ends SQLite's recursion.
+//! An allocation also fails when the thread uses too much stack. This stops a deep recursion in
+//! SQLite before the stack overflows.
 //!
-//! SQLite accepts an allocator only before its first use. If an application used SQLite before it
-//! started a node, nothing is counted.
+//! An allocator can be installed only before SQLite is first used. If an application used SQLite
+//! before it started a node, nothing is counted.
 //!
 //! *Invariant*: the counters of a heap exist as long as any allocation that they count. Most
 //! allocations change one atomic number. No allocation takes a lock that another connection uses.
@@ -34,8 +35,8 @@ const STEP_BYTES: u64 = 64 << 10;
 const UNCOUNTED: u64 = u64::MAX;
 
 struct Usage {
-    /// Bytes allocated, plus 1 for each [`Heap`] and thread that refers to these counters. The
-    /// counters are freed when this is 0.
+    /// Bytes allocated, plus 1 for each [`Heap`] and thread that refers to this `Usage`. So the
+    /// number is also a reference count: the `Usage` is freed when it reaches 0.
     used: AtomicU64,
     taken: AtomicU64,
     payer: Mutex<Payer>,
@@ -52,18 +53,19 @@ pub(crate) struct Heap(NonNull<Usage>);
 
 // SAFETY: the counters are atomic or behind a lock.
 unsafe impl Send for Heap {}
-// SAFETY: as above.
+// SAFETY: the counters are atomic or behind a lock.
 unsafe impl Sync for Heap {}
 
 /// Heap in use on a thread.
 struct Current {
-    /// Null if nothing is counted.
+    /// Counters of the selected heap. Null if this thread has not entered a heap.
     usage: Cell<*const Usage>,
     /// Set while the account's limit does not apply.
     unlimited: Cell<bool>,
     /// Countdown to the allocation that fails, for tests. 0: none fails.
     failing: Cell<u32>,
-    /// Highest stack address at which a heap was entered. The stack grows downwards.
+    /// Highest stack address at which this thread called `Heap::enter`. The stack grows downwards,
+    /// so the stack depth is measured from here.
     stack_top: Cell<usize>,
 }
 
@@ -79,7 +81,7 @@ thread_local! {
 }
 
 impl Usage {
-    /// Counts `bytes` before their allocation. Returns false when the account does not have them.
+    /// Counts `bytes` before their allocation. Returns false when the account refuses them.
     fn add(&self, bytes: u64, unlimited: bool) -> bool {
         let used = self.used.fetch_add(bytes, Ordering::Relaxed) + bytes;
         if used <= self.taken.load(Ordering::Relaxed) || self.take_more(used, unlimited) {
@@ -105,7 +107,7 @@ impl Usage {
         true
     }
 
-    /// Gives bytes back to the account. Keeps `used` bytes and a reserve.
+    /// Gives unused bytes back to the account. Keeps `used` bytes, rounded up, plus `STEP_BYTES`.
     #[cold]
     fn take_less(&self, used: u64) {
         let payer = self.payer.lock();
@@ -145,11 +147,11 @@ impl Heap {
     }
 
     fn usage(&self) -> &Usage {
-        // SAFETY: this heap is counted in `used`.
+        // SAFETY: this heap holds a reference in `used`, so the counters exist.
         unsafe { self.0.as_ref() }
     }
 
-    /// Counts SQLite's allocations on this thread in this heap, from now on.
+    /// Selects this heap for the current thread: it counts SQLite's allocations from now on.
     #[inline]
     pub(crate) fn enter(&self) {
         let own_usage = self.0.as_ptr().cast_const();
@@ -185,7 +187,7 @@ impl Heap {
         *payer = Payer { account: account.cloned(), refused: None };
     }
 
-    /// True when clients have taken much of the node's memory.
+    /// True when more than half of the node's memory budget is in use. False without an account.
     pub(crate) fn is_scarce(&self) -> bool {
         self.usage().payer.lock().account.as_ref().is_some_and(|account| account.is_scarce())
     }
@@ -199,17 +201,18 @@ impl Heap {
 impl Drop for Heap {
     fn drop(&mut self) {
         self.charge(None);
-        // SAFETY: this heap was counted.
+        // SAFETY: `Heap::new` added 1 to `used` for this heap, which is not used afterwards.
         unsafe { remove(self.0.as_ptr(), 1) };
     }
 }
 
 impl Current {
-    /// Switches to the counters `to`, which already count this thread.
+    /// Switches this thread to the counters `to`, and releases the previous counters. Unless `to`
+    /// is null, the caller must already have added 1 to its `used` for this thread.
     fn leave(&self, to: *const Usage) {
         let before = self.usage.replace(to);
         if !before.is_null() {
-            // SAFETY: this thread was counted.
+            // SAFETY: `Heap::enter` added 1 to `used` for this thread.
             unsafe { remove(before, 1) };
         }
     }
@@ -241,7 +244,8 @@ impl Drop for Current {
     }
 }
 
-/// Runs `work` without a memory limit: a transaction must be able to end when memory is short.
+/// Runs `work` without the memory limit. For example, COMMIT and ROLLBACK must work even when the
+/// client has reached its limit.
 pub(crate) fn unlimited<T>(work: impl FnOnce() -> T) -> T {
     struct Before(bool);
     let set = |unlimited| CURRENT.try_with(|current| current.unlimited.replace(unlimited));
@@ -254,8 +258,8 @@ pub(crate) fn unlimited<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
-/// Makes the `nth` allocation of SQLite on this thread fail, for tests. 0: none fails. Returns the
-/// remaining countdown of the previous call.
+/// Makes the `nth` allocation of SQLite on this thread fail, for tests. 0: none fails. Returns what
+/// was left of the previous countdown, or 0 if its allocation has already failed.
 pub fn fail_allocation(nth: u32) -> u32 {
     CURRENT.with(|current| current.failing.replace(nth))
 }

@@ -1,7 +1,10 @@
-//! State that a connection shares with its database file: the store, the view, the write slot, and
-//! the versions seen and published.
+//! State that a connection shares with its database file in the VFS. A `Link` has the store, the
+//! `View`, the permission to write, and the versions that the connection read and published.
 //!
-//! *Invariant*: a version that a connection reads or makes is noted before SQLite returns its rows.
+//! A transaction *holds* the version that it reads. After a commit, it holds the new version.
+//!
+//! *Invariant*: each version that a connection reads or creates is recorded in the link before
+//! SQLite returns rows from that version.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -32,14 +35,14 @@ pub struct Seen {
 pub struct Published {
     pub point: Point,
     pub epoch: u64,
-    /// Receives the outcome of the delta.
+    /// Handle to wait until the delta is applied, or dropped by a rewind.
     pub waiting: Waiting,
 }
 
 #[derive(Default)]
 struct LinkNotes {
     seen: Option<Seen>,
-    /// Last version that the connection held. It is never cleared.
+    /// Last version that the connection held. Unlike `seen`, this field is never cleared.
     held: Option<Seen>,
     /// Version for which the connection's cached schema is valid.
     schema: Option<Seen>,
@@ -53,7 +56,7 @@ pub struct Link {
     may_write: AtomicBool,
     transaction_bytes_max: u64,
     notes: Mutex<LinkNotes>,
-    /// Epoch of `held`, or 0. Each statement checks it without a lock.
+    /// Copy of the epoch of `notes.held`, or 0. Each statement checks this copy without a lock.
     held_epoch: AtomicU64,
     /// Set while the connection's transaction holds a version.
     holds: AtomicBool,
@@ -113,7 +116,8 @@ impl Link {
     pub fn note_published(&self, snapshot: &Snapshot, waiting: Waiting) {
         let (point, epoch) = (snapshot.point(), snapshot.epoch());
         let mut notes = self.notes.lock();
-        // The connection knows the schema changes of its own transaction.
+        // A cached schema that was valid before the commit is also valid for the new version,
+        // because this connection made all the changes itself.
         if notes.schema.is_some() && notes.schema == notes.held {
             notes.schema = Some(Seen { version: point.version, epoch });
         }
@@ -122,7 +126,8 @@ impl Link {
         self.committed.store(true, Ordering::Relaxed);
     }
 
-    /// True when the running statement has committed. It must not be stopped any more.
+    /// True when the running statement has committed. The statement must then not be interrupted,
+    /// because the client would get an error for a committed change.
     pub fn has_committed(&self) -> bool {
         self.committed.load(Ordering::Relaxed)
     }
@@ -154,15 +159,16 @@ impl Link {
         Ok(i64::from(i32::from_be_bytes(cookie)))
     }
 
-    /// True when the open transaction no longer reads the newest version. It can never write.
+    /// True when the open transaction no longer reads the newest version. Such a transaction can
+    /// never write.
     pub fn is_overtaken(&self) -> bool {
         self.holds_version() && self.held() != Some(self.newest())
     }
 
     /// False if a rewind dropped a version that the connection has held. The connection must then
-    /// never be used again. SQLite uses only the schema cookie to check that its cached schema,
-    /// statements and virtual tables are valid. Under another leader, a different schema can have
-    /// the same cookie.
+    /// never be used again, because SQLite may have cached a dropped schema. SQLite checks its
+    /// cached schema, statements and virtual tables only by the schema cookie. Under another
+    /// leader, a different schema can have the same cookie.
     #[inline]
     pub fn stands(&self) -> bool {
         // Applied versions are never dropped. Neither are versions of the current epoch.
@@ -177,22 +183,22 @@ impl Link {
         held.is_none_or(|held| self.store.stands(held.epoch, held.version))
     }
 
-    /// Notes why the file refused a call. SQLite itself only gets a code.
+    /// Records why a call to the database file failed. The VFS can give SQLite only an error code.
     pub fn note_error(&self, error: PagesError) {
         let noted = &mut self.notes.lock().error;
-        // Keeps `Ended`, because the errors of SQLite's later calls are less useful.
+        // `Ended` (the node has stopped) is never replaced. Later errors are only its consequences.
         if !matches!(noted, Some(PagesError::Ended)) {
             *noted = Some(error);
         }
         self.failed.store(true, Ordering::Relaxed);
     }
 
-    /// Returns the last version seen since [`Link::take_seen`].
+    /// Returns the last version that the connection has held since [`Link::take_seen`] was called.
     pub fn seen(&self) -> Option<Seen> {
         self.notes.lock().seen
     }
 
-    /// Returns the last version seen since the previous call.
+    /// Returns the last version that the connection has held since the previous call.
     pub fn take_seen(&self) -> Option<Seen> {
         self.notes.lock().seen.take()
     }
@@ -213,7 +219,8 @@ impl Link {
         Seen { version: point.version, epoch }
     }
 
-    /// True when the connection knows the schema that its next statement reads.
+    /// True when the cached schema is known to be valid for the version that the next statement
+    /// reads.
     pub fn knows_schema(&self) -> bool {
         let (schema, held) = {
             let notes = self.notes.lock();
@@ -223,7 +230,7 @@ impl Link {
         schema == next
     }
 
-    /// Notes that the connection knows the schema of the version that it held last.
+    /// Records that the cached schema is valid for the last version that the connection held.
     pub fn note_schema(&self) {
         let mut notes = self.notes.lock();
         notes.schema = notes.held;
@@ -248,9 +255,9 @@ impl Link {
         }
     }
 
-    /// Ends the node after an event that must be impossible, since going on could lose or corrupt
-    /// data. The database is marked as damaged. The process continues. The running statement must
-    /// fail: its outcome is unknown.
+    /// Ends the node after a bug that could lose or corrupt data, and marks the database as
+    /// damaged. This function returns: it does not exit the process. The caller must then fail the
+    /// running statement, because it is unknown if the statement committed.
     pub fn stop_node(&self, what: &str) {
         let damaged = self.store.set_damaged(format!("{what}: this is a bug"));
         self.store.node_end().fail(&damaged.to_string());

@@ -4,9 +4,9 @@
 //! So these PRAGMAs succeed on any connection and change nothing. Only a small `cache_size` takes
 //! effect, on an unshared connection.
 //!
-//! Many PRAGMAs act while they are *prepared*. If SQLite would answer with a row, [`replace`]
-//! substitutes a query for the value in force. Otherwise the authorizer ignores the PRAGMA
-//! ([`judge`]).
+//! Many PRAGMAs take effect while they are *prepared*, so the node must step in before they run. If
+//! SQLite would answer such a setting with a row, [`replace`] substitutes a query for the current
+//! value. Otherwise the authorizer tells SQLite to ignore the PRAGMA ([`judge`]).
 //!
 //! *Invariant*: the functions are pure. Unknown PRAGMAs are denied.
 
@@ -53,7 +53,7 @@ const DECIDED: &[(&str, &str)] = &[
     ("checkpoint_fullfsync", ""),
     ("encoding", ""),
     ("fullfsync", ""),
-    // SQLite treats `PRAGMA journal_mode` as a statement that writes.
+    // A SELECT, because SQLite treats even `PRAGMA journal_mode` without a value as a write.
     ("journal_mode", "SELECT * FROM pragma_journal_mode"),
     ("journal_size_limit", "PRAGMA journal_size_limit"),
     ("locking_mode", "PRAGMA locking_mode"),
@@ -69,7 +69,8 @@ const DECIDED: &[(&str, &str)] = &[
     ("wal_checkpoint", "SELECT 0 AS busy, -1 AS log, -1 AS checkpointed"),
 ];
 
-/// Switches with a fixed value. The other value would change answers or weaken checks.
+/// Boolean PRAGMAs with the only value that a client may set. The opposite value would change the
+/// results of queries or weaken SQLite's checks.
 const FIXED: &[(&str, bool)] = &[
     ("cell_size_check", true),
     ("count_changes", false),
@@ -80,7 +81,7 @@ const FIXED: &[(&str, bool)] = &[
     ("writable_schema", false),
 ];
 
-/// Switches of the session, with their value on a new connection.
+/// Boolean PRAGMAs that each session may set for itself, with their value on a new connection.
 const SESSION: &[(&str, bool)] = &[
     ("case_sensitive_like", false),
     ("defer_foreign_keys", false),
@@ -109,7 +110,8 @@ pub(super) fn judge(name: &str, value: Option<&str>, shared: bool) -> Verdict {
         return if value.is_some() { Verdict::Own { keeps: true } } else { Verdict::Allow };
     }
     if name.eq_ignore_ascii_case("busy_timeout") {
-        // The timeout belongs to the session. With an argument, `replace` has already handled it.
+        // The timeout differs between sessions, so reading it needs an unshared connection. A
+        // PRAGMA that sets the timeout is handled by `replace`, not here.
         return if value.is_some() { Verdict::Ignore } else { Verdict::Own { keeps: false } };
     }
     let (decided, fixed, session) =
@@ -130,7 +132,7 @@ pub(super) fn judge(name: &str, value: Option<&str>, shared: bool) -> Verdict {
     }
 }
 
-/// Reads the argument of a switch. Returns `None` for rare spellings, such as `0x1`.
+/// Reads the argument of a boolean PRAGMA. Returns `None` for rare spellings, such as `0x1`.
 fn switch(value: &str) -> Option<bool> {
     let on = [("1", true), ("on", true), ("yes", true), ("true", true)];
     let off = [("0", false), ("off", false), ("no", false), ("false", false)];
@@ -179,12 +181,13 @@ fn split_name(sql: &str) -> Option<(&str, &str)> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Replaced {
     pub sql: Cow<'static, str>,
-    /// Timeout of `PRAGMA busy_timeout = N`: the session's wait for the write slot.
+    /// Value of `PRAGMA busy_timeout = N`: the longest time the session waits for the write slot.
     pub busy_timeout: Option<Duration>,
 }
 
-/// Replaces a PRAGMA that sets a value which the node decides. The new statement asks for the value
-/// in force. A request that expects no rows drops the answer.
+/// Replaces `PRAGMA busy_timeout = N`, or a PRAGMA for a setting that the node decides, by a query
+/// that returns the effective value. Returns `None` if `sql` needs no replacement. The query's row
+/// is discarded if the client's request expects no rows.
 pub(crate) fn replace(sql: &str) -> Option<Replaced> {
     let (name, rest) = parse(sql)?;
     if name.eq_ignore_ascii_case("busy_timeout") {
@@ -200,8 +203,8 @@ pub(crate) fn replace(sql: &str) -> Option<Replaced> {
     Some(Replaced { sql: Cow::Borrowed(question), busy_timeout: None })
 }
 
-/// True when `sql` is a PRAGMA that needs the write slot although SQLite may call it read-only.
-/// `optimize` runs ANALYZE.
+/// True when `sql` is `PRAGMA optimize`. SQLite may report it as read-only, but it can run ANALYZE,
+/// which writes. So it needs the write slot.
 pub(crate) fn writes(sql: &str) -> bool {
     parse(sql).is_some_and(|(name, _)| name.eq_ignore_ascii_case("optimize"))
 }

@@ -25,8 +25,8 @@ pub(crate) struct Statement(*mut ffi::sqlite3_stmt);
 unsafe impl Send for Statement {}
 
 fn error_of(db: *mut ffi::sqlite3, code: c_int) -> SqlError {
-    // SAFETY: the connection is open or null. SQLite answers null with an error. Both messages are
-    // C strings until the next use of the connection.
+    // SAFETY: `db` is an open connection, or null. Only `sqlite3_errstr` is called for null. The
+    // message is a valid C string until the next use of the connection.
     unsafe {
         let is_last = !db.is_null() && ffi::sqlite3_errcode(db) == code;
         let message = if is_last { ffi::sqlite3_errmsg(db) } else { ffi::sqlite3_errstr(code) };
@@ -111,7 +111,7 @@ impl Statement {
         work(bound.0)
     }
 
-    /// Binds `params`. Surplus ones are ignored.
+    /// Binds `params`. Values beyond the statement's number of parameters are ignored.
     ///
     /// # Safety
     /// The values must not move until the bindings are cleared or the statement ends.
@@ -166,7 +166,7 @@ impl Statement {
     }
 
     pub(crate) fn reset(&mut self) {
-        // The result only repeats the error of the last step.
+        // The return code is ignored, because it only repeats the error of the last step.
         // SAFETY: the statement is open, or null, which is ignored.
         let _ = unsafe { ffi::sqlite3_reset(self.0) };
     }
@@ -179,7 +179,7 @@ impl Statement {
     /// Returns the columns. The first step may change them, if the schema has changed.
     pub(crate) fn columns(&self) -> impl Iterator<Item = Column<'_>> {
         self.column_numbers().map(|at| {
-            // SAFETY: `at` is below the count. Names are valid until the next step.
+            // SAFETY: `at` is below the column count. Names are valid until the next step.
             unsafe {
                 let name = text(ffi::sqlite3_column_name(self.0, at)).unwrap_or_default();
                 Column { name, declared: text(ffi::sqlite3_column_decltype(self.0, at)) }
@@ -200,11 +200,12 @@ impl Statement {
 
     /// Returns a value, or `None` if SQLite had no memory for it.
     fn value(&self, at: c_int) -> Option<ValueRef<'_>> {
-        // SAFETY: `at` is below the count, and there is a row. Text and blob are read before their
-        // length, as SQLite demands. They are valid until the next step.
+        // SAFETY: `at` is below the column count, and there is a row. Text and blob are read before
+        // their length, as SQLite demands. They are valid until the next step.
         unsafe {
             let bytes = |start: *const u8| match start.is_null() {
-                // SQLite also returns null for an empty blob.
+                // A null pointer means either that SQLite is out of memory or that the blob is
+                // empty.
                 true => (!self.lacks_memory()).then_some(&[][..]),
                 false => {
                     let len = usize::try_from(ffi::sqlite3_column_bytes(self.0, at)).unwrap_or(0);
@@ -238,7 +239,7 @@ impl Drop for Statement {
     }
 }
 
-/// A statement that is read slice by slice, and its parameters.
+/// A statement with its bound parameters. It stays open while its rows are read in several calls.
 pub(crate) struct OpenQuery {
     /// Declared before its parameters, so that it is dropped first.
     statement: Statement,
@@ -265,8 +266,8 @@ pub(crate) struct Prepared {
     bytes: usize,
 }
 
-/// Prepared statements that a connection keeps for reuse, the last used one at the end. Their
-/// number and their bytes are bounded.
+/// Prepared statements that a connection keeps for reuse. The most recently used statement is last.
+/// Their number and their total size are bounded.
 #[derive(Default)]
 pub(crate) struct StatementCache {
     kept: Vec<Prepared>,

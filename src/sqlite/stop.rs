@@ -17,12 +17,13 @@ use quire_base::Clock;
 /// Steps of SQLite's virtual machine between two checks.
 pub(crate) const STEPS_BETWEEN_CHECKS: i32 = 1000;
 
-/// Budget of a short statement, in checks. So few steps take well below a millisecond.
+/// Budget of a short statement, as a number of checks by the progress handler. The steps that this
+/// budget allows take well below a millisecond.
 const QUICK_LOOKS_MAX: i64 = 8;
 
 const NOT_QUICK: i64 = i64::MAX;
 
-/// Asks a running statement to stop. Clones share the request.
+/// Handle that asks a running statement to stop. All clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct Cancel(Arc<Cancelled>);
 
@@ -30,13 +31,14 @@ pub struct Cancel(Arc<Cancelled>);
 struct Cancelled {
     asked: AtomicBool,
     displaced: AtomicBool,
-    /// Waker of the waiting statement. A statement waits for only one thing at a time.
+    /// Waker of the task that awaits `Cancel::cancelled`. One waker is enough, because a statement
+    /// waits for only one thing at a time.
     waiting: AtomicWaker,
 }
 
 impl Cancel {
-    /// Stops the statement at the next check, or while it waits for its turn. Has no effect once
-    /// the statement commits.
+    /// Stops the statement at the next check of the progress handler, or at once if it is still
+    /// waiting to run. Has no effect once the statement commits.
     pub fn cancel(&self) {
         self.0.asked.store(true, Ordering::Release);
         self.0.waiting.wake();
@@ -71,11 +73,12 @@ pub struct TimeLimit {
 
 struct Watched {
     cancel: Cancel,
-    /// Deadline on the limit's clock.
+    /// Deadline of the statement, on the monotonic clock of `TimeLimit`.
     until: Duration,
 }
 
-/// State that a connection and its progress handler share. One thread at a time uses both.
+/// State that a connection and its progress handler share. The handler runs on the thread that uses
+/// the connection, so only one thread at a time uses this state.
 pub(crate) struct Stop {
     limit: Option<TimeLimit>,
     /// Remaining budget of a short statement, in checks. `NOT_QUICK`: no budget applies.
@@ -94,7 +97,7 @@ impl Stop {
         })
     }
 
-    /// Returns the deadline of a statement that begins now, on the limit's clock.
+    /// Returns the deadline of a statement that begins now, on the monotonic clock of `TimeLimit`.
     pub(crate) fn deadline(&self) -> Duration {
         let limit = self.limit.as_ref();
         limit.map_or(Duration::MAX, |limit| limit.clock.monotonic().saturating_add(limit.max))
@@ -145,7 +148,7 @@ impl Stop {
         late
     }
 
-    /// Returns the time limit if the last statement was stopped by it. Resets that state.
+    /// Returns the time limit if that limit stopped the last statement. Clears `timed_out`.
     pub(crate) fn take_timed_out(&self) -> Option<Duration> {
         let timed_out = self.timed_out.swap(false, Ordering::Relaxed);
         self.limit.as_ref().filter(|_| timed_out).map(|limit| limit.max)

@@ -13,7 +13,7 @@ use quire_base::limits;
 use super::connection::{Column, Columns, Ran, RowSink, SqlError};
 use super::{Value, ValueRef};
 
-/// Number of the layout, in the first byte.
+/// Version of the encoding, stored in the first byte.
 const LAYOUT: u8 = 1;
 
 const STATEMENT: u8 = 1;
@@ -37,7 +37,7 @@ pub enum Stored {
         /// Columns and rows in the form that [`Recorder`] writes.
         rows: Vec<u8>,
     },
-    /// The statement failed but kept rows (`INSERT OR FAIL`).
+    /// The statement failed, but its changes before the error were kept (`INSERT OR FAIL`).
     Failure {
         /// Hash of the text and parameters.
         fingerprint: u64,
@@ -49,7 +49,8 @@ pub enum Stored {
     Transaction {
         last_insert_rowid: i64,
         changes: u64,
-        /// Bytes that the client chose as the answer to a repeat.
+        /// Bytes that the client supplied with the transaction. If the client repeats the request,
+        /// it gets these bytes back.
         outcome: Vec<u8>,
     },
 }
@@ -260,7 +261,8 @@ fn read_value(reader: &mut Reader<&[u8]>) -> Result<Value, SqlError> {
     read().map_err(from_malformed)
 }
 
-/// Converts a decoding error. It means corruption, because only the node writes stored results.
+/// Converts a decoding error to SQLITE_CORRUPT. Only the node writes stored results, so a result
+/// that cannot be decoded is corrupt.
 pub(crate) fn from_malformed(malformed: Malformed) -> SqlError {
     let text = format!("the stored result of a request cannot be read: {malformed}");
     SqlError::new(ffi::SQLITE_CORRUPT, &text)

@@ -2,11 +2,13 @@
 //! makes. Small files stay in memory. Larger ones move to an unlinked file in the data directory.
 //! The total size on a node is bounded.
 //!
-//! SQLite opens these files without a name. So a thread-local variable says which node owns a new
-//! file. A connection sets it with [`TempSpace::enter`] before each statement. The variable is
-//! never cleared, because the next statement sets it again.
+//! One process can run several nodes, and SQLite opens these files without a name that could
+//! identify the node. So a thread-local variable says which node owns a new file. A connection sets
+//! the variable with [`TempSpace::enter`] before each statement. The variable is never cleared,
+//! because the next statement sets it again.
 //!
-//! *Invariant*: a temporary file has no name, and closing the file gives its bytes back.
+//! *Invariant*: a temporary file has no name. Once the file is closed, its size no longer counts
+//! against the node's limit.
 
 use std::cell::RefCell;
 use std::ffi::c_int;
@@ -43,7 +45,7 @@ impl TempSpace {
     #[inline]
     pub fn enter(self: &Arc<TempSpace>) {
         CURRENT.with_borrow_mut(|current| {
-            // The space rarely changes, so this skips most updates.
+            // A thread usually keeps working for the same node, so most calls need no update.
             if current.as_ptr() != Arc::as_ptr(self) {
                 *current = Arc::downgrade(self);
             }
@@ -127,7 +129,7 @@ impl TempFile {
                 Ok(())
             }
             Content::Heap(bytes) => {
-                // The sizes are small: a larger file would be on disk.
+                // The casts cannot truncate: a file in memory has at most `heap_bytes_max` bytes.
                 let (start, end) = (offset as usize, end as usize);
                 if bytes.len() < end {
                     bytes.resize(end, 0);

@@ -33,7 +33,8 @@ use super::temp::TempFile;
 
 pub(crate) const VFS_NAME: &str = "quire";
 
-/// Offset of the 16 bytes by which the pager checks its cache.
+/// Offset in the database header of the 16 bytes that SQLite reads to check if its page cache is
+/// still valid: see `MainFile::probe`.
 const PROBE_OFFSET: i64 = 24;
 const PROBE_BYTES: usize = 16;
 
@@ -92,8 +93,8 @@ pub(crate) fn first_statement_bytes(
     usize::try_from(consumed).ok().filter(|bytes| *bytes <= sql.len())
 }
 
-/// Returns unused memory to the machine. The allocator keeps memory after large transactions and
-/// bursts of page images. The call takes some milliseconds.
+/// Returns freed memory to the operating system. Without this call, glibc's allocator keeps the
+/// memory that large transactions or a large overlay have used. The call takes some milliseconds.
 pub fn give_back_memory() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     // SAFETY: the call takes no pointer, works on any thread, and leaves allocated memory alone.
@@ -107,7 +108,7 @@ pub(crate) fn set_last_insert_rowid(connection: &rusqlite::Connection, rowid: i6
     unsafe { ffi::sqlite3_set_last_insert_rowid(connection.handle(), rowid) }
 }
 
-/// Changes of a connection since it was opened.
+/// Values of SQLite's `last_insert_rowid()`, `changes()` and `total_changes()` for a connection.
 pub(crate) struct Counts {
     pub last_insert_rowid: i64,
     pub changes: i64,
@@ -137,10 +138,10 @@ struct MainFile {
     synced: bool,
     /// Delta of `written`, with the publish permit. `None` if no page differs.
     frozen: Option<Frozen>,
-    /// Store, version and epoch that the pager's cache belongs to.
+    /// Address of the store, version and epoch that the pages in SQLite's page cache come from.
     cached: Option<CacheKey>,
-    /// True bytes at `PROBE_OFFSET` in the version of `cached`, so that `probe` can skip the read.
-    /// `None` after each change of `cached`.
+    /// Copy of the bytes at `PROBE_OFFSET` in the version of `cached`, not inverted. With this
+    /// copy, `probe` need not read page 1. `None` after each change of `cached`.
     probed: Option<[u8; PROBE_BYTES]>,
 }
 
@@ -232,10 +233,11 @@ impl MainFile {
         Ok(found)
     }
 
-    /// Answers the read by which SQLite's pager checks its cache: 16 bytes that every commit
-    /// changes. After a rewind, different content can have the same 16 bytes. So this function
-    /// inverts the bytes once if the cache is from another version or epoch. SQLite then clears its
-    /// cache.
+    /// Answers the read by which SQLite checks its page cache. SQLite reads 16 bytes of the header
+    /// that every commit changes, and clears the cache if they differ from its own copy. After a
+    /// rewind, different content can have the same 16 bytes. So if the cache is from another
+    /// version or epoch, this function returns the bytes inverted, once. This forces SQLite to
+    /// clear the cache.
     fn probe(&mut self, out: &mut [u8]) -> Result<bool, c_int> {
         let now = self.snapshot.as_ref().map(|snapshot| {
             let store = Arc::as_ptr(snapshot.store()).addr();
@@ -247,7 +249,7 @@ impl MainFile {
             out.copy_from_slice(probed);
             return Ok(true);
         }
-        // SQLite checks at the start of a transaction, when nothing is written yet.
+        // SQLite makes this read at the start of a transaction, so `self.written` has no pages yet.
         let within = PROBE_OFFSET as usize;
         if !self.with_snapshot(|snapshot| snapshot.read(1, within, out))? {
             out.fill(0);
@@ -308,8 +310,9 @@ impl MainFile {
         Ok(())
     }
 
-    /// Drops the frozen delta because the file changes after FCNTL_SYNC. SQLite writes old pages
-    /// back when the commit fails elsewhere, such as on a full temporary disk.
+    /// Drops the frozen delta and its publish permit. This is needed on a rollback, and when SQLite
+    /// changes the file after FCNTL_SYNC. SQLite does so to restore the old pages if a later step
+    /// of the commit fails, for example because the space for temporary files is full.
     fn thaw(&mut self) {
         self.synced = false;
         self.frozen = None;
@@ -326,9 +329,9 @@ impl MainFile {
     fn lock(&mut self, level: c_int) -> Code {
         if self.level == ffi::SQLITE_LOCK_NONE && level >= ffi::SQLITE_LOCK_SHARED {
             let snapshot = self.take_snapshot()?;
-            // This check must come after the snapshot is taken. In the other order, a rewind
-            // between the two would go unnoticed. The snapshot would then be of a newer epoch than
-            // the connection's schema.
+            // The check for a rewind must come after the snapshot is taken. In the other order, a
+            // rewind between the check and the snapshot would go unnoticed. The connection could
+            // then use a dropped schema on the new snapshot.
             if !self.link.stands() {
                 return Err(self.fail(PagesError::Rewound));
             }
@@ -355,7 +358,7 @@ impl MainFile {
 
     fn unlock(&mut self, level: c_int) {
         if level <= ffi::SQLITE_LOCK_SHARED && self.level >= ffi::SQLITE_LOCK_RESERVED {
-            // Pages that are still here were not published: this is a rollback.
+            // Pages that are still in `self.written` were not published, so this is a rollback.
             self.thaw();
             self.written = None;
         }
@@ -368,13 +371,14 @@ impl MainFile {
 
     /// Handles FCNTL_SYNC: from here on the transaction can only be published or dropped.
     fn freeze(&mut self) -> Code {
-        // SQLite also syncs after it has written old pages back. The old permit must be free before
-        // this call takes a new one.
+        // FCNTL_SYNC comes a second time if SQLite restores the old pages after a failed commit.
+        // The publish permit of the first call must be released before this call takes it again.
         self.thaw();
         let (Some(written), Some(snapshot)) = (&mut self.written, &self.snapshot) else {
             return Ok(());
         };
-        // VACUUM announces in page 1 the size that it will cut the file to.
+        // VACUUM truncates the file only after FCNTL_SYNC, but the header in page 1 already has the
+        // final page count. So the delta takes its page count from the header.
         let written_count = written.page_count();
         let announced =
             written.take_page_count_from_header().map_err(PagesError::from).and_then(|()| {
@@ -465,7 +469,8 @@ unsafe extern "C" fn x_open(
         } else {
             return Err(ffi::SQLITE_CANTOPEN);
         };
-        // SAFETY: as above. x_close frees the box.
+        // SAFETY: `raw` has szOsFile bytes, and `flags_out` is null or valid. x_close frees the
+        // box.
         unsafe {
             (*raw.cast::<RawFile>()).file = Box::into_raw(Box::new(opened));
             (*raw).pMethods = &raw const METHODS;
@@ -534,7 +539,7 @@ unsafe extern "C" fn x_truncate(raw: *mut ffi::sqlite3_file, size: i64) -> c_int
 }
 
 unsafe extern "C" fn x_sync(_: *mut ffi::sqlite3_file, _: c_int) -> c_int {
-    // The Raft log makes commits durable.
+    // There is nothing to sync: the Raft log makes commits durable.
     ffi::SQLITE_OK
 }
 
@@ -574,7 +579,8 @@ unsafe extern "C" fn x_unlock(raw: *mut ffi::sqlite3_file, level: c_int) -> c_in
 
 unsafe extern "C" fn x_check_reserved_lock(raw: *mut ffi::sqlite3_file, out: *mut c_int) -> c_int {
     guard(|| {
-        // SQLite asks this when it looks for a hot journal. There is never one.
+        // SQLite asks this when it looks for a journal that a crash left behind. This VFS never
+        // leaves such a journal.
         // SAFETY: the file is open and SQLite's pointer is valid.
         unsafe {
             *out = match file(raw) {
@@ -601,7 +607,7 @@ unsafe extern "C" fn x_file_control(
             ffi::SQLITE_FCNTL_COMMIT_PHASETWO => {
                 let link = main.link.clone();
                 catch_unwind(AssertUnwindSafe(|| main.publish())).unwrap_or_else(|_| {
-                    // The store may have committed or not.
+                    // After the panic, it is unknown if the store has published the delta.
                     link.stop_node("publishing a transaction panicked");
                     Err(ffi::SQLITE_IOERR)
                 })
@@ -680,8 +686,8 @@ unsafe extern "C" fn x_full_pathname(
     })
 }
 
-/// Returns at once. SQLite's busy handler calls it between attempts to lock a file. A session waits
-/// for the write slot outside of SQLite.
+/// Returns at once, without sleeping. SQLite's busy handler calls this function between attempts to
+/// lock a file. No sleep is needed, because a session waits for the write slot outside of SQLite.
 unsafe extern "C" fn x_sleep(_: *mut ffi::sqlite3_vfs, microseconds: c_int) -> c_int {
     microseconds
 }
@@ -702,7 +708,7 @@ unsafe extern "C" fn x_current_time_int64(
     })
 }
 
-/// Registers the VFS. Its randomness comes from SQLite's own VFS.
+/// Registers the VFS. It reuses some functions of SQLite's default VFS, such as `xRandomness`.
 fn register() -> bool {
     // Our allocator must be installed before SQLite's first use. If that fails, the node still
     // works with SQLite's default allocator.
@@ -718,7 +724,7 @@ fn register() -> bool {
         let mut vfs: ffi::sqlite3_vfs = std::mem::zeroed();
         vfs.iVersion = 2;
         vfs.szOsFile = c_int::try_from(size_of::<RawFile>()).unwrap_or(c_int::MAX);
-        // A database name, with `.db` and the suffix of a journal.
+        // Long enough for a database name, `.db`, and the suffix of a journal.
         vfs.mxPathname = 256;
         vfs.zName = name.into_raw();
         vfs.xOpen = Some(x_open);

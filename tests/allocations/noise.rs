@@ -1,5 +1,6 @@
-//! Feeds random bytes and altered golden messages to the codec of the client protocol. The checked
-//! function is also a fuzz target in `fuzz/`. The allocator counts the memory that decoding takes.
+//! Feeds random bytes and altered golden messages to the codec of the client protocol. The golden
+//! messages are the valid examples in `messages.txt`. The fuzzer in `fuzz/` also runs
+//! `wire::check`. The allocator counts the memory that decoding takes.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -42,8 +43,8 @@ fn stream() -> impl Strategy<Value = Vec<u8>> {
         .prop_map(|(cut, bytes)| [&[cut], &bytes[..]].concat())
 }
 
-/// Returns a configuration with the number of cases. `QUIRE_TEST_NOISE_CASES` sets that number for
-/// a longer run.
+/// Returns proptest's configuration, with 2,000 cases. `QUIRE_TEST_NOISE_CASES` sets another number
+/// for a longer run.
 fn cases() -> ProptestConfig {
     let cases = std::env::var("QUIRE_TEST_NOISE_CASES").ok().and_then(|cases| cases.parse().ok());
     ProptestConfig::with_cases(cases.unwrap_or(2_000))
@@ -59,8 +60,8 @@ fn golden_messages_pass() {
     wire::check(&[&[255], &words[..]].concat());
 }
 
-/// Decodes `frame` in each way. Returns the largest number of allocated bytes, including freed
-/// ones.
+/// Decodes `frame` as a request, as a response in each dialect, and as rows. Returns the largest
+/// number of bytes that one of these decodings allocated, including bytes that it freed again.
 fn taken(frame: &Frame) -> usize {
     let mut most = 0;
     let mut count = |decode: &dyn Fn()| {
@@ -90,10 +91,12 @@ fn taken(frame: &Frame) -> usize {
     most
 }
 
-/// Decoding allocates only a small multiple of a message's bytes, whatever lengths it claims.
+/// Checks that decoding allocates only a small multiple of the frame's size, even if length fields
+/// in the frame claim much more.
 fn check_frame(frame: &Frame) {
     let taken_max = 16 * frame.body.len() + 1024;
-    // Other threads may inflate a count. So the check fails only if all attempts exceed the limit.
+    // The counter includes the allocations of other threads. So the check fails only if all five
+    // attempts exceed the limit.
     let exceeds = (0..5).all(|_| taken(frame) > taken_max);
     assert!(!exceeds, "decoding takes more than {taken_max} bytes: {frame:?}");
 }
@@ -124,7 +127,7 @@ fn decoding_never_panics_and_takes_no_more_than_what_arrived() {
             Ok(())
         })
         .unwrap();
-    // Huge counts, in every message that has a count.
+    // Fills a message of every kind with huge numbers, so that each count or length field is huge.
     for kind in 0..=255 {
         for schema in 0..2 {
             for word in [u64::MAX, 1 << 40, 0x00FF_FFFF_FFFF_FFFF, 0xF0F0_F0F0_F0F0_F0F0] {

@@ -1,6 +1,6 @@
 //! Runs each fuzz target of `fuzz/src/` on a stable toolchain, for a bounded number of random
-//! cases. `QUIRE_TEST_FUZZ_CASES` sets the number for a longer run. Each case that a fuzzer found
-//! is a test, here or next to the fixed code.
+//! cases. `QUIRE_TEST_FUZZ_CASES` sets the number for a longer run. Each failing input that a
+//! fuzzer found has become a test, here or next to the fixed code.
 
 use std::sync::Arc;
 
@@ -18,7 +18,8 @@ use stats_alloc::Region;
 
 use crate::{ALLOCATOR, alone, fuzz};
 
-/// Runs `cases` cases of up to `bytes` bytes. None may allocate more than `taken_max` bytes in all.
+/// Runs `target` on `cases` random inputs, each shorter than `bytes` bytes. For one input, the sum
+/// of all allocations must not exceed `taken_max` bytes.
 fn run(target: fn(&[u8]), cases: u32, bytes: usize, taken_max: usize) {
     let _alone = alone();
     let set = std::env::var("QUIRE_TEST_FUZZ_CASES").ok().and_then(|cases| cases.parse().ok());
@@ -27,7 +28,7 @@ fn run(target: fn(&[u8]), cases: u32, bytes: usize, taken_max: usize) {
         max_shrink_iters: 2000,
         ..ProptestConfig::with_cases(set.unwrap_or(cases))
     };
-    // Small bytes are more frequent, because the lengths and kinds in the formats are small.
+    // Generates small byte values more often, because valid lengths and type codes are small.
     let byte = prop_oneof![3 => any::<u8>(), 1 => 0_u8..8];
     let result = TestRunner::new(config).run(&prop::collection::vec(byte, 0..bytes), |data| {
         let region = Region::new(ALLOCATOR);
@@ -66,7 +67,8 @@ fn record() {
     run(fuzz::record::one, 10_000, 300, 64 << 20);
 }
 
-/// Past bug: a snapshot that covered no entry was installed again at each start, without its files.
+/// Past bug: the record of an interrupted install was never removed if its snapshot covered no log
+/// entry. Each start repeated the install, although the received files were gone.
 #[test]
 fn an_install_is_forgotten_also_where_it_covers_nothing() {
     let mut data = vec![0; 51];
@@ -93,7 +95,8 @@ fn sql() {
 
 // Cases that the fuzzers found. The cases for the Raft log are in the log's tests.
 
-/// Returns a store of two pages, and a delta of whole pages for it.
+/// Returns a store of two pages, and the header and bytes of its next delta. That delta writes each
+/// page in `pages` whole, and sets the size of the database to `page_count` pages.
 fn store_and_delta(page_count: u32, pages: &[u32]) -> (Arc<Store>, DeltaHeader, Vec<u8>) {
     let disk = FakeDisk::unrecorded();
     disk.create_dir("databases").unwrap();
@@ -135,8 +138,9 @@ fn store_and_delta(page_count: u32, pages: &[u32]) -> (Arc<Store>, DeltaHeader, 
     (store, header, bytes)
 }
 
-/// The digest is the XOR of all page hashes. It cannot show a page that a delta names twice, nor a
-/// missing new page. Past bug: such deltas were applied, and the version was unreadable.
+/// A delta is invalid if it names a page twice, or if it grows the database and omits a new page.
+/// The digest is an XOR of hashes, so it can match in both cases. Past bug: such deltas were
+/// applied, and the resulting version was unreadable.
 #[test]
 fn a_delta_names_each_page_once_and_all_new_ones() {
     for (page_count, pages) in [(2, &[1, 1][..]), (2, &[2, 1]), (4, &[4]), (u32::MAX, &[3])] {
@@ -160,9 +164,9 @@ fn described(id: u64, name: &str, page_size: usize) -> DatabaseDescription {
     DatabaseDescription::decode_name_and_position(id, page_size, &about).unwrap()
 }
 
-/// Past bugs: an offered page size was not checked, and an invalid one ended the process. Half a
-/// page with a matching hash also ended it. Two databases with one name were received into one
-/// file.
+/// Three past bugs in receiving databases from another member. An invalid page size ended the
+/// process. Half a page with a matching hash also ended the process. Two databases with the same
+/// name were received into one file.
 #[test]
 fn a_copy_has_a_page_size_and_a_name_of_its_own() {
     let catalog = Catalog::open(Arc::new(FakeDisk::unrecorded())).unwrap();
@@ -183,7 +187,8 @@ fn a_copy_has_a_page_size_and_a_name_of_its_own() {
     assert!(incoming.receive(1, u32::MAX, &[7; 512]).is_err(), "no number comes after it");
 }
 
-/// Past bug: a checkpoint record's page size decided how much memory was allocated, up to 4 GiB.
+/// Past bug: the page size in a checkpoint record was not checked. A wrong page size caused an
+/// allocation of up to 4 GiB.
 #[test]
 fn a_record_has_page_sizes_that_pages_have() {
     for (page_size, good) in [(512_u32, true), (0, false), (1 << 31, false), (u32::MAX, false)] {
@@ -198,8 +203,9 @@ fn a_record_has_page_sizes_that_pages_have() {
     }
 }
 
-/// Any client may write to `quire_node_levels`. Past bug: module versions with a sum above
-/// `u64::MAX` ended every node that read them.
+/// The table `quire_node_levels` holds each node's number of schema updates for each module. Any
+/// client may write to that table. Past bug: if the sum of these numbers exceeded `u64::MAX`, every
+/// node that read them crashed.
 #[tokio::test]
 async fn a_level_may_add_up_to_anything() {
     let local = Local::in_memory().unwrap();
@@ -216,8 +222,9 @@ async fn a_level_may_add_up_to_anything() {
     assert_eq!(rows[0].level, Level::pair(3, 1), "the pair counts");
 }
 
-/// An update consists of two files, and each begins with a byte order mark. Past bug: the check for
-/// COMMIT missed a COMMIT after the second mark, and half an update was kept.
+/// A schema update must not contain COMMIT. This update is two joined files, and each file begins
+/// with a byte order mark. Past bug: the check missed a COMMIT after the second mark, so the first
+/// half of the update was committed.
 #[tokio::test]
 async fn a_byte_order_mark_hides_nothing() {
     let local = Local::in_memory().unwrap();
@@ -231,8 +238,9 @@ async fn a_byte_order_mark_hides_nothing() {
     assert!(tables.rows.is_empty(), "nothing was kept");
 }
 
-/// SQLite stops at a NUL. Past bug: a script that began with a NUL was split into empty statements
-/// in an endless loop. No client can send such a script, because protocol texts end at a NUL.
+/// SQLite stops reading SQL at a NUL byte. Past bug: a script that began with a NUL was split into
+/// empty statements in an endless loop. No client can send such a script, because texts in the
+/// protocol end at a NUL.
 #[test]
 fn a_statement_has_bytes() {
     let _alone = alone();

@@ -1,4 +1,5 @@
-//! A disk that calls a test's function before each use of a database's file.
+//! A disk that calls a test's function, the *hook*, before each read, write, sync or change of
+//! length of a database's `.db` file.
 
 use std::io;
 use std::sync::Arc;

@@ -32,7 +32,8 @@ impl Member {
         Member::on(disk.clone(), Arc::new(disk), page_size)
     }
 
-    /// Like [`Member::new`], but a hook sees each use of its files.
+    /// Like [`Member::new`], but also returns a disk on which the test can set a hook. The hook
+    /// runs before each use of the database's `.db` file.
     pub fn hooked(page_size: usize) -> (Member, hook::HookDisk) {
         let disk = FakeDisk::unrecorded();
         let hooked = hook::HookDisk::new(disk.clone());
@@ -47,7 +48,7 @@ impl Member {
         Member { disk, catalog, store }
     }
 
-    /// Opens a disk as a new process does.
+    /// Opens the member that is stored on `disk`, as after a restart.
     pub fn open(disk: FakeDisk) -> Member {
         let catalog = Catalog::open(Arc::new(disk.clone())).unwrap();
         let store = catalog.by_id(1).unwrap();
@@ -111,14 +112,14 @@ impl Replicas {
         }
     }
 
-    /// Opens a session's own connection to the leader's head, with the write slot.
+    /// Opens an unshared connection to the leader's head, with the write slot.
     pub fn writer(&self) -> Connection {
         let connection = self.connect(&self.leader.store, View::Head, false);
         connection.link().allow_write(true);
         connection
     }
 
-    /// Opens a session's own connection to the leader's head, without the write slot.
+    /// Opens an unshared connection to the leader's head, without the write slot.
     pub fn deferred(&self) -> Connection {
         self.connect(&self.leader.store, View::Head, false)
     }
@@ -128,7 +129,7 @@ impl Replicas {
         self.connect(store, View::Applied, true)
     }
 
-    /// Opens a session's own connection at the applied version.
+    /// Opens an unshared connection at the applied version.
     pub fn own_reader(&self, store: &Arc<Store>) -> Connection {
         self.connect(store, View::Applied, false)
     }
@@ -164,20 +165,20 @@ impl Replicas {
         }
     }
 
-    /// Returns the rows of a query, which must be equal on both members.
+    /// Runs a query on both members, checks that their rows are equal, and returns the rows.
     pub fn both(&self, sql: &str) -> Vec<Vec<String>> {
         let leader = query(&self.reader(&self.leader.store), sql);
         assert_eq!(leader, query(&self.reader(&self.follower.store), sql));
         leader
     }
 
-    /// Returns the first value of a query, which must be equal on both members.
+    /// Like [`Replicas::both`], but returns only the first value of the first row.
     pub fn one(&self, sql: &str) -> String {
         self.both(sql).swap_remove(0).swap_remove(0)
     }
 }
 
-/// A snapshot and the pages that it must show.
+/// A read snapshot of one version, and a copy of its pages from the time when it was opened.
 pub struct Reader {
     pub snapshot: Snapshot,
     pub pages: Vec<Vec<u8>>,
@@ -265,7 +266,7 @@ pub fn fails(connection: &Connection, sql: &str) -> SqlError {
     }
 }
 
-/// Returns the SQL of a table `c` with the numbers 1 to `count` in its column `i`.
+/// Returns a WITH clause that defines a table `c` with the numbers 1 to `count` in its column `i`.
 pub fn numbers(count: usize) -> String {
     format!("WITH RECURSIVE c(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM c WHERE i<{count}) ")
 }

@@ -1,5 +1,6 @@
-//! Three whole nodes on one thread. Jobs run inline, connections are pipes in memory that a test
-//! can cut, and disks are fake. The clock moves only while no task has work.
+//! Three whole nodes on one thread, which also runs the jobs of their worker threads. Connections
+//! are pipes in memory that a test can cut, and disks are fake. The clock moves only while no task
+//! has work.
 
 // Each test uses only a part of this module.
 #![allow(dead_code)]
@@ -43,9 +44,9 @@ impl Clock for Stopped {
 #[derive(Default)]
 pub struct Net {
     doors: Mutex<BTreeMap<String, mpsc::Sender<Box<dyn Stream>>>>,
-    /// Nodes without a connection to their peers.
+    /// Addresses of the nodes that are cut off from their peers.
     cut: Mutex<BTreeSet<String>>,
-    /// Pipes between peers: from, to, and the copying task.
+    /// Pipes between peers: source address, target address, and the task that copies the bytes.
     pipes: Mutex<Vec<(String, String, JoinHandle<()>)>>,
 }
 
@@ -116,7 +117,7 @@ impl Dial for Outside {
     }
 }
 
-/// One node for each disk, usually three.
+/// A test cluster with one node for each entry of `disks`, usually three.
 pub struct Trio {
     pub net: Arc<Net>,
     pub clock: Arc<Stopped>,
@@ -146,7 +147,7 @@ impl Trio {
         Trio { net, clock, disks, nodes, configure: |_| {} }
     }
 
-    /// Waits until each disk's node votes.
+    /// Waits until the leader counts as many voters as there are entries in `disks`.
     pub async fn all_vote(&self) {
         until("all to vote", || {
             let member = self.nodes.values().find(|node| node.member().leading_term().is_ok())?;
@@ -167,7 +168,7 @@ impl Trio {
         Ok(())
     }
 
-    /// Returns the start of a node as a future, which a test can run next to other work.
+    /// Returns a future that starts node `id`. A test can do other work while that future runs.
     pub fn start_of(&self, id: NodeId) -> BoxFuture<'static, Result<Node, NodeError>> {
         let join = if id == 1 { vec![] } else { (1..=3).map(address).collect() };
         let mut config = Config {
@@ -243,7 +244,8 @@ impl Trio {
         assert_eq!(digests.len(), 1);
     }
 
-    /// Cuts the leader off until its lease has run out. It still leads: no other node may campaign.
+    /// Cuts the leader off, waits until its lease has expired, and returns its term. The node stays
+    /// the leader, because this function forbids the other nodes to campaign.
     pub async fn without_a_lease(&self, leader: NodeId) -> u64 {
         let term = self.member(leader).leading_term().unwrap();
         for id in self.nodes.keys().filter(|id| **id != leader) {

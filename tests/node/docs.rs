@@ -47,7 +47,7 @@ fn links(text: &str) -> Vec<String> {
     targets.map(|(target, _)| target.to_owned()).collect()
 }
 
-/// Returns the anchors of a document's headings, made as code hosts make them.
+/// Returns the link anchors of a document's headings, in the form that GitHub gives them.
 fn anchors(text: &str) -> BTreeSet<String> {
     let headings = text.lines().filter(|line| line.starts_with('#'));
     let anchor = |line: &str| {

@@ -1,5 +1,6 @@
-//! Cuts the power at every call of a run of checkpoints. Writes without a sync are lost, kept or
-//! torn. The database must open at the last durable record or above, and the log adds the rest.
+//! Cuts the power at every disk call of a series of checkpoints. Writes without a sync are lost,
+//! kept or partly written. The database must then open at the version of the last durable
+//! checkpoint record, or at a later version. Replaying the log must restore the remaining versions.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +10,8 @@ use quire_fake_disk::FakeDisk;
 use quire_store::pages::{ApplyOutcome, Catalog, Outgoing};
 use rusqlite::ErrorCode::NotADatabase;
 
-/// A recorded run of checkpoints. For each durable checkpoint record, `records` has the number of
-/// disk calls until then, and the version of the database.
+/// A recorded series of checkpoints. `records` has one pair for each checkpoint: the number of disk
+/// calls until its end, and the version of the database.
 struct Run {
     disk: FakeDisk,
     records: Vec<(u64, u64)>,
@@ -71,7 +72,8 @@ fn run_checkpoints() -> Run {
 fn check_cut(run: &Run, calls: u64, seed: u64) {
     let what = format!("cut after {calls} calls, seed {seed}");
     let disk = run.disk.after_cut(calls, seed);
-    // Past bug: the file was half old and half new until the next start, and SQLite read it.
+    // Past bug: after a cut, the file had both old and new pages until the node's next start. Stock
+    // SQLite read that file instead of refusing it.
     let found = file(&disk);
     let is_one = |whole: &Vec<u8>| !whole.is_empty() && found.starts_with(whole);
     assert!(is_refused(&found) || run.files.iter().any(is_one), "{what}: SQLite reads half a file");
@@ -86,14 +88,15 @@ fn check_cut(run: &Run, calls: u64, seed: u64) {
     assert_eq!(point.digest, run.digests[point.version as usize], "{what}");
     let recorded = catalog.recorded().last.expect(&what).index;
     assert!(recorded <= store.place().index.max(1), "{what}: the record claims too much");
-    // Replays the log from the record on, without the entries that the database already contains.
+    // Replays the entries after the checkpoint record, except those that the database already has.
     for (index, outgoing) in run.log.range(recorded + 1..) {
         if *index > store.place().index {
             assert_eq!(apply(&store, outgoing, *index), ApplyOutcome::Applied, "{what}");
         }
     }
     assert_eq!(store.verify().expect(&what).digest, run.digests[run.digests.len() - 1]);
-    // The next checkpoint leaves an ordinary file.
+    // After one more checkpoint, the last version must survive a cut that loses all unsynced
+    // writes.
     catalog.applied().last = None;
     catalog.checkpoint().expect(&what);
     drop((store, catalog));
@@ -121,8 +124,8 @@ fn every_cut_opens_and_nothing_that_was_recorded_is_lost() {
     assert_ne!(count, [["0"]]);
 }
 
-/// Cuts the power again while a start repeats the interrupted checkpoint. Past bug: such a start
-/// logged nothing, even if it took twenty seconds.
+/// Cuts the power again while a starting node finishes the interrupted checkpoint. Past bug: such a
+/// start printed no log message, even if it took twenty seconds.
 #[test]
 fn a_cut_during_the_repair_of_a_cut() {
     let log = tempfile::NamedTempFile::new().unwrap();
@@ -134,7 +137,8 @@ fn a_cut_during_the_repair_of_a_cut() {
     for n in (0..=calls).step_by(3) {
         let disk = run.disk.after_cut(n, 2 + n);
         let before = disk.calls();
-        // Another test may have reached the log line first, without a subscriber.
+        // `tracing` caches whether a log statement is enabled. Another test without a subscriber
+        // may have run the statement first, so that the cache says "disabled".
         tracing::callsite::rebuild_interest_cache();
         let Ok(catalog) = Catalog::open(std::sync::Arc::new(disk.clone())) else { panic!("{n}") };
         drop(catalog);

@@ -1,5 +1,5 @@
-//! Checkpoints of one database: the base moves up while old and new readers read. Afterwards the
-//! file is an ordinary SQLite file.
+//! Checkpoints of one database: the base advances while readers of old and new versions are open.
+//! Afterwards the base is an ordinary SQLite file.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -19,7 +19,7 @@ fn fill(writer: &Connection, rows: usize) {
     run(writer, &format!("{} {insert}", numbers(rows)));
 }
 
-/// Changes old pages, adds new ones, or cuts the file.
+/// Changes existing pages, adds new pages, or shortens the file, depending on `step`.
 fn step(writer: &Connection, step: usize) {
     match step % 5 {
         0 => fill(writer, 40 + step),
@@ -30,9 +30,10 @@ fn step(writer: &Connection, step: usize) {
     }
 }
 
-/// A fold keeps the old image of a page for open readers. Past bug: one reader had a version below
-/// the old base, and another had a version above it. Only the first reader used the kept image. The
-/// second one read the base file during the fold, and got a too new or a damaged page.
+/// Before a fold overwrites a page of the base, it keeps the old image for open readers. Past bug:
+/// one reader's version was older than the base before the fold, and a second reader's version was
+/// newer. Only the first reader used the kept image. The second reader read the base file during
+/// the fold, and got a page that was too new or damaged.
 #[test]
 fn every_reader_sees_its_version_at_every_step_of_every_fold() {
     let mut replicas = Replicas::new();
@@ -149,7 +150,7 @@ fn after_a_checkpoint_both_have_the_same_ordinary_sqlite_file() {
         for round in 0..8 {
             step(&writer, round);
             replicas.replicate();
-            // The leader folds more often than the follower, and the result is still the same.
+            // The leader folds more often than the follower. Their files must still end up equal.
             replicas.leader.checkpoint();
         }
         run(&writer, "CREATE VIRTUAL TABLE f USING fts5(x); INSERT INTO f VALUES('quire')");
@@ -203,7 +204,8 @@ fn a_catalog_opened_again_is_where_it_was() {
     assert_eq!(one(&replicas.reader(&again.store), "SELECT count(*) FROM t"), "50");
 }
 
-/// Each call of a checkpoint fails in turn. Then the process ends, or repeats the checkpoint.
+/// Each disk call of a checkpoint fails in turn. The test checks both things that can follow: the
+/// power fails, or the process continues and repeats the checkpoint.
 #[test]
 fn a_disk_error_at_any_call_of_a_checkpoint_loses_nothing() {
     for fault in [Fault::Io, Fault::Full] {
@@ -229,11 +231,11 @@ fn a_disk_error_at_any_call_of_a_checkpoint_loses_nothing() {
             disk.heal();
             reader.check();
             replicas.compare();
-            // The process ends here ...
+            // Case 1: the power fails now. The test opens a copy of the disk.
             let at = Member::open(disk.cut(quire_fake_disk::Cut::Random(call + 2)));
             let opened = at.store.verify().unwrap();
             assert!(opened == before || opened == replicas.leader.store.applied());
-            // ... or continues, with more to fold.
+            // Case 2: the process continues, writes more, and repeats the checkpoint.
             run(&writer, "INSERT INTO t(x) VALUES('more')");
             replicas.replicate();
             replicas.follower.checkpoint();
@@ -265,7 +267,8 @@ fn a_half_copied_base_keeps_its_checkpoint_file() {
     replicas.replicate();
     let target = replicas.follower.store.applied();
     let calls = disk.calls();
-    // The calls are: create, write, write, sync, rename, sync of the directory. The pages follow.
+    // Writing NAME.ckpt takes six disk calls: create, write, write, sync, rename, and sync of the
+    // directory. So the error comes later, while the pages are copied into the base.
     disk.fail_from(calls + 10, Fault::Io);
     assert!(replicas.follower.catalog.checkpoint().is_err());
     disk.heal();
@@ -324,8 +327,8 @@ fn a_flipped_hash_and_a_file_cut_short() {
     }
 }
 
-/// Past bug: a long read was ended when writers overwrote 64 MiB of pages. A member that needed a
-/// snapshot during such writes never received a complete one.
+/// Past bug: the node ended a long read when writers had overwritten 64 MiB of pages. Sending a
+/// snapshot to another member is such a read, so it never finished during heavy writes.
 #[test]
 fn a_reader_is_not_given_up_however_much_is_overwritten() {
     let (mut replicas, writer, _) = large();
@@ -355,7 +358,8 @@ fn large() -> (Replicas, Connection, common::hook::HookDisk) {
     (replicas, writer, hook)
 }
 
-/// Past bug: folds still kept page images for a reader that the node had marked as too old.
+/// When the disk has no room for a reader's old page images, the node marks that reader as too old.
+/// Past bug: later folds still kept page images for such a reader.
 #[test]
 fn a_reader_that_is_too_old_is_told_so_and_costs_nothing_more() {
     let (mut replicas, writer, hook) = large();
@@ -430,8 +434,9 @@ fn a_reader_given_up_in_the_middle_of_a_read_is_no_damage() {
     assert_eq!(store.verify().unwrap(), store.applied());
 }
 
-/// A rewind drops a snapshot of the head while it reads the base. A new leader's delta shortens the
-/// file. The failed read does not prove damage.
+/// A reader at the head is reading the base when a new leader's deltas arrive. They cause a rewind,
+/// and a checkpoint then shortens the file. The read fails beyond the end of the file, but that
+/// failure must not count as damage.
 #[test]
 fn a_dropped_snapshot_that_reads_past_the_end_is_no_damage() {
     let mut replicas = Replicas::new();
@@ -442,7 +447,8 @@ fn a_dropped_snapshot_that_reads_past_the_end_is_no_damage() {
     fill(&writer, 200);
     replicas.replicate();
     replicas.leader.checkpoint();
-    // The new leader shortens the file. Its version has the same number as the old leader's head.
+    // The follower becomes the new leader and shortens the database. Both leaders make two
+    // versions, so their heads have the same version number but different content.
     replicas.follower.store.open_slot(2);
     let theirs = replicas.connect(&replicas.follower.store, View::Head, false);
     theirs.link().allow_write(true);
@@ -475,8 +481,9 @@ fn a_dropped_snapshot_that_reads_past_the_end_is_no_damage() {
     assert_eq!(query(&reader, "SELECT count(*) FROM t"), [["3"]]);
 }
 
-/// A whole fold can happen between the search for an image and the read of the base. The page is
-/// then undamaged, but belongs to another version.
+/// A reader finds no image of a page in the overlay, so it reads the base. A whole fold can happen
+/// between these two steps. The page in the base then matches its hash, but belongs to a newer
+/// version. The reader must still get the page of its own version.
 #[test]
 fn a_fold_that_overtakes_a_read() {
     for page in 1..=12 {
@@ -508,7 +515,8 @@ fn a_fold_that_overtakes_a_read() {
     }
 }
 
-/// Past bug: with one old reader open, thousands of one-row updates kept two images each.
+/// Past bug: while one old reader was open, each of thousands of one-row updates left two page
+/// images in the overlay.
 #[test]
 fn an_old_reader_keeps_its_own_images_and_no_others() {
     let mut replicas = Replicas::new();
@@ -524,7 +532,8 @@ fn an_old_reader_keeps_its_own_images_and_no_others() {
         replicas.commit();
     }
     for member in [&replicas.leader, &replicas.follower] {
-        // The reader's images, the applied ones, and those of the last few transactions.
+        // The overlay may hold only the images of the reader's version, of the applied version, and
+        // of the last few transactions.
         assert!(member.store.overlay_bytes() <= 2 * before + 20 * 4096);
     }
     readers.iter().for_each(Reader::check);

@@ -77,9 +77,9 @@ async fn a_cluster_lives_on_one_thread() {
     trio.stop_all().await;
 }
 
-/// Past bug: a new node reached only the old leader. That leader was cut off and did not know the
-/// new node. The old leader answered that the node was removed, so the node served nothing. Only a
-/// leader with a quorum may give that answer.
+/// Past bug: a new node could reach only an old leader, which had been cut off before the node
+/// joined. The old leader did not know the node, and answered that the node had been removed. So
+/// the node stopped serving. Only a leader with a quorum may give that answer.
 #[tokio::test(start_paused = true)]
 async fn a_leader_without_a_quorum_removes_no_member() {
     let mut trio = Trio::start().await;
@@ -100,14 +100,14 @@ async fn a_leader_without_a_quorum_removes_no_member() {
     until("node 4 to be a member", listed).await;
     until("node 4 to have the database", || trio.member(4).catalog().by_name(&shop())).await;
 
-    // Now the node reaches only the old leader, long enough to ask it about the members.
+    // For a minute, node 4 reaches only the old leader, and asks it for the list of members.
     trio.net.heal();
     others.iter().for_each(|id| trio.net.cut(&address(*id)));
     assert!(trio.member(old).leading_term().is_ok(), "the old leader no longer leads");
     sleep(Duration::from_secs(60)).await;
     assert!(!trio.member(4).is_removed(), "node 4 was removed without a quorum");
 
-    // A leader with a quorum knows the members.
+    // Now a leader with a quorum really removes node 4, and node 4 must learn of its removal.
     trio.net.heal();
     let members = trio.nodes.values().map(|node| node.member().clone()).collect::<Vec<_>>();
     let remove = async || {
@@ -131,9 +131,9 @@ async fn insert(member: &Arc<Member>, id: i64) -> Result<Ran, Failure> {
     session.exec(&format!("INSERT INTO t VALUES({id})"), vec![], &Cancel::default()).await
 }
 
-/// The leader's lease has run out, so openraft refuses its writes while it still leads the term.
-/// The leader drops its pending versions and closes the slots. They open when a quorum confirms the
-/// leadership in the same term.
+/// The leader's lease has expired, so openraft refuses its writes, although the node is still the
+/// leader. The leader drops its pending versions and closes the write slots. The slots open again
+/// when a quorum confirms the leadership in the same term.
 #[tokio::test(start_paused = true)]
 async fn proposals_refused_by_a_leader_that_stays_leader() {
     let trio = Trio::start().await;
@@ -164,8 +164,9 @@ async fn proposals_refused_by_a_leader_that_stays_leader() {
     trio.stop_all().await;
 }
 
-/// The first of three proposals is refused, and then the other two are appended. The slot opens
-/// only after a new confirmation. Otherwise every later version would build on a dropped one.
+/// Raft refuses the first of three deltas, and then appends the other two. These two build on the
+/// first delta, so the fence refuses them and the leader rewinds. The write slot must then stay
+/// closed until a quorum confirms the leadership again.
 #[tokio::test(start_paused = true)]
 async fn the_first_of_three_proposals_is_refused_and_the_others_are_appended() {
     let trio = Trio::start().await;
@@ -178,14 +179,16 @@ async fn the_first_of_three_proposals_is_refused_and_the_others_are_appended() {
     let epoch = store.epoch();
     let term = trio.without_a_lease(leader).await;
 
-    // Bypasses the member's proposer, which must not know these transactions.
+    // This connection does not wake the member's proposer task, so the test can propose each delta
+    // itself.
     let writer = bare_writer(store.clone());
     common::run(
         &writer,
         "INSERT INTO t VALUES(2); INSERT INTO t VALUES(3); INSERT INTO t VALUES(4)",
     );
     let [one, two, three] = [0; 3].map(|_| store.take_outgoing().unwrap());
-    // A transaction that has read these pending versions waits for its answer.
+    // A transaction reads the three pending versions. Its answer waits until they are applied or
+    // dropped.
     let database = member.find_database(&shop()).unwrap();
     let mut session = Session::new(member.clone(), database);
     session.set_level(ReadLevel::Local);
@@ -243,7 +246,8 @@ async fn the_first_of_three_proposals_is_refused_and_the_others_are_appended() {
     trio.stop_all().await;
 }
 
-/// Returns a leader, and a connection to its head that bypasses the proposer.
+/// Creates the table `t`. Returns the leader, and a connection that writes to the leader's head.
+/// The connection does not wake the proposer task, so its versions stay pending.
 async fn ahead(trio: &Trio) -> (Arc<Member>, Connection) {
     let setup = "CREATE TABLE t(id INTEGER PRIMARY KEY); INSERT INTO t VALUES(1)";
     trio.client().database("shop").execute_batch(setup).await.unwrap();
@@ -252,8 +256,9 @@ async fn ahead(trio: &Trio) -> (Arc<Member>, Connection) {
     (trio.member(leader).clone(), writer)
 }
 
-/// A leader with many writers hands over its leadership. Past bug: a write was committed after the
-/// leader had listed its pending writes, and its outcome remained unknown.
+/// Before a leader hands over its leadership, it pauses writes and waits for the pending ones. Past
+/// bug: an open transaction could still commit after the pause. The leader did not wait for that
+/// transaction, so its client never learned the outcome.
 #[tokio::test(start_paused = true)]
 async fn nothing_is_published_once_leadership_is_on_its_way_to_another() {
     let trio = Trio::start().await;
@@ -274,8 +279,8 @@ async fn exec(session: &mut Session, sql: &str) -> Result<Ran, Failure> {
     session.exec(sql, vec![], &Cancel::default()).await
 }
 
-/// A BEGIN waits for the write slot of a leader that has just lost its quorum. It must fail,
-/// however the transaction before it ends.
+/// A BEGIN waits for the write slot of a leader that has just lost its quorum. The BEGIN must fail,
+/// whether the transaction that holds the slot commits or rolls back.
 #[tokio::test(start_paused = true)]
 async fn a_waiting_transaction_begins_only_with_a_quorum() {
     for end in ["COMMIT", "ROLLBACK"] {
@@ -295,8 +300,9 @@ async fn a_waiting_transaction_begins_only_with_a_quorum() {
     }
 }
 
-/// Another session creates a table that no quorum knows yet. Past bug: a prepare within a
-/// transaction returned the table's columns. A loss of leadership then dropped the table.
+/// One connection creates a table, and that version stays pending. Another session prepares a query
+/// of the table within a transaction. Past bug: the prepare returned the table's columns at once,
+/// although a loss of leadership could still drop the table.
 #[tokio::test(start_paused = true)]
 async fn prepare_within_a_transaction_waits_for_what_it_tells() {
     let trio = Trio::start().await;
@@ -314,7 +320,8 @@ async fn prepare_within_a_transaction_waits_for_what_it_tells() {
     trio.stop_all().await;
 }
 
-/// Like the previous test, but the connection knows the schema, so SQLite does not read the file.
+/// Like the previous test, but the second prepare finds the table in the connection's cached
+/// schema, so SQLite does not read the file. That answer also depends on the pending version.
 #[tokio::test(start_paused = true)]
 async fn prepare_from_a_schema_that_was_read_before_waits_too() {
     let trio = Trio::start().await;
@@ -329,8 +336,9 @@ async fn prepare_from_a_schema_that_was_read_before_waits_too() {
     trio.stop_all().await;
 }
 
-/// A script rolls back a transaction with a request id, and begins a second one. Past bug: the
-/// second transaction was committed under that id, so a retry of the first was skipped.
+/// A script rolls back a transaction with a request id, and begins a second transaction. Past bug:
+/// the second transaction was committed under that id. So a retry of the first transaction was
+/// skipped as already executed.
 #[tokio::test(start_paused = true)]
 async fn the_id_of_a_transaction_ends_with_it() {
     let trio = Trio::start().await;
@@ -356,8 +364,9 @@ async fn the_id_of_a_transaction_ends_with_it() {
     trio.stop_all().await;
 }
 
-/// Past bug: some retried statements were prepared before their stored result was looked up. When
-/// their table was gone meanwhile, the caller got an error, as if they had never run.
+/// Past bug: the node prepared some retried statements before it looked up the stored result of
+/// their request id. If the statement's table had been dropped meanwhile, the prepare failed. The
+/// client then got an error, although the first attempt had succeeded.
 #[tokio::test(start_paused = true)]
 async fn a_repeat_is_looked_for_before_it_is_prepared() {
     let trio = Trio::start().await;
@@ -370,7 +379,8 @@ async fn a_repeat_is_looked_for_before_it_is_prepared() {
     shared.set_request(RequestId([7; 16]), Duration::ZERO);
     let first = exec(&mut shared, sql).await.unwrap();
     exec(&mut shared, "DROP TABLE gone").await.unwrap();
-    // These connections have read the schema again and keep no old prepared statement.
+    // These queries make both connections read the schema again, and push the old prepared
+    // statement out of their caches.
     for n in 0..100 {
         for session in [&mut shared, &mut own] {
             exec(session, &format!("SELECT {n} FROM t WHERE id < 0")).await.unwrap();
@@ -387,8 +397,8 @@ async fn a_repeat_is_looked_for_before_it_is_prepared() {
     trio.stop_all().await;
 }
 
-/// The disk fails while a node starts, and its consensus ends. Past bug: the task that waits until
-/// the log is applied retried without a pause. That task kept a processor busy until the process
+/// The disk fails while a node starts, so Raft stops. Past bug: the task that waits until the log
+/// is applied then retried without a pause. That task kept a processor busy until the process
 /// ended.
 #[test]
 fn a_start_that_meets_a_failing_disk_comes_to_rest() {
@@ -448,8 +458,8 @@ async fn a_new_connection_to_a_damaged_copy_says_that_it_is_damaged() {
     alone.stop_all().await;
 }
 
-/// The disk returns an old checkpoint record, and the log no longer has the entries after it. Past
-/// bug: openraft refused to start, and its message did not name the cause.
+/// The test restores an old checkpoint record, after the log entries that follow that record were
+/// purged. Past bug: openraft refused to start, and its message did not name the cause.
 #[tokio::test(start_paused = true)]
 async fn a_checkpoint_record_of_before_what_the_log_holds_is_refused_in_plain_words() {
     let disk = FakeDisk::new();
@@ -490,7 +500,7 @@ async fn a_database_that_is_damaged_everywhere_does_not_keep_the_others_from_bei
     trio.agree().await;
     for id in 1..=3 {
         trio.member(id).checkpoint().await.unwrap();
-        // The same page on each node, so that no member can repair it.
+        // Damages the same page on each node, so that no member has a good copy for a repair.
         trio.disks[&id].flip("databases/shop.db", 4096 + 100, &[1]).unwrap();
         assert!(trio.store(id).verify().is_err());
     }
@@ -563,7 +573,8 @@ async fn send_unfinished(net: Arc<Net>, to: String) -> Option<(u64, String)> {
     }
 }
 
-/// Past bug: 24 unfinished requests of 64 MiB kept 1.5 GB until their clients left.
+/// Past bug: 24 unfinished requests of 64 MiB held 1.5 GB of the node's memory until their clients
+/// disconnected.
 #[tokio::test(start_paused = true)]
 async fn unfinished_requests_release_their_memory() {
     const MEMORY: u64 = 256 << 20;
@@ -603,7 +614,8 @@ async fn unfinished_requests_release_their_memory() {
     trio.stop_all().await;
 }
 
-/// Opens a connection that writes to the store without its member.
+/// Opens a connection that writes directly to the store, without a session. The member is not told
+/// of these writes.
 fn bare_writer(store: Arc<Store>) -> Connection {
     let options = ConnectionOptions {
         view: View::Head,
@@ -649,7 +661,7 @@ async fn a_follower_knows_a_database_that_was_just_created() {
         client.database(&name).execute("CREATE TABLE t(x)", ()).await.unwrap();
         let there = client.at(node.address()).unwrap().database(&name);
         there.query("SELECT * FROM t", ()).await.unwrap();
-        // A dump has the last acknowledged write, too.
+        // A dump from this node must also contain the last acknowledged write.
         client.database(&name).execute("CREATE TABLE u(x)", ()).await.unwrap();
         let dump = client.at(node.address()).unwrap().dump(&name).await.unwrap();
         assert_eq!(dump.bytes(), 3 * 4096);

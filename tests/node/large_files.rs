@@ -1,5 +1,6 @@
 //! Files on a real disk: SQLite's locks on a file in use, and large sparse files. The files grow
-//! past SQLite's lock-byte page at 1 GiB, and past the end of 32-bit offsets at 4 GiB.
+//! past the end of 32-bit offsets at 4 GiB, and past the *lock-byte page* at 1 GiB. SQLite reserves
+//! that page for file locks and stores no data in it.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -18,9 +19,10 @@ use quire_store::pages::{
 const PAGE_SIZE: usize = 65_536;
 const PAGES_IN_FOUR_GIB: u32 = 65_536;
 
-/// Creates a database of `page_count` pages under `dir`. It contains the table `t`, and the rest of
-/// the file is holes. With `freelist`, SQLite's free list has the new pages, from the end down, so
-/// that SQLite writes them next. Without it, SQLite knows only the file's length.
+/// Creates a database of `page_count` pages under `dir`. The database contains the table `t`, and
+/// the rest of the file is holes. If `freelist` is true, the holes are on SQLite's list of free
+/// pages, so SQLite reuses them, the highest first. Otherwise SQLite never uses the holes, and
+/// appends new pages to the file.
 fn sparse(dir: &Path, page_count: u32, freelist: bool) -> Point {
     let mut replicas = Replicas::with_page_size(PAGE_SIZE);
     run(
@@ -63,8 +65,9 @@ fn sparse(dir: &Path, page_count: u32, freelist: bool) -> Point {
     point
 }
 
-/// Adds trunk pages for the free pages `first..=last`. Returns the first trunk and the number of
-/// free pages.
+/// Builds SQLite's free list for the pages `first..=last`, and adds its trunk pages to `pages`. A
+/// trunk page lists free pages and points to the next trunk page. Returns the number of the first
+/// trunk page, and the count of free pages.
 fn free_list(
     first: u32,
     last: u32,
@@ -92,11 +95,11 @@ fn record(point: &Point) -> Vec<u8> {
     let mut out = b"QUIRECP1".to_vec();
     out.push(1);
     let number = |out: &mut Vec<u8>, number: u64| out.extend_from_slice(&number.to_le_bytes());
-    number(&mut out, 1); // the term and
-    number(&mut out, 9); // the index of the last entry
-    out.extend_from_slice(&0_u32.to_le_bytes()); // no membership
-    out.extend_from_slice(&1_u32.to_le_bytes()); // one database:
-    number(&mut out, 1); // its id,
+    number(&mut out, 1); // term of the last log entry
+    number(&mut out, 9); // index of the last log entry
+    out.extend_from_slice(&0_u32.to_le_bytes()); // length of the membership: empty
+    out.extend_from_slice(&1_u32.to_le_bytes()); // number of databases
+    number(&mut out, 1); // id of the database
     out.extend_from_slice(&2_u32.to_le_bytes());
     out.extend_from_slice(b"db");
     out.extend_from_slice(&(PAGE_SIZE as u32).to_le_bytes());
@@ -105,8 +108,8 @@ fn record(point: &Point) -> Vec<u8> {
     out.extend_from_slice(&point.digest.to_le_bytes());
     number(&mut out, point.delta.term);
     number(&mut out, point.delta.sequence);
-    number(&mut out, 9); // its place: the entry
-    out.extend_from_slice(&1_u32.to_le_bytes()); // and the delta in it.
+    number(&mut out, 9); // index of the log entry with the last applied delta
+    out.extend_from_slice(&1_u32.to_le_bytes()); // number of that delta within the entry
     let crc = crc32c::crc32c(&out);
     out.extend_from_slice(&crc.to_le_bytes());
     out
@@ -175,8 +178,9 @@ fn copy_sparse(from: &Path, to: &Path) {
     assert!(status.unwrap().success());
 }
 
-/// SQLite never writes the lock-byte page, so a delta must carry it as zeros when the file grows
-/// over it. The test also reads the file after a checkpoint, a new start, and with stock SQLite.
+/// SQLite never writes the lock-byte page. So when the file grows past that page, the delta must
+/// contain the page as zeros. After a checkpoint, the test reads the file with a reopened store and
+/// with stock SQLite.
 #[test]
 fn growing_over_the_lock_byte_page_at_one_gib() {
     let dir = tempfile::tempdir().unwrap();
@@ -209,7 +213,7 @@ fn growing_over_the_lock_byte_page_at_one_gib() {
     assert_eq!(stock.query_row(sum, [], |row| row.get::<_, i64>(0)).unwrap(), 1_200_001);
 }
 
-/// Past bug: the file had a lock only during checkpoints, so a stock sqlite3 could write.
+/// Past bug: the node locked the file only during checkpoints, so stock SQLite could write to it.
 #[test]
 fn a_stock_sqlite_reads_the_live_file_and_cannot_write_it() {
     let dir = tempfile::tempdir().unwrap();
@@ -236,7 +240,7 @@ fn a_stock_sqlite_reads_the_live_file_and_cannot_write_it() {
     assert_eq!(count().unwrap(), 1);
     stock.execute_batch("INSERT INTO t VALUES(2)").unwrap_err();
     run(&writer, "INSERT INTO t VALUES(3)");
-    // The checkpoint skips this database while stock SQLite reads it. The next one copies it.
+    // A checkpoint skips this database while stock SQLite reads it. The next checkpoint folds it.
     stock.execute_batch("BEGIN; SELECT * FROM t").unwrap();
     commit(3).unwrap();
     assert!(store.is_checkpoint_blocked());
@@ -252,7 +256,8 @@ fn a_stock_sqlite_reads_the_live_file_and_cannot_write_it() {
     assert_eq!(one(&reader, "SELECT group_concat(a) FROM t"), "1,3");
     fails(&reader, "INSERT INTO t VALUES(4)");
 
-    // A new node has not opened and locked the file yet. It finds the foreign write later.
+    // A restarted node locks the file only at its first use, so stock SQLite can write until then.
+    // The node must then report that write as damage.
     drop((reader, catalog));
     let catalog = Catalog::open(disk).unwrap();
     stock.execute_batch("INSERT INTO t VALUES(5)").unwrap();

@@ -18,7 +18,7 @@ const FORBIDDEN: [&str; 10] = [
 
 struct Source {
     path: String,
-    /// Module of the node, or name of another crate.
+    /// Top-level module for a file in `src/`, or the crate's directory for a file in `crates/`.
     place: String,
     text: String,
 }
@@ -133,7 +133,8 @@ fn a_simulation_can_be_repeated() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Returns the name of a file's module with its crate, such as `crates/client/src/wire/frame`.
+/// Returns the name that identifies a file's module here, such as `crates/client/src/wire/frame`.
+/// It is the file's path without `.rs`, `/mod.rs` or `/lib.rs`.
 fn module_of(path: &str) -> &str {
     path.trim_end_matches(".rs").trim_end_matches("/mod").trim_end_matches("/lib")
 }
@@ -168,7 +169,8 @@ impl<'a> Modules<'a> {
         Modules(sources.iter().filter(|file| !file.path.contains("/tests")).map(module).collect())
     }
 
-    /// Returns the module that defines `path`, as written in `from`. `None` for another crate.
+    /// Returns the module that defines the item `path`, where `path` is written in the module
+    /// `from`. Returns `None` for an item of another crate.
     fn resolve(&self, from: &'a str, path: &str) -> Option<&'a str> {
         let mut at = from;
         for name in path.split("::") {
@@ -187,7 +189,8 @@ impl<'a> Modules<'a> {
         Some(at)
     }
 
-    /// Returns the modules that `module` uses. A name that it only exports again does not count.
+    /// Returns the modules that `module` uses. Re-exporting a name from a child module is not a
+    /// use.
     fn used_by(&self, module: &'a str) -> BTreeSet<&'a str> {
         let (code, paths) = &self.0[module];
         let is_used = |path: &str| {

@@ -1,4 +1,4 @@
-//! Requests with an id: the leader and its successors execute each only once.
+//! Requests with an id: each is executed only once, even if its retry reaches a later leader.
 
 use std::time::Duration;
 
@@ -41,7 +41,8 @@ fn once(connection: &Connection, request: &Request, sql: &str) -> Result<Ran, Sq
     once_with(connection, request, sql, &[]).map(|(ran, _)| ran)
 }
 
-/// Returns a leader with an empty table `t`, without pending versions.
+/// Returns two members with an empty table `t` and no pending versions, and a connection that
+/// writes on the leader.
 fn replicas() -> (Replicas, Connection) {
     let mut replicas = Replicas::new();
     let writer = replicas.writer();
@@ -106,7 +107,8 @@ fn a_commit_that_fails_leaves_no_trace() {
     assert_eq!(replicas.one("SELECT count(*) FROM c"), "1");
 }
 
-/// OR FAIL keeps the rows before the failed one, so the error is the stored result.
+/// `INSERT OR FAIL` keeps the rows before the failing row. So the request must not run again: the
+/// node stores the error as its result, and a retry gets the same error.
 #[test]
 fn an_error_that_keeps_rows_is_a_result() {
     let (mut replicas, writer) = replicas();
@@ -156,8 +158,8 @@ fn a_result_that_is_too_large_keeps_nothing() {
     }
 }
 
-/// A rewind also drops the stored result of a request. Every later leader knows a committed
-/// request.
+/// A rewind drops both the changes of a pending request and its stored result, so a retry runs
+/// again. The stored result of a committed request is available to every later leader.
 #[test]
 fn a_later_leader_knows_and_a_rewind_drops_both() {
     let (mut replicas, writer) = replicas();
@@ -182,7 +184,8 @@ fn a_later_leader_knows_and_a_rewind_drops_both() {
     assert_eq!(replicas.one("SELECT group_concat(b) FROM t"), "kept,dropped");
 }
 
-/// A retry finds its result at the head. Its answer must wait until that version is applied.
+/// A retry finds its stored result in a pending version. The connection must report that version as
+/// seen, so that the answer waits until the version is applied.
 #[test]
 fn a_repeat_has_seen_what_it_was_answered_from() {
     let (replicas, writer) = replicas();
@@ -210,7 +213,7 @@ fn a_transaction_is_remembered_by_its_commit() {
     run(&writer, "BEGIN IMMEDIATE");
     assert_eq!(writer.find_request(&first(1)).unwrap(), None);
     run(&writer, "INSERT INTO t(b) VALUES(1)");
-    // A rolled back transaction, or one with a failed COMMIT, is not remembered.
+    // No result is stored for a transaction that was rolled back, or if its COMMIT failed.
     run(&writer, "ROLLBACK; BEGIN IMMEDIATE");
     assert_eq!(writer.find_request(&again(1)).unwrap(), None);
     run(&writer, "PRAGMA defer_foreign_keys = ON; CREATE TABLE c(a REFERENCES t(a))");
@@ -249,7 +252,7 @@ fn what_is_remembered_has_a_bound() {
     let ids = "SELECT hex(substr(id, 1, 1)) FROM _quire_requests ORDER BY position";
     let kept = query(&writer, ids);
     assert_eq!((kept.len(), kept[0][0].as_str(), kept[9][0].as_str()), (10, "5A", "63"));
-    // A large result replaces several small ones.
+    // To make room for a large result, several small results are deleted.
     let large = "INSERT INTO t(b) VALUES(2) RETURNING zeroblob(800)";
     once(&writer, &at(100, 0), large).unwrap();
     assert_eq!(query(&writer, ids).len(), 4);
@@ -262,7 +265,8 @@ fn what_is_remembered_has_a_bound() {
     assert_eq!(replicas.one("SELECT count(*) FROM _quire_requests"), "3");
 }
 
-/// A retry is refused if its stored result may have been deleted. The request may have run already.
+/// A retry without a stored result is refused if that result may have been deleted. The node cannot
+/// know then whether the request has run.
 #[test]
 fn a_repeat_that_comes_too_late_is_refused() {
     let (replicas, writer) = replicas();
@@ -275,7 +279,8 @@ fn a_repeat_that_comes_too_late_is_refused() {
     };
     let sql = "INSERT INTO t(b) VALUES(NULL)";
     once(&writer, &at(1, 0, 0), sql).unwrap();
-    // No request is forgotten yet, so a missing one was not executed.
+    // No stored result has been deleted yet. So a request without a stored result has never run,
+    // and is accepted even at the age of one hour.
     once(&writer, &at(2, 1, 3600), sql).unwrap();
     for id in 3..10 {
         once(&writer, &at(id, 100, 0), sql).unwrap();
@@ -287,12 +292,14 @@ fn a_repeat_that_comes_too_late_is_refused() {
         assert!(error.message.contains("too old"), "{error}");
     }
     assert_eq!(replicas.leader.store.head(), head);
-    // This request was first sent after the oldest stored one. It is not stored, so it never ran.
+    // This request was first sent after the oldest remaining result was stored. So its own result
+    // cannot have been deleted: the request has never run, and is accepted.
     once(&writer, &at(11, 200, 60), sql).unwrap();
     assert_eq!(one(&writer, "SELECT count(*) FROM t"), "10");
 }
 
-/// A delayed first attempt is refused. Its retry may have run, and that result may be deleted.
+/// A first attempt that arrives very late is refused. Its retry may have arrived earlier and run,
+/// and the retry's stored result may have been deleted since.
 #[test]
 fn a_first_sending_that_comes_too_late_is_refused() {
     let (replicas, writer) = replicas();
@@ -327,8 +334,8 @@ fn the_clock_of_what_is_remembered_never_goes_back() {
     assert_eq!(ats, [["50"], ["50"], ["60"]]);
 }
 
-/// Past bug: a leader's clock moved forward by two hours, so all remembered requests seemed too old
-/// and were deleted. A retry after 0.7 s ran a second time.
+/// Past bug: a leader's wall clock jumped forward by two hours, so all stored results seemed too
+/// old and were deleted. A request that was retried after 0.7 s then ran a second time.
 #[test]
 fn no_clock_that_jumps_makes_a_request_forgotten() {
     let (_replicas, writer) = replicas();
@@ -347,9 +354,10 @@ fn no_clock_that_jumps_makes_a_request_forgotten() {
     assert_eq!(one(&writer, "SELECT count(*) FROM t"), "29");
 }
 
-/// A new leader cannot trust its clock, and does not know how long the cluster had no leader. So it
-/// accepts a request in only two cases. Either the request was first sent during its leadership.
-/// Or, if the request was executed before, its result is certainly still stored.
+/// A new leader cannot compare its clock with the old leader's, and does not know how long the
+/// cluster had no leader. It must still refuse a retry if the stored result may have been deleted
+/// (request 1). It answers a retry from a result that is still stored (request 9), and executes a
+/// new request (request 10).
 #[test]
 fn the_next_leader_goes_on_where_the_last_one_stopped() {
     let (replicas, writer) = replicas();
@@ -364,7 +372,7 @@ fn the_next_leader_goes_on_where_the_last_one_stopped() {
         once(&writer, &at(id, u64::from(id)), sql).unwrap();
     }
     drop(writer);
-    // The new leader's monotonic clock has another start, and it has led for five seconds.
+    // The new leader's monotonic clock counts from another origin. The node has led for 5 seconds.
     let next = |id: u8, age: u64| Request {
         age: Duration::from_secs(age),
         now: Duration::from_secs(105),
@@ -413,7 +421,7 @@ fn no_client_writes_the_table_of_requests() {
     run(&writer, "CREATE TABLE c(a)");
     let rogue = "CREATE TRIGGER r AFTER INSERT ON c BEGIN DELETE FROM _quire_requests; END";
     assert_eq!(fails(&writer, rogue).code, ffi::SQLITE_AUTH);
-    // Clients may read it.
+    // Clients may read `_quire_requests`.
     assert_eq!(one(&writer, "SELECT length(id) FROM _quire_requests"), "16");
     run(&writer, "VACUUM; REINDEX; ANALYZE; PRAGMA optimize");
     once(&writer, &again(1), "INSERT INTO t(b) VALUES(1)").unwrap();
@@ -422,7 +430,8 @@ fn no_client_writes_the_table_of_requests() {
     assert_eq!(replicas.one("PRAGMA integrity_check"), "ok");
 }
 
-/// Sessions share the connection, but no client may reach the node's statements in its cache.
+/// The node's own statements begin with `/* quire */`, and stay in the statement cache of a shared
+/// connection. A client that sends the same text must not get such a cached statement.
 #[test]
 fn the_nodes_own_statements_are_not_in_reach_of_clients() {
     let (replicas, _) = replicas();
@@ -439,7 +448,8 @@ fn the_nodes_own_statements_are_not_in_reach_of_clients() {
     }
 }
 
-/// A session's counters include only its own changes, not the node's.
+/// The counters `last_insert_rowid()`, `changes()` and `total_changes()` include only the session's
+/// changes, not the node's writes to `_quire_requests`.
 #[test]
 fn the_nodes_bookkeeping_is_not_counted() {
     let (_replicas, writer) = replicas();
@@ -482,8 +492,9 @@ fn any_statement_that_writes() {
     assert_eq!(replicas.one("SELECT count(*) FROM f('tea')"), "1");
 }
 
-/// Past bug: when the node's own statement failed, the client got only SQLite's code 10. So it did
-/// not search for another node after a loss of leadership or a disk error.
+/// Past bug: when a statement of the node on `_quire_requests` failed, the client got only
+/// `SQLITE_IOERR`, without the cause. So the client did not try another node after a loss of
+/// leadership or a disk error.
 #[test]
 fn what_the_file_says_is_known_of_the_nodes_own_statements_too() {
     let (mut replicas, writer) = replicas();
@@ -545,7 +556,8 @@ fn a_batch_is_one_transaction_with_an_answer_for_each_statement() {
     assert_eq!(replicas.one(rows), "5:5,7:-", "a missing parameter is NULL");
 }
 
-/// When a statement fails, only the statements before its batch remain.
+/// When a statement fails, its whole batch is undone. If the batch ran inside an open transaction,
+/// the earlier changes of that transaction remain.
 #[test]
 fn a_batch_that_fails_leaves_nothing_and_names_its_statement() {
     let (mut replicas, writer) = replicas();

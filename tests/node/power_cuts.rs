@@ -1,5 +1,6 @@
-//! Cuts the power of a whole node at any disk call. Writes without a sync are lost, kept or torn.
-//! The node must restart with every acknowledged write, and only with writes that were attempted.
+//! Cuts the power of a whole node at any disk call. Writes without a sync are lost, kept or partly
+//! written. After the restart, the node must have every acknowledged row, and no row that the
+//! client never sent.
 //!
 //! One member is enough: a single member acknowledges a write when the write is on its own disk.
 
@@ -41,8 +42,9 @@ fn config() -> Config {
 }
 
 async fn start(disk: FakeDisk) -> (Node, Client) {
-    // Every copy of the node has the same member address, which is stored in its log. Several
-    // copies run at once, so each listens on another socket.
+    // Each cut starts a copy of the same node. All copies must have the same member address,
+    // because that address is stored in the log. Several copies run at once, so each listens on a
+    // socket of its own, and `Redirect` sends its client there.
     let config = config();
     let place = format!("{}-{}", *ADDRESS, NEXT.fetch_add(1, Ordering::Relaxed));
     let listener = Listener::bind(&place).await.expect("a fresh name");
@@ -62,7 +64,8 @@ impl Dial for Redirect {
     }
 }
 
-/// Attempted writes, and acknowledged ones with the number of disk calls at that time.
+/// The number of attempted inserts, and a list of the acknowledged inserts. The list has each row's
+/// id, and the number of disk calls at the time of the acknowledgement.
 #[derive(Default)]
 struct Ledger {
     attempted: AtomicI64,
@@ -147,7 +150,8 @@ async fn an_acknowledged_write_survives_a_power_cut_at_any_call() {
     let room = Arc::new(tokio::sync::Semaphore::new(AT_ONCE));
     let mut checks = tokio::task::JoinSet::new();
     for cut in 0..cuts {
-        // Spreads the cuts over the whole run. Each treats writes without a sync in another way.
+        // Spreads the cuts over all disk calls of the workload. `cut` is also the seed that decides
+        // which unsynced writes survive.
         let n = (calls * cut / cuts + cut % 7).min(calls);
         let place = room.clone().acquire_owned().await.expect("never closed");
         let (disk, ledger) = (disk.clone(), ledger.clone());

@@ -1,4 +1,5 @@
-//! A client's SQL must not reach files, file formats or other sessions.
+//! A client's SQL must not access files, change the format of the database file, or affect other
+//! sessions.
 
 use std::time::Duration;
 
@@ -40,8 +41,8 @@ fn pragmas_that_would_change_the_file_or_the_node() {
     }
 }
 
-/// Nearly every SQLite program begins with some of these. Past bug: they failed with "not
-/// authorized". Now they change nothing and return the value in force.
+/// Nearly every SQLite program begins with some of the pragmas below. Past bug: these pragmas
+/// failed with "not authorized". Now they change nothing, and any answer is the current value.
 #[test]
 fn settings_that_the_node_decides_are_accepted_and_change_nothing() {
     let mut replicas = Replicas::new();
@@ -101,7 +102,7 @@ fn settings_that_the_node_decides_are_accepted_and_change_nothing() {
     run(&writer, "VACUUM; INSERT INTO t VALUES(2)");
     replicas.replicate();
     assert_eq!(replicas.one("PRAGMA page_size"), "4096");
-    // A script with such statements is split as usual.
+    // A text with several statements still runs to its end if it begins with ignored pragmas.
     run(&writer, "PRAGMA journal_mode=WAL; PRAGMA synchronous=1; INSERT INTO t VALUES(3)");
     assert_eq!(one(&writer, "SELECT count(*) FROM t"), "3");
 }
@@ -135,10 +136,11 @@ fn files_cannot_be_named() {
     assert!(std::fs::read_dir(dir.path()).unwrap().next().is_none(), "no file was made");
     replicas.replicate();
     let names = replicas.leader.disk.list("databases").unwrap();
-    // The node creates these files when it needs them.
+    // Only the database's own two files may exist. The node creates them when it needs them.
     assert!(names.iter().all(|name| ["db.db", "db.sum"].contains(&&**name)), "{names:?}");
     assert!(replicas.leader.disk.list("").unwrap().iter().all(|name| name == "databases"));
-    // Databases without a name belong to the connection and create no version.
+    // An attached database without a file name is private to the connection. Writing to it creates
+    // no version.
     let version = replicas.leader.store.head().version;
     run(&writer, "ATTACH ':memory:' AS m; CREATE TABLE m.x(a); INSERT INTO m.x SELECT a FROM t");
     run(&writer, "ATTACH '' AS f; CREATE TABLE f.x(a); INSERT INTO f.x SELECT a FROM m.x");
@@ -192,14 +194,15 @@ fn what_needs_an_own_connection_is_noted_on_a_shared_one() {
     assert_eq!(query(&shared, "SELECT name FROM pragma_table_info('t')"), [["a"]]);
 }
 
-/// Past bug: a PRAGMA from the statement cache did nothing, because it acts when it is prepared.
+/// Past bug: a PRAGMA from the statement cache did nothing, because SQLite executes a PRAGMA while
+/// preparing it, and a cached statement is not prepared again.
 #[test]
 fn pragmas_act_every_time() {
     let replicas = Replicas::new();
     let own = replicas.writer();
     for _ in 0..3 {
-        // This loop sets no on/off PRAGMA, because such a change makes SQLite prepare all cached
-        // statements again.
+        // The inner loop must not set an on/off PRAGMA. SQLite would then prepare all cached
+        // statements again, which would hide the bug.
         for size in ["10", "-500", "10", "-500"] {
             run(&own, &format!("PRAGMA cache_size={size}"));
             assert!(own.notes().keeps_connection);

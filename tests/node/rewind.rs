@@ -16,7 +16,8 @@ use quire_store::pages::{
 };
 use rusqlite::ffi;
 
-/// Returns an old leader (`replicas.leader`) and a new one (`follower`) with a table `t`.
+/// Returns two replicas with a table `t`, and a writing connection to `replicas.leader`. In the
+/// tests, `replicas.leader` is the old leader, and `replicas.follower` may become the new leader.
 fn replicas() -> (Replicas, Connection) {
     let mut replicas = Replicas::new();
     let writer = replicas.writer();
@@ -51,8 +52,9 @@ fn now(waiting: Waiting) -> Option<Resolution> {
     waiting.resolved().now_or_never()
 }
 
-/// Past bug: the old connection stayed usable, and its INSERT went into the wrong table. SQLite
-/// found its schema number unchanged and used the old root page.
+/// Past bug: after a rewind, the old connection stayed usable, and its INSERT went into the wrong
+/// table. The new leader's schema had the same `schema_version` as the dropped schema. So SQLite
+/// kept its cached schema, and used the root page of the dropped table.
 #[test]
 fn a_connection_that_saw_a_dropped_schema_never_writes_again() {
     let (mut replicas, old) = replicas();
@@ -123,8 +125,9 @@ fn a_connection_inside_a_transaction_fails_from_the_moment_of_the_rewind() {
     assert_eq!(replicas.one("SELECT group_concat(a) FROM t"), "1,6");
 }
 
-/// SQLite has written pages of the transaction to the file. It rolls back by restoring the old
-/// pages, although a rewind has dropped the snapshot.
+/// The transaction is larger than SQLite's cache, so SQLite writes some pages to the VFS before the
+/// commit. A rollback must restore the old pages. That must work although a rewind has dropped the
+/// version on which the transaction began.
 #[test]
 fn a_spilled_transaction_survives_its_rewind_by_rolling_back() {
     let (mut replicas, writer) = replicas();
@@ -141,8 +144,9 @@ fn a_spilled_transaction_survives_its_rewind_by_rolling_back() {
     assert_eq!(replicas.one("SELECT group_concat(a) FROM t"), "1,6");
 }
 
-/// A leader applies another leader's delta before it notices the loss of leadership. Both deltas
-/// have the same version number, so the number alone would confirm the wrong pages.
+/// A leader applies the new leader's delta before it notices the loss of leadership. That delta has
+/// the same version number as the old leader's first pending delta. A store that compared only the
+/// numbers would wrongly mark its own pending pages as applied.
 #[test]
 fn a_foreign_delta_with_our_next_version() {
     let (mut replicas, writer) = replicas();
@@ -217,7 +221,8 @@ fn not_appended_is_certain_for_what_stands_on_it_too() {
     assert_eq!(told, [dropped(true), dropped(false), dropped(false)]);
 }
 
-/// A delta that the fence refuses is certainly not applied. The versions above it are dropped.
+/// The fence refuses a delta of this leader. The delta's writer learns that the write was certainly
+/// not executed. The leader drops all its pending versions.
 #[test]
 fn a_delta_of_ours_that_the_fence_refuses() {
     let (mut replicas, writer) = replicas();
@@ -238,7 +243,7 @@ fn a_delta_of_ours_that_the_fence_refuses() {
             Some(Resolution::Dropped { proposed: false })
         ]
     );
-    // When the first delta follows, it fits on every replica.
+    // The first delta is committed afterwards. It passes the fence on every replica.
     replicas.index += 1;
     for member in [&replicas.leader, &replicas.follower] {
         assert_eq!(member.apply(&deltas[0], replicas.index), ApplyOutcome::Applied);
@@ -329,8 +334,8 @@ fn readers_of_applied_survive_rewinds() {
     }
 }
 
-/// A transaction that began at applied, without pending versions, can continue to read after a
-/// rewind. To write, it must begin again.
+/// A transaction that began while no version was pending can continue to read after a rewind. To
+/// write, the client must begin a new transaction.
 #[test]
 fn a_deferred_transaction_at_applied_survives_and_is_stale() {
     let (mut replicas, _) = replicas();
@@ -395,7 +400,8 @@ fn a_disk_error_in_apply_is_damage_not_refusal() {
     replicas.follower.checkpoint();
     run(&writer, "UPDATE t SET b = 2; UPDATE t SET b = 3");
     let deltas = outgoing(&replicas.leader.store);
-    // Fails all further reads. Their numbers count from the disk's creation.
+    // Makes all further reads fail. The disk numbers its reads from its creation, so the range
+    // covers the past reads and many more.
     (0..10_000).for_each(|read| disk.fail_read(read));
     let store: &Arc<Store> = &replicas.follower.store;
     let header = DeltaHeader::decode(&mut Reader::new(&deltas[0].bytes)).unwrap();
@@ -405,8 +411,9 @@ fn a_disk_error_in_apply_is_damage_not_refusal() {
     assert_eq!(apply(store, &deltas[1], 10), ApplyOutcome::Skipped);
 }
 
-/// One thread rewinds while another commits. The publish permit must always be returned, and the
-/// follower must end with the same content.
+/// One thread rewinds while another commits. A commit holds the publish permit, a lock that keeps
+/// rewinds out. Even a failed commit must release that lock, or this test hangs. At the end, leader
+/// and follower must have the same content.
 #[test]
 fn rewinds_while_another_thread_commits() {
     let (mut replicas, writer) = replicas();
@@ -461,15 +468,17 @@ fn rewinds_while_another_thread_commits() {
     replicas.replicate();
 }
 
-/// A rewind happens between a connection's check of its version and its new snapshot. Past bug: the
-/// connection combined the new snapshot with its old schema.
+/// A connection checks that no rewind has dropped a version that it saw, and then takes a new
+/// snapshot. Here a rewind happens between these two steps. Past bug: the connection used the new
+/// snapshot with the schema of the dropped version.
 #[test]
 fn a_rewind_between_the_look_and_the_snapshot() {
     let (replicas, writer) = replicas();
     drop(writer);
     let store = &replicas.leader.store;
     for round in 0..50 {
-        // The versions are large, so their drop takes time while other threads wait for snapshots.
+        // The pending versions are large, so the rewind is slow. The reader below then probably has
+        // to wait for its snapshot until the rewind is done.
         let writer = replicas.writer();
         let table = format!("CREATE TABLE mine{round}(a, b)");
         let fill = format!(
@@ -492,7 +501,7 @@ fn a_rewind_between_the_look_and_the_snapshot() {
                 rewound.store(true, Ordering::Release);
             });
             while !rewound.load(Ordering::Acquire) {
-                // This read may fail already.
+                // The result is ignored: the read succeeds before the rewind and fails after it.
                 let _ = common::try_run(&old, &sql, &[]);
                 reading.store(true, Ordering::Release);
             }

@@ -1,26 +1,28 @@
-//! The cluster schema gate. The table maps the tests of the original programs to those here.
-//! "Corrected" marks different behaviour.
+//! Tests of the schema gate. The gate was modelled on three Go programs, "the originals":
+//! thermionic, LXD and microcluster. The table maps their tests (left) to the tests in the modules
+//! below (right). Bold rows name a group of tests. "Corrected" marks where Quire deliberately
+//! differs from the original.
 //!
 //! | original | here |
 //! |---|---|
 //! | **thermionic, integration** | on a replicated cluster and on an SQLite file |
 //! | TestEnsureSchema_NoClustered | `real::not_clustered` |
 //! | TestEnsureSchema_ClusterNotUpgradable, five cases | `real::cluster_not_upgradable` |
-//! | TestEnsureSchema_UpdateNodeVersion, two cases | `real::update_node_version`; corrected: the second case really runs, and the level stays |
+//! | TestEnsureSchema_UpdateNodeVersion, two cases | `real::update_node_version`; corrected: the second case really runs, and checks that a waiting node keeps its new level in its row |
 //! | **thermionic, mocks** | |
-//! | New, Open, OpenWithEmptyName, OpenWithErrorFromOpening | `check::open`; corrected: can open again, and keeps the old handle after a failure. No driver names |
+//! | New, Open, OpenWithEmptyName, OpenWithErrorFromOpening | `check::open`; corrected: can open again, and keeps the old handle after a failure. Quire has no names of SQL drivers to test |
 //! | EnsureSchema | `check::the_order_of_calls` |
-//! | EnsureSchemaWithRetrySemanticsAroundEnsure | `check::only_transient_errors_are_retried`; corrected: it retried the opposite errors |
-//! | .. WithTxBeginFailure, TxExecFailure, TxRollbackFailure, CommitFailure | `check::the_initial_row_fails`; corrected: the next start repairs it |
+//! | EnsureSchemaWithRetrySemanticsAroundEnsure | `check::only_transient_errors_are_retried`; corrected: the original retried permanent errors instead of transient errors |
+//! | .. WithTxBeginFailure, TxExecFailure, TxRollbackFailure, CommitFailure | `check::the_initial_row_fails`; corrected: the next start inserts the node's missing row |
 //! | Hook | `check::backup`, `check::backup_before_a_patch_and_before_a_fresh_schema` |
 //! | HookWithNoUpdates | `check::nothing_is_copied_where_it_is_fresh_or_clustered` |
 //! | Hook: failures of query, rows, scan, count; backup failure; more than one unclustered | `check::the_hook_fails` |
 //! | Check | `check::the_order_of_calls`, `real::cluster_not_upgradable` |
 //! | CheckWithCurrentEqualsZero | `check::check_with_current_equal_zero` |
 //! | Check: failures of count, scan, update, affected rows, select | `check::the_check_fails` |
-//! | CheckWithFallenBehindNode, InconsistentVersions, FallenComrades | `real::cluster_not_upgradable`, `real::the_order_of_rows_decides_nothing`; the text of the last: `engine::checks` |
-//! | Updates: provider, two updates, update 1 | `check::the_provider`, `engine::the_projects_own_schema_is_flattened`; "executes one statement": not needed, the file has four |
-//! | iteration errors | not needed: a result is collected, or is an error |
+//! | CheckWithFallenBehindNode, InconsistentVersions, FallenComrades | `real::cluster_not_upgradable`, `real::the_order_of_rows_decides_nothing`; the error text of FallenComrades: `engine::checks` |
+//! | Updates: provider, two updates, update 1 | `check::the_provider`, `engine::the_projects_own_schema_is_flattened`; "executes one statement": not needed, an update may have several statements |
+//! | errors while reading rows | not needed: a query returns all its rows, or an error |
 //! | **schema package** | |
 //! | NewFromMap, NewFromMap_MissingVersions | `engine::new_from_map`: an error, no panic |
 //! | VersionMoreRecentThanExpected | `engine::version_more_recent_than_expected` |
@@ -30,17 +32,17 @@
 //! | ApplyAfterInitialDumpCreation | `engine::apply_after_initial_dump_creation` |
 //! | FailingUpdate; FailingHook | `engine::failing_update`; `engine::failing_hook` |
 //! | CheckGracefulAbort, and the unit tests of checks | `engine::checks` |
-//! | Dump | `engine::a_dump_keeps_indices_views_and_triggers`; corrected: they were lost |
+//! | Dump | `engine::a_dump_keeps_indices_views_and_triggers`; corrected: the original's dump lacked indices, views and triggers |
 //! | Dump_MissingUpdates | `engine::what_cannot_be_dumped` |
 //! | File, File_Hook, File_NotExists | `engine::patch_file` |
 //! | File_Garbage, execFromFile's failures | `engine::patch_file_failures` |
 //! | Trim; ExerciseUpdate | `engine::trim`; `engine::exercise_update` |
 //! | units: table exists, created, their failures; select, insert failing | `engine::the_engines_own_statements_fail` |
-//! | units: hooks | `engine::hooks_are_called_before_each_change`; corrected: before a flattened schema too |
+//! | units: hooks | `engine::hooks_are_called_before_each_change`; corrected: the hook runs before a flattened schema too |
 //! | **query helpers** | |
 //! | IsRetriableError, six | `errors::which_errors_are_transient`; by kind, not by text |
-//! | Transaction: begin, func, rollback, commit | `check::transactions`; "tx done": not needed, the type allows only one end |
-//! | Count | `check::the_check_fails` (its errors), everywhere else |
+//! | Transaction: begin, func, rollback, commit | `check::transactions`; "tx done": not needed, commit and rollback consume the transaction |
+//! | Count | `check::the_check_fails` for its errors; other tests use it too |
 //! | SelectStrings, SelectIntegers, UpsertObject, DeleteObject | not needed: the driver returns Rust types, and the SQL is written out |
 //! | config: select, update, delete on empty value | `nodes::heartbeats_and_thresholds` |
 //! | **db.Cluster** | |
@@ -51,11 +53,11 @@
 //! | NodeIsOutdated, four | `nodes::node_is_outdated` |
 //! | NodeHeartbeat, IsOffline | `nodes::heartbeats_and_thresholds` |
 //! | nodeinfo Version | `real::side_rows` |
-//! | EnterExclusive, ExitExclusive | `check::the_exclusive_lock`, `check::the_exclusive_lock_times_out`; corrected |
+//! | EnterExclusive, ExitExclusive | `check::the_exclusive_lock`, `check::the_exclusive_lock_times_out`; corrected: a caller that has timed out never gets the lock |
 //! | Accept's preconditions, five | `real::the_join_gate`, `real::clustering_is_enabled_by_the_first_node`, `nodes::accepted` |
 //! | Upgraded | `wait::a_node_that_notifies_unblocks_one_that_waits` |
 //! | **LXD extras** | |
-//! | EnsureSchema_*, "behind" as 412 | `wait::a_node_that_is_behind`: a policy |
+//! | EnsureSchema_*, "behind" as HTTP 412 | `wait::a_node_that_is_behind`: an option |
 //! | NotifyUpgradeCompleted | `wait::the_others_are_told_of_a_migration` |
 //! | MaybeUpdate_*, TriggerUpdate_* | not needed: the gate starts no programs |
 //! | DqliteVersionTooNew | not needed: there is one protocol |
@@ -67,11 +69,11 @@
 //! | extensions: names, registry, same version, 10,000 | `tables::names_of_extensions`, `tables::a_registry_of_extensions` |
 //! | extensions: JSON, DB value | `real::side_rows` |
 //! | **additions** | |
-//! | the wait is lossless and cancellable | `wait::a_notification_before_the_wait_is_not_lost`, `wait::the_wait_can_be_cancelled` |
+//! | the wait misses no notification and can be cancelled | `wait::a_notification_before_the_wait_is_not_lost`, `wait::the_wait_can_be_cancelled` |
 //! | two nodes migrate together | `real::two_nodes_migrate_together` |
 //! | leader change during Ensure | `real::the_leader_changes_during_the_migration`, `upgrade::killed` in `cluster-tests` |
 //! | patch file crash points | `crash` |
-//! | a pending row is ignored; ahead and behind in every order | `real::the_order_of_rows_decides_nothing` |
+//! | a joining node is ignored; rows of newer and older nodes in every order | `real::the_order_of_rows_decides_nothing` |
 //! | the backup has the state before the migration | `check::backup`, `real::backup_of_a_replicated_database` |
 
 mod adoption;

@@ -1,5 +1,5 @@
-//! SQL on a leader and a follower, as golden scripts in `scripts/`. `UPDATE_GOLDENFILES=1` writes
-//! their outputs again.
+//! Runs the golden scripts in `scripts/` on a leader and a follower. A script holds SQL and its
+//! expected output. With `UPDATE_GOLDENFILES=1`, the test overwrites the expected output.
 //!
 //! | line | meaning |
 //! |---|---|

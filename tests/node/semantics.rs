@@ -30,8 +30,8 @@ fn auto_vacuum_full_and_incremental() {
     assert_eq!(replicas.one("SELECT count(*) FROM big"), "10");
 }
 
-/// Past bug: each connection used SQLite's busy handler of five seconds. A writer without the write
-/// slot slept in the VFS call and blocked a thread that other work needed.
+/// Past bug: each connection kept the default busy timeout of five seconds. So a writer without the
+/// write slot slept inside SQLite, and blocked a thread that other work needed.
 #[test]
 fn without_the_slot_a_writer_is_busy_at_once() {
     let mut replicas = Replicas::new();
@@ -102,10 +102,11 @@ fn a_transaction_over_the_limit_is_full_and_nothing_else() {
     run(&writer, "INSERT INTO t VALUES(-2, 'after')");
     replicas.replicate();
     assert_eq!(replicas.one("SELECT group_concat(id) FROM (SELECT id FROM t ORDER BY id)"), "-2,0");
-    // Many updates of few rows are a small transaction.
+    // The limit counts each changed page once. So 2000 updates of the same rows stay below it.
     let again = "UPDATE t SET x = randomblob(2000)";
     run(&writer, &format!("BEGIN; {}; COMMIT", vec![again; 2000].join(";")));
-    // At the limit, pages that only a rollback touches count, too.
+    // This transaction changes existing pages before it reaches the limit. Its rollback must
+    // restore these pages, although the limit is already reached.
     let fill = format!("{} INSERT INTO t SELECT i, randomblob(1000) FROM c", numbers(200));
     run(&writer, &fill);
     run(&writer, "BEGIN; UPDATE t SET x = randomblob(900)");
@@ -126,7 +127,8 @@ fn cells_of_all_sizes() {
     let mut replicas = Replicas::new();
     let writer = replicas.writer();
     run(&writer, "CREATE TABLE t(id INTEGER PRIMARY KEY, x); CREATE INDEX tx ON t(x)");
-    // Sizes around three bounds: a full page, an overflow by one byte, and full overflow pages.
+    // Adds sizes around the points where a value no longer fits into its b-tree page, or exactly
+    // fills its overflow pages.
     let mut sizes: Vec<usize> = (0..40).collect();
     for around in [1002, 2036, 4061, 4092, 4096, 8184, 12276, 65535] {
         sizes.extend(around - 4..=around + 4);
@@ -169,9 +171,12 @@ fn page_sizes_of_512_and_65536() {
     }
 }
 
-/// With temp tables, SQLite may freeze the main database and then find the temporary disk full.
-/// SQLite then restores and syncs the old pages, which is a second freeze. Past bugs: that freeze
-/// waited for the connection's own permit. After a truncation, the node stopped.
+/// A commit first *freezes* the main database: the VFS turns its changed pages into a delta, and
+/// takes a lock (the publish permit). SQLite may then find the disk for temp tables full. SQLite
+/// rolls back by restoring and syncing the old pages, and that sync is a second freeze.
+///
+/// Past bugs: the second freeze waited for the lock that the first freeze still held. And the node
+/// stopped if the rollback truncated the file.
 #[test]
 fn a_full_temporary_disk_between_the_two_phases() {
     let mut replicas = Replicas::new();
@@ -197,7 +202,8 @@ fn a_full_temporary_disk_between_the_two_phases() {
             assert_eq!(replicas.leader.store.head().version, version, "it failed: no version");
             assert_eq!(one(&writer, "SELECT count(*) FROM t"), "1");
         }
-        // The rollback journal needs space, too, so the temp table's space must be free first.
+        // The DELETE needs room on the temporary disk for its rollback journal. Closing the
+        // connection frees the room of the temp table.
         drop(writer);
         run(&replicas.writer(), "DELETE FROM t WHERE a > 0");
         replicas.replicate();
@@ -206,8 +212,9 @@ fn a_full_temporary_disk_between_the_two_phases() {
     assert_eq!(replicas.one("SELECT count(*) FROM t"), "1");
 }
 
-/// A page cache is valid for one version. This test changes a page but not SQLite's change counter.
-/// Connections must still drop their cache.
+/// SQLite keeps its page cache while the change counter in the file header stays the same. This
+/// test publishes a version that changes a page but not the counter. Connections must still drop
+/// their cache.
 #[test]
 fn a_change_that_leaves_the_change_counter_alone_is_seen() {
     let mut replicas = Replicas::new();

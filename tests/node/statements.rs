@@ -1,4 +1,5 @@
-//! Results, counters, parameters, columns and ends of single statements, on leader and follower.
+//! Single statements on a leader and a follower: their results, counters, parameters and columns,
+//! and what happens when a statement is stopped or fails.
 
 mod memory;
 
@@ -33,8 +34,8 @@ impl Clock for Standing {
     }
 }
 
-/// SQL must use the thread's clock. Past bug: it used the machine's time, so a simulation's seed
-/// gave different pages in one run of thirty.
+/// SQL's time functions must use the clock given to `set_thread_clock`. Past bug: they used the
+/// machine's time. So one in thirty runs of a simulation gave different pages for the same seed.
 #[test]
 fn sql_is_told_the_time_of_the_threads_clock() {
     let replicas = Replicas::new();
@@ -234,7 +235,7 @@ fn a_statement_that_runs_for_too_long_is_stopped_and_says_why() {
     };
     stops("SELECT count(*) FROM c");
     stops("INSERT INTO t SELECT i FROM c");
-    // The limit counts for each statement alone.
+    // The time limit starts again for each statement.
     for row in 0..20 {
         run(&writer, &format!("INSERT INTO t VALUES({row})"));
     }
@@ -279,8 +280,9 @@ fn a_cached_statement_has_the_columns_of_today() {
     assert_eq!(names("INSERT INTO t VALUES(1, 2, 3)"), (String::new(), 0));
 }
 
-/// A caller may stop after the first row of INSERT ... RETURNING. Past bug: the statement was then
-/// reset, and SQLite commits all rows at a reset.
+/// A caller may stop reading after the first row of INSERT ... RETURNING. The statement must then
+/// be undone. Past bug: the node only reset the statement, and a reset makes SQLite commit all
+/// rows.
 #[test]
 fn a_writing_statement_that_is_not_read_to_its_end_is_rolled_back() {
     struct Enough;
@@ -340,8 +342,9 @@ fn a_script_is_cut_into_statements_without_reading_it_over_and_over() {
     assert_eq!(writer.first_statement_bytes("SELEC 1; SELECT 2"), "SELEC 1; SELECT 2".len());
 }
 
-/// A short UPDATE uses up its budget of steps just after its commit. Past bug: the node treated it
-/// as not executed, and ran it a second time.
+/// `try_short` interrupts a statement after a limited number of SQLite's steps. Here the table
+/// grows until an UPDATE reaches that limit just after its commit. Past bug: the node treated this
+/// UPDATE as not executed, and ran it a second time.
 #[test]
 fn a_statement_that_has_committed_is_not_given_up() {
     let replicas = Replicas::new();
@@ -351,7 +354,8 @@ fn a_statement_that_has_committed_is_not_given_up() {
     let (mut given_up, mut done) = (0, 0);
     for _ in 600..1200 {
         run(&writer, "INSERT INTO t VALUES(0)");
-        // Near the limit, the budget runs out at a different step in each repetition.
+        // Once an UPDATE was interrupted, the table's size is near the step limit. Each size then
+        // gets more repetitions, because the interrupt hits a different step each time.
         let (repetitions, done_before) = (if given_up == 0 { 5 } else { 60 }, done);
         for _ in 0..repetitions {
             writer.take_published();
@@ -396,7 +400,7 @@ async fn another(trio: &Trio) -> Session {
     Session::new(trio.member(1).clone(), database)
 }
 
-/// Past bugs: after a failed statement, `changes()` showed the statement before it.
+/// Past bugs: after a failed statement, `changes()` returned the count of the previous statement.
 /// `total_changes()` lacked the rows that `OR FAIL` had kept.
 #[tokio::test(start_paused = true)]
 async fn counters_after_a_statement_that_failed() {
@@ -404,8 +408,9 @@ async fn counters_after_a_statement_that_failed() {
     let counters = "SELECT last_insert_rowid(), changes(), total_changes()";
     let make = "CREATE TABLE t(a INTEGER PRIMARY KEY); CREATE TABLE r(a REFERENCES t)";
     exec(&mut session, make).await.unwrap();
-    // As in SQLite: row 10 is undone but stays the last rowid. DROP deletes each row of a table
-    // that a foreign key refers to.
+    // The expected values are those of plain SQLite. The failed insert of row 10 is undone, but
+    // `last_insert_rowid()` stays 10. `DROP TABLE t` counts four changes, because SQLite first
+    // deletes all rows of a table that a foreign key refers to.
     for (sql, told) in [
         ("INSERT INTO t VALUES(1), (2), (3)", "3|3|3"),
         ("INSERT INTO t VALUES(10), (1)", "10|0|3"),
@@ -425,8 +430,8 @@ async fn counters_after_a_statement_that_failed() {
 }
 
 /// Past bug: after another session's schema change, `SELECT 1` after BEGIN took the transaction's
-/// snapshot. The transaction's first write then failed with 517 after any commit of another
-/// session.
+/// snapshot. After any commit of another session, the transaction's first write then failed with
+/// SQLITE_BUSY_SNAPSHOT (517).
 #[tokio::test(start_paused = true)]
 async fn a_statement_that_reads_no_table_takes_no_snapshot() {
     let (trio, mut session) = session().await;
@@ -443,8 +448,8 @@ async fn a_statement_that_reads_no_table_takes_no_snapshot() {
     trio.stop_all().await;
 }
 
-/// Past bug: a transaction on an old version got error 517 for any statement that might write. That
-/// included wrong statements, and writes to temporary tables.
+/// Past bug: a transaction on an old version got SQLITE_BUSY_SNAPSHOT (517) for any statement that
+/// might write. That included invalid statements, and writes to temporary tables.
 #[tokio::test(start_paused = true)]
 async fn an_old_snapshot_refuses_only_writes_to_the_database() {
     let (trio, mut session) = session().await;
@@ -465,9 +470,10 @@ async fn an_old_snapshot_refuses_only_writes_to_the_database() {
     trio.stop_all().await;
 }
 
-/// Past bug: for a BEGIN with a request id, the node searched for the id inside the transaction. So
-/// the transaction took its snapshot too early, and its first write failed with 517 after another
-/// commit.
+/// A request id lets the node recognize a repeated request. Past bug: for a BEGIN with such an id,
+/// the node looked the id up in the database, inside the new transaction. That read took the
+/// snapshot too early. So the first write failed with SQLITE_BUSY_SNAPSHOT (517) if another session
+/// had committed meanwhile.
 #[tokio::test(start_paused = true)]
 async fn a_deferred_transaction_with_an_id_takes_its_snapshot_late() {
     let (trio, mut session) = session().await;
@@ -481,7 +487,8 @@ async fn a_deferred_transaction_with_an_id_takes_its_snapshot_late() {
     trio.stop_all().await;
 }
 
-/// Past bug: the node read the rest of the text for each statement, so 50,000 INSERTs took 24 s.
+/// Past bug: for each statement of a request, SQLite copied the whole rest of the request's text.
+/// So 50,000 INSERTs took 24 s.
 #[tokio::test(start_paused = true)]
 async fn a_request_of_many_statements_takes_time_in_proportion() {
     let (trio, mut session) = session().await;
@@ -489,17 +496,17 @@ async fn a_request_of_many_statements_takes_time_in_proportion() {
     let script = format!("CREATE TABLE t(a); BEGIN; {} COMMIT", insert.repeat(20_000));
     let begun = std::time::Instant::now();
     exec(&mut session, &script).await.unwrap();
-    // Usually 2 s. With the bug, SQLite copies 200 GB.
+    // The script usually takes 2 s. With the bug, SQLite would copy 200 GB.
     assert!(begun.elapsed().as_secs() < 20);
     assert_eq!(ask(&mut session, "SELECT count(*) FROM t").await.unwrap(), "20000");
     trio.stop_all().await;
 }
 
-/// First statements of known programs, with the expected answers. Past bug: the node refused
-/// `PRAGMA journal_mode=WAL` and most statements around it.
+/// The statements that well-known frameworks and drivers send after connecting, with the expected
+/// answers. Past bug: the node refused `PRAGMA journal_mode=WAL` and most of the other statements.
 #[tokio::test(start_paused = true)]
 async fn the_first_statements_of_known_programs_pass() {
-    /// The answer depends on the version of SQLite.
+    /// Accepts any answer, for statements where the answer depends on the version of SQLite.
     const ANY: &str = "(any)";
     const PROGRAMS: &[(&str, &[(&str, &str)])] = &[
         (
@@ -637,7 +644,8 @@ async fn the_first_statements_of_known_programs_pass() {
             let told = ask(&mut session, sql).await;
             let told = told.unwrap_or_else(|error| panic!("{program}: {sql}: {error}"));
             assert!(told == *answer || *answer == ANY, "{program}: {sql}: {told}");
-            // Most programs expect no rows from a PRAGMA that sets a value.
+            // Most programs send a PRAGMA that sets a value with `exec`, which expects no rows.
+            // That must work too, even if the PRAGMA has an answer.
             if sql.starts_with("PRAGMA") && sql.contains(['=', '(']) {
                 exec(&mut session, sql).await.unwrap();
             }
@@ -655,9 +663,10 @@ async fn the_first_statements_of_known_programs_pass() {
     trio.stop_all().await;
 }
 
-/// Past bugs: `PRAGMA optimize` failed with SQLITE_READONLY or SQLITE_BUSY, because SQLite calls it
-/// read-only. `PRAGMA incremental_vacuum` stopped after one page, because it returns a row for each
-/// page.
+/// Past bugs: SQLite reports `PRAGMA optimize` as read-only although it may write. So it ran
+/// without the write slot, and failed with SQLITE_READONLY or SQLITE_BUSY.
+/// `PRAGMA incremental_vacuum` returns a row for each freed page. It stopped at the first row, so
+/// it freed only one page.
 #[tokio::test(start_paused = true)]
 async fn pragmas_that_write_have_the_write_slot_and_run_to_their_end() {
     let (trio, mut session) = session().await;
@@ -717,9 +726,9 @@ async fn a_transaction_that_does_not_write_gives_the_write_slot_back() {
     trio.stop_all().await;
 }
 
-/// Past bug: the check of a prepared statement took the transaction's snapshot. Then the
-/// transaction waited for another writer, and failed with 517 (old snapshot) after that writer's
-/// commit.
+/// Past bug: `describe`, which only prepares a statement, took the transaction's snapshot. The
+/// transaction then waited for another writer. After that writer's commit the snapshot was old, so
+/// the write failed with SQLITE_BUSY_SNAPSHOT (517).
 #[tokio::test(start_paused = true)]
 async fn a_first_write_waits_for_the_write_slot_before_it_takes_its_snapshot() {
     let (trio, mut first) = session().await;
@@ -739,8 +748,8 @@ async fn a_first_write_waits_for_the_write_slot_before_it_takes_its_snapshot() {
     trio.stop_all().await;
 }
 
-/// Past bug: a text with a NUL inside was cut there, also by Quire's own client. Clients of dqlite
-/// still get it cut, because their protocol has no length of a text.
+/// Past bug: a text with a NUL inside was cut at the NUL, even for Quire's own client. Clients of
+/// dqlite still get the cut text, because in their protocol a NUL ends a text.
 #[tokio::test(start_paused = true)]
 async fn a_text_with_a_nul_inside_is_whole_for_our_driver() {
     let (trio, _) = session().await;
@@ -755,8 +764,8 @@ async fn a_text_with_a_nul_inside_is_whole_for_our_driver() {
     trio.stop_all().await;
 }
 
-/// Past bug: embedded nodes lacked these functions, because our build flags for SQLite do not apply
-/// when an application builds the node.
+/// Past bug: a node inside an application lacked SQL functions such as `sqrt` and `median`. They
+/// depended on our build flags for SQLite, which do not apply when an application builds Quire.
 #[test]
 fn functions_in_indexes_generated_columns_and_views() {
     let mut replicas = Replicas::new();
@@ -778,7 +787,8 @@ fn functions_in_indexes_generated_columns_and_views() {
     assert_eq!(replicas.both("SELECT m, (SELECT sum(value) FROM n) FROM v"), [["25", "6"]]);
 }
 
-/// Past bug: a blob of 63.9 MiB could be written, but its answer did not fit a frame.
+/// Past bug: a blob of 63.9 MiB could be written but not read, because the answer was larger than a
+/// frame of the protocol.
 #[test]
 fn a_value_that_can_be_written_can_be_read() {
     struct Encoded(usize);
@@ -798,7 +808,7 @@ fn a_value_that_can_be_written_can_be_read() {
     let replicas = Replicas::new();
     let writer = replicas.writer();
     run(&writer, "CREATE TABLE t(x)");
-    // The row's own header counts, too.
+    // SQLite applies the length limit to the whole row. So 16 bytes are left for the row's header.
     let longest = usize::try_from(limits::VALUE_BYTES_MAX).unwrap() - 16;
     try_run(&writer, "INSERT INTO t VALUES(?)", &[Value::Blob(vec![7; longest].into())]).unwrap();
     let mut encoded = Encoded(0);

@@ -1,5 +1,6 @@
 //! Clients in other languages: the programs in `clients/go` and `clients/python` run a workload.
-//! They print each operation as a line of JSON, which goes into the same history.
+//! They print each operation as a line of JSON. These operations go into the same history as the
+//! operations of the Rust clients.
 //!
 //! If a language or its package is missing, a message says so, and the run continues.
 //!
@@ -51,7 +52,8 @@ pub struct Job {
 }
 
 impl Language {
-    /// Returns the number of the first client. Client numbers of this process never get so high.
+    /// Returns the number of this language's first client in the history. The Rust clients count
+    /// from 1, and never reach this number.
     fn first(self) -> u32 {
         match self {
             Language::Go => 100_000_000,
@@ -59,7 +61,7 @@ impl Language {
         }
     }
 
-    /// Returns the name of the counter for this language's done operations.
+    /// Returns the name of the counter of operations that this language's clients completed.
     pub(super) fn done(self) -> &'static str {
         match self {
             Language::Go => "done by Go",
@@ -67,7 +69,8 @@ impl Language {
         }
     }
 
-    /// Returns the command of the client program. If there is none, prints why and returns `None`.
+    /// Returns the command that starts the client program. If the language or its package is
+    /// missing, prints why and returns `None`.
     fn command(self) -> Result<Option<Command>> {
         match self {
             Language::Go => {
@@ -84,7 +87,8 @@ impl Language {
         }
     }
 
-    /// Runs the client program until it ends. Returns false if there is no program.
+    /// Runs the client program until it ends. Returns false if the language or its package is
+    /// missing.
     pub async fn work<W: Workload>(self, job: Job, ledger: Arc<Ledger<W::Op>>) -> Result<bool> {
         let Some(mut command) = self.command()? else { return Ok(false) };
         command.arg(&job.addresses);
@@ -169,7 +173,8 @@ fn build_go_clients() -> Result<Option<PathBuf>> {
     if !package.is_dir() {
         return missing(&package.display().to_string());
     }
-    // Test programs may build at the same time, so each has its own output file.
+    // Several test executables may build the Go program at the same time. So each executable names
+    // the output file after itself.
     let mut name = std::env::current_exe()?.into_os_string();
     name.push("-go-clients");
     let program = PathBuf::from(name);
@@ -196,8 +201,8 @@ pub fn python() -> Option<String> {
     let python = std::env::var("QUIRE_TEST_PYTHON").unwrap_or_else(|_| "python3".to_owned());
     let check = "import sys; assert sys.version_info >= (3, 13), sys.version; \
                  import dqliteclient, dqlitedbapi, sqlalchemydqlite";
-    // A path in `QUIRE_TEST_PYTHON` is relative to the repository's root, but tests run in this
-    // package's directory.
+    // Tests run in this package's directory, but a path in `QUIRE_TEST_PYTHON` is relative to the
+    // repository's root. So Python is started in the root.
     let output = Blocking::new(&python)
         .args(["-c", check])
         .current_dir(format!("{HERE}/.."))

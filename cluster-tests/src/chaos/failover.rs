@@ -1,7 +1,8 @@
-//! Measures the gap in writes after a leader stops, and checks that leaders stay while nothing is
-//! wrong. The measurement uses the driver and three processes with the default timeouts.
+//! Measures the gap in writes after a leader is killed, is stopped, or transfers its leadership.
+//! Also checks that the leader does not change while there is no fault. The measurements use the
+//! Rust client and three node processes with the default timeouts.
 //!
-//! *Invariant*: a measured time is what a caller sees, from the event to an acknowledgement.
+//! *Invariant*: a gap is measured at the client, and ends when a write is acknowledged.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,10 +16,10 @@ use tokio::task::{JoinSet, block_in_place};
 
 use crate::{Cluster, PATIENCE, wait_for};
 
-/// Log lines of each node that are printed after a failed write.
+/// Number of lines that are printed from the end of each node's log after a failed write.
 const LINES_TOLD: usize = 60;
 
-/// Time after the event in which a gap can still begin.
+/// Time to keep measuring after a transfer or a stop, because the gap may begin a little later.
 const AFTERWARDS: Duration = Duration::from_millis(700);
 
 /// Durations without an acknowledged write, shortest first.
@@ -150,8 +151,8 @@ pub async fn leader_kills(kills: usize) -> Result<Gaps> {
         load.forget();
         let killed = Instant::now();
         block_in_place(|| cluster.kill(leader))?;
-        // The dying leader may still acknowledge writes. So only a write that begins after its end
-        // counts.
+        // The leader may still acknowledge writes until its process has ended. So only a write that
+        // begins after `kill` has returned ends the gap.
         gaps.push(load.acknowledged_since(Instant::now()).await? - killed);
         cluster.restart(leader)?;
     }
@@ -210,7 +211,7 @@ pub async fn stops(times: usize) -> Result<(Gaps, Vec<DriverError>)> {
 pub struct Quiet {
     pub writes: u64,
     pub failures: Vec<DriverError>,
-    /// All terms of the run. More than one means an election without a reason.
+    /// All Raft terms that the nodes reported. A second term means a needless election.
     pub terms: Vec<u64>,
 }
 

@@ -1,10 +1,11 @@
 //! Damages files of stopped nodes, and starts the nodes again. A file is cut, emptied, removed or
 //! changed, as by a bad disk, a person or a bad copy. The file belongs to a follower, the leader, a
-//! lone node, or all three nodes. If a node refuses to start, the test follows the advice in its
-//! last log line.
+//! lone node (a cluster of one), or all three nodes. If a node refuses to start, the test follows
+//! the advice in the node's last log line. A *drill* tests one combination of file, damage and
+//! node.
 //!
-//! [`super::super::storage::damage`] does much more of this in memory. Here the files, the
-//! processes and the messages for the operator are real.
+//! [`super::super::storage::damage`] tests many more kinds of damage, on a disk in memory. Here the
+//! files, the processes and the messages for the operator are real.
 //!
 //! *Invariant*: no acknowledged row is lost, except on a lone node with `--accept-loss`. A node
 //! that does not serve says why, and what to do.
@@ -38,7 +39,7 @@ const FILES: [&str; 11] = [
 /// This file exists only during a checkpoint.
 const CHECKPOINT_FILE: &str = "databases/shop.ckpt";
 
-/// Files that a node can do without, even if no other member helps it.
+/// Files that a node must survive the loss of, even if no other member has an intact copy.
 const REPLACEABLE: [&str; 6] = [
     "checkpoint",
     "checkpoint.copy",
@@ -67,16 +68,18 @@ const ADVICE: [&str; 6] = [
     "join the cluster again",
 ];
 
-/// Runs drills one after the other, and counts how they ended.
+/// Runs `count` drills one after the other, and counts how they ended. `seed` starts at 1, and
+/// selects the drills.
 ///
 /// # Errors
 ///
-/// A drill ended in a forbidden way.
+/// A drill broke the invariant of this module, or could not be run.
 pub async fn drills(seed: u64, count: u64) -> Result<BTreeMap<&'static str, u64>> {
     let (mut counts, mut wrong) = (BTreeMap::new(), Vec::new());
     for nth in (seed - 1) * count..seed * count {
-        // Steps of 7919 make the first drills differ in kind. 7919 and `DRILLS` have no common
-        // divisor, so each drill comes once.
+        // Multiplying by the prime 7919 shuffles the drills, so that a short run covers different
+        // files, kinds of damage and nodes. 7919 and `DRILLS` have no common divisor, so no drill
+        // repeats before all have run.
         let nth = nth * 7919 % DRILLS;
         let (file, nth) = (pick(&FILES, nth), nth / FILES.len() as u64);
         let (how, node) = (pick(&HOWS, nth), pick(&NODES, nth / HOWS.len() as u64));
@@ -137,7 +140,7 @@ async fn drill(node: &str, file: &str, how: &str, seed: u64) -> Result<&'static 
     drill.cluster.client()?.database("shop").execute(create, vec![]).await?;
     drill.insert(20).await?;
     drill.cluster.checkpoint("shop").await?;
-    // Each start begins a new log segment.
+    // Restarts all nodes to get a second log segment: each start begins a new segment.
     for id in 1..=nodes {
         drill.cluster.kill(id)?;
         drill.cluster.restart(id)?;
@@ -189,7 +192,9 @@ async fn drill(node: &str, file: &str, how: &str, seed: u64) -> Result<&'static 
 }
 
 /// Waits until the rows are readable and all members vote. Follows the advice of each node that
-/// refuses to start. Returns `false` if a refusal has no fix here, or if no node serves in time.
+/// refuses to start. Returns `false` if no node serves in time, or if the test cannot fix a
+/// refusal. The two fixes are `--accept-loss` for a lone node, and emptying the directory of the
+/// only damaged node of three.
 async fn until_well(
     drill: &mut Drill,
     from: &BTreeMap<usize, usize>,
@@ -239,11 +244,12 @@ async fn until_well(
     }
 }
 
-/// Kills nodes at a time when they have `file`.
+/// Kills the nodes `ids` at a time when `file` exists in their directories.
 async fn kill_with_file(drill: &mut Drill, ids: &[usize], file: &str) -> Result<()> {
     let dirs: Vec<PathBuf> = ids.iter().map(|id| drill.cluster.dir(*id).to_owned()).collect();
-    // A node cannot write its checkpoint record while a directory has the name of the new record.
-    // So the checkpoint never ends, and its file stays.
+    // `CHECKPOINT_FILE` must still exist at the kill. A node writes its checkpoint record to
+    // `checkpoint.copy.new` first, and a directory with that name makes the write fail. So the
+    // checkpoint never ends, and the node does not remove `CHECKPOINT_FILE`.
     let obstacles = dirs.iter().filter(|_| file == CHECKPOINT_FILE);
     let obstacles: Vec<PathBuf> = obstacles.map(|dir| dir.join("checkpoint.copy.new")).collect();
     for obstacle in &obstacles {
@@ -262,7 +268,7 @@ fn path_of(dir: &Path, file: &str) -> Result<PathBuf> {
     let mut segments = Vec::new();
     for entry in fs::read_dir(dir.join("log"))? {
         let path = entry?.path();
-        // A preallocated segment holds no records yet.
+        // Skips a segment that begins with zeros: it is preallocated, and holds no records yet.
         if path.extension().is_some_and(|kind| kind == "seg") && fs::read(&path)?[..8] != [0; 8] {
             segments.push(path);
         }
@@ -283,7 +289,7 @@ fn hurt_file(dir: &Path, file: &str, how: &str, chance: &Chance) -> Result<()> {
         return Ok(fs::remove_dir_all(path)?);
     }
     if file == "promises" && !path.exists() {
-        // A lone node has no promises of other voters.
+        // A lone node has no `promises` file, because there are no other voters to remember.
         return Ok(());
     }
     let opened = fs::File::options().read(true).write(true).open(&path)?;

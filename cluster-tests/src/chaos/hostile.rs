@@ -4,15 +4,15 @@
 //! | client | action |
 //! |---|---|
 //! | slow readers | request a large result and never read it |
-//! | long steps | run statements that are one SQLite step of two seconds; nothing interrupts it |
+//! | long steps | run a statement that spends two seconds in one uninterruptible SQLite step |
 //! | unfinished frames | send most of a large frame, and then nothing |
 //! | the collector | opens database after database |
 //! | the holder | keeps a write transaction open, and sends a statement now and then |
 //!
-//! The holder has its own database. Other clients of that database would have to wait for as long
-//! as `timeouts.transaction` allows.
+//! The holder has its own database, because it keeps the write slot. Other writers of that database
+//! would be blocked for as long as `timeouts.transaction` allows.
 //!
-//! *Invariant*: the test checks only counts. Latencies are reported, but never fail the test.
+//! *Invariant*: latencies are reported, but never fail the test. So a slow machine can pass it.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -47,23 +47,25 @@ const MEMORY: (&str, u64) = ("512MiB", 512 << 20);
 /// Resident bytes that a node may use beyond `limits.memory`.
 const MEMORY_BEYOND_BYTES: u64 = 200 << 20;
 
-/// Allowed growth of a node's resident memory, a minute after the hostile clients end.
+/// Allowed growth of a node's resident memory over the whole test. After the hostile clients end,
+/// the node has a minute to get back within this limit.
 const LEFT_BYTES_MAX: u64 = 100 << 20;
 
-/// Allowed changes in the numbers of threads and of descriptors.
+/// Allowed growth of a node's numbers of threads and of file descriptors over the whole test.
 const THREADS_SLACK: usize = 4;
 const FILES_SLACK: usize = 24;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
     pub slow_readers: usize,
-    /// Number of clients that run long steps. The comparison run uses busy loops instead.
+    /// Number of clients that run long steps. Also the number of busy processes for `compare`.
     pub long_steps: usize,
     /// Connections that each send most of a frame of 64 MiB.
     pub unfinished_frames: usize,
-    /// Duration of the hostile load, and of the comparison.
+    /// Duration of the hostile load, and of the comparison run (see `compare`).
     pub lasting: Duration,
-    /// True when a comparison run comes first: ordinary clients, and processes in busy loops.
+    /// True to begin with a comparison run. It measures the latencies of the ordinary clients
+    /// without hostile clients, while other processes keep the processor busy.
     pub compare: bool,
 }
 
@@ -103,7 +105,8 @@ impl Mob {
         Raw::connect_from(source, &self.leader).await
     }
 
-    /// Opens a database. All clients together are close to `limits.connections`, so this retries.
+    /// Connects and opens a database. Retries if the node is at `limits.connections`, because the
+    /// clients of this test together come close to that limit.
     async fn open(&self, number: usize, database: &str) -> Result<Raw> {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -113,7 +116,8 @@ impl Mob {
         }
     }
 
-    /// Requests about 20 MB and reads nothing. Connects again after `WRITE_STALL_MAX`.
+    /// Requests about 20 MB and reads nothing. The node disconnects such a client after
+    /// `WRITE_STALL_MAX`, so the client then connects again.
     async fn read_slowly(self: Arc<Mob>, number: usize) -> Result<()> {
         while self.goes_on() {
             let mut raw = self.open(number, "shop").await?;
@@ -143,7 +147,8 @@ impl Mob {
             let mut raw = self.open(number, "shop").await?;
             let words = u32::try_from((64 << 20) / 8 - 1)?;
             let mut head = words.to_le_bytes().to_vec();
-            // An ExecSql, of schema 0.
+            // The rest of the frame's header: request type 8 (`ExecSql`), message schema 0, and two
+            // unused bytes.
             head.extend([8, 0, 0, 0]);
             let piece = vec![b' '; 1 << 20];
             let mut open = raw.send_bytes(&head).await.is_ok();
@@ -244,7 +249,8 @@ impl Ordinary {
         Ok(())
     }
 
-    /// Runs all ordinary clients. Returns the p99 of their writes and reads, in microseconds.
+    /// Runs all ordinary clients. Returns the p99 latencies of their writes and of their reads, in
+    /// microseconds.
     async fn measure(self: &Arc<Ordinary>, lasting: Duration) -> Result<[u64; 2]> {
         let times = [&self.write_us, &self.read_us];
         times.iter().for_each(|times| times.lock().reset());
@@ -282,14 +288,16 @@ pub type Counts = BTreeMap<&'static str, u64>;
 ///
 /// # Errors
 ///
-/// A required property does not hold.
+/// A check fails: for example, the leader changed, an ordinary client got an error, or a node used
+/// too much memory.
 pub async fn run(plan: Plan) -> Result<Counts> {
     let cluster = Cluster::start_with(Options::new(3).set("limits.memory", MEMORY.0)).await?;
     let client = Client::new(
         cluster.addresses(),
         quire_client::Options {
             connections_max: ORDINARY,
-            // Longer than a transaction may block the other clients.
+            // Longer than `timeouts.transaction`, so that a call outlasts a transaction that blocks
+            // it.
             call_timeout: PATIENCE,
             ..quire_client::Options::default()
         },
@@ -371,7 +379,8 @@ pub async fn run(plan: Plan) -> Result<Counts> {
     ensure!(rows == [acknowledged], "{acknowledged} rows were acknowledged, {rows:?} are there");
     ensure!(most < MEMORY.1 + MEMORY_BEYOND_BYTES, "a node had {most} bytes in memory");
     try_join_all(before.map(async |(id, before)| released(&cluster, id, before?).await)).await?;
-    // A node logs "this is a bug" if consensus blocks or a memory account leaks.
+    // A node logs "this is a bug" if its consensus thread blocks, or if reserved memory is never
+    // released.
     for id in 1..=3 {
         let log = cluster.log(id);
         let line = log.lines().find(|line| line.contains("this is a bug"));
@@ -389,8 +398,8 @@ const SCHEMA: &str = "
     WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 20000)
     INSERT INTO big SELECT i, randomblob(500) FROM n;";
 
-/// Runs the commands of an operator in a loop. Returns the highest resident memory of any node,
-/// and the longest time until an answer.
+/// Runs `quire health` and `quire cluster list` in a loop. Returns the highest resident memory of
+/// any node, and the longest time that one of these commands took.
 async fn watch(cluster: &Cluster, leader: usize, lasting: Duration) -> Result<(u64, Duration)> {
     let end = Instant::now() + lasting;
     let (mut most, mut longest) = (0, Duration::ZERO);

@@ -1,8 +1,8 @@
 //! The answers that the clients of a run got, as a history for the checkers.
 //!
-//! *Invariant*: a refused operation in the history was certainly not executed, and a done one
-//! certainly was. All other operations are unknown. An error that no fault explains is a surprise,
-//! and each surprise is a violation.
+//! *Invariant*: an operation that is recorded as `Refused` certainly had no effect. An operation
+//! that is recorded as `Done` certainly took effect. All other operations are `Unknown`. An error
+//! that no injected fault explains is called a *surprise*, and each surprise fails the run.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -15,7 +15,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::check::{Event, Outcome};
 
-/// SQLITE_FULL: the code with which a node refuses writes for lack of room.
+/// SQLITE_FULL: the code with which a node refuses writes when its disk is full.
 pub(crate) const FULL: u64 = 13;
 
 /// Limit of stored surprises. One is enough to fail a run.
@@ -32,13 +32,14 @@ pub struct Ledger<Op> {
     start: u64,
     clients: AtomicU32,
     events: Mutex<Vec<Event<Op>>>,
-    /// Call time and return time of one acknowledged write: the one that was called last.
+    /// Call time and return time of the acknowledged write with the latest call time.
     newest: Mutex<(u64, u64)>,
     counts: Mutex<BTreeMap<&'static str, u64>>,
     surprises: Mutex<Vec<String>>,
 }
 
-/// Returns the outcome that an error of the driver implies. `None`: no fault explains the error.
+/// Returns the outcome of an operation that failed with `error`. Returns `None` if no injected
+/// fault explains the error.
 pub fn outcome_of(error: &DriverError) -> Option<Outcome> {
     match error {
         DriverError::OutcomeUnknown { .. } => Some(Outcome::Unknown),

@@ -1,4 +1,6 @@
-//! Chaos: real processes under faults. Checkers compare all operations with what Quire promises.
+//! Chaos tests: real node processes run under faults. The history of a run lists all operations of
+//! the clients, with their answers. The checkers of `crate::check` verify that this history meets
+//! Quire's guarantees.
 //!
 //! | module | content |
 //! |---|---|

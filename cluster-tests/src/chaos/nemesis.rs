@@ -1,13 +1,13 @@
-//! The faults of a run: the thirteen nemeses of the long run, and a rolling upgrade.
+//! The faults that a chaos run injects.
 //!
-//! A [`Nemesis`] is a kind of fault. Each strike draws its victims from the run's random numbers,
-//! and prefers the leader. A fault lasts until it is healed.
+//! A [`Nemesis`] is a kind of fault, and a *strike* causes one fault of that kind. A strike chooses
+//! the affected nodes at random, and prefers the leader. A fault lasts until it is healed (undone).
 //!
-//! No nemesis changes clocks, because all processes share the machine's clock. A time namespace
-//! only shifts the monotonic clock, which changes no length of time. The simulation has clocks that
-//! jump.
+//! No nemesis changes clocks, because all processes share the machine's clock. A Linux time
+//! namespace would not help: it adds a fixed offset to the monotonic clock, so durations stay the
+//! same. Clocks that jump are tested in the simulation.
 //!
-//! *Invariant*: after healing, the links are whole, all members run, and their disks have room.
+//! *Invariant*: after healing, no link is cut or slow, all members run, and no disk is full.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -25,18 +25,19 @@ use crate::{Cluster, Options, leader_known_to, wait_for};
 /// One strike in this many targets the leader. The other strikes hit a random member.
 const LEADER_ONE_IN: u64 = 2;
 
-/// Free bytes on a full disk: too few for writes, but enough for the log to continue.
+/// Free bytes that remain on a "full" disk. A node then refuses the writes of clients, but can
+/// still append to its Raft log.
 const LEFT_BYTES: u64 = 24 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Nemesis {
     None,
-    /// Kills one node, sometimes two of five, and now and then all.
+    /// Kills a minority of the nodes (one of three, up to two of five), or sometimes all nodes.
     Kill,
     /// Stops a node gracefully.
     Stop,
     Pause,
-    /// Cuts a minority off from the majority, often with the leader.
+    /// Cuts a minority off from the majority. The leader is often in the minority.
     Majority,
     /// Cuts one member off from all others.
     Member,
@@ -44,9 +45,9 @@ pub enum Nemesis {
     OneWay,
     /// Leaves each member only the links to two neighbours. With three members, one link is cut.
     Ring,
-    /// Makes all links slow, with stalls and resets, also those of clients.
+    /// Makes all links slow, including the links of clients. Adds stalls and connection resets.
     Slow,
-    /// Fills the disk of one node or of most nodes.
+    /// Fills the disk of one node, or of a majority of the nodes.
     Full,
     /// Adds a node, and removes another permanently.
     Members,
@@ -59,7 +60,7 @@ pub enum Nemesis {
 }
 
 impl Nemesis {
-    /// All nemeses of the long run.
+    /// The nemeses that the long runs of `crate::soak` choose from: all except `Upgrade`.
     pub const ALL: [Nemesis; 13] = [
         Nemesis::None,
         Nemesis::Kill,
@@ -117,7 +118,7 @@ pub struct Fault {
     undo: Vec<Undo>,
 }
 
-/// The cluster, its network and its disks, which faults hit.
+/// Everything that a fault can affect: the cluster, its network and its disks.
 pub struct World {
     pub cluster: Cluster,
     pub relay: Arc<Relay>,
@@ -125,7 +126,7 @@ pub struct World {
     pub members: BTreeSet<usize>,
     pub operator: Client,
     chance: Chance,
-    /// Configuration that all nodes share. Only the disk budget in it changes.
+    /// Configuration file that all nodes share. Only `limits.disk_budget` in it changes.
     config: PathBuf,
     _dir: tempfile::TempDir,
 }
@@ -151,7 +152,7 @@ impl World {
         Ok(World { cluster, relay, members, operator, chance, config, _dir: dir })
     }
 
-    /// Returns the leader that most running nodes name.
+    /// Asks each running node for the leader, and returns the most frequent answer.
     pub async fn leader(&self) -> Option<usize> {
         let mut known = Vec::new();
         for id in self.cluster.running() {
@@ -313,7 +314,8 @@ impl World {
         Ok(self.some((self.members.len() - 1) / 2, first))
     }
 
-    /// Cuts all links between these and the other members. Clients still reach all of them.
+    /// Cuts all links between the members in `these` and the other members. Clients can still reach
+    /// every member.
     fn cut_off(&self, these: &[usize]) {
         let others = self.members.iter().filter(|id| !these.contains(id));
         for other in others {
@@ -347,7 +349,8 @@ impl World {
         for (at, a) in order.iter().enumerate() {
             for (other, b) in order.iter().enumerate().skip(at + 1) {
                 let apart = other - at;
-                // In a closed ring of three, all are neighbours. So a ring of three stays open.
+                // The first and the last member keep their link, which closes the ring. With three
+                // members that would leave no link to cut, so their ring is not closed.
                 let closed = len > 3 && apart == len - 1;
                 if apart > 1 && !closed {
                     self.relay.set_both(*a, *b, Link::CUT);
@@ -416,18 +419,20 @@ impl World {
         self.members.insert(new);
         self.wait_listed(new).await?;
         if self.chance.one_in(2) {
-            // The leader refuses a transfer while roles change. That does no harm.
+            // The leader refuses a transfer while roles change. The transfer is optional here, so
+            // the error is ignored.
             let _ = self.operator.transfer(None).await;
         }
         Ok(Fault { label: format!("join {new}"), undo: vec![Undo::Shrink(new)] })
     }
 
-    /// Removes a member, but never node 1. Clients that know only the first addresses need node 1.
+    /// Removes a member other than `new` and node 1. Clients know only the addresses of the initial
+    /// nodes, so one of these nodes must stay.
     async fn shrink(&mut self, new: usize) -> Result<()> {
         let old = self.victim(&[1, new]).await?;
         wait_for("a member to be removed", async || {
             if self.leader().await == Some(old) {
-                // The leader refuses during another change. The loop then asks again.
+                // The leader refuses a transfer while members or roles change. `wait_for` retries.
                 let _ = self.operator.transfer(None).await;
             } else if let Ok(()) = self.operator.remove(old as u64).await {
                 return Ok(Some(()));
@@ -465,7 +470,7 @@ fn list(ids: &[usize]) -> String {
 
 fn write_budget(config: &Path, bytes: Option<u64>) -> Result<()> {
     let text = bytes.map_or("none".to_owned(), |bytes| bytes.to_string());
-    // A node that reads the file during the change gets the old or the new one.
+    // Writes a new file and renames it, so that a node never reads a half-written configuration.
     let next = config.with_extension("next");
     std::fs::write(&next, format!("[limits]\ndisk_budget = \"{text}\"\n"))?;
     Ok(std::fs::rename(next, config)?)
@@ -475,7 +480,7 @@ fn bytes_in(dir: &Path) -> Result<u64> {
     let mut bytes = 0;
     for entry in std::fs::read_dir(dir)? {
         let entry = entry?;
-        // A file that is gone meanwhile counts as empty.
+        // Skips a file that the node has removed since the directory was listed.
         let Ok(about) = entry.metadata() else { continue };
         bytes += if about.is_dir() { bytes_in(&entry.path())? } else { about.len() };
     }

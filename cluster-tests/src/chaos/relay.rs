@@ -4,8 +4,9 @@
 //!
 //! The first frame of a node's connection names the node (the hello of docs/format.md, "Peer
 //! frames"). The relay passes this frame on unchanged. A connection without a hello belongs to a
-//! client. Each direction of each pair has its own [`Link`]: open or cut, quick or slow. Stalls
-//! look like TCP packets that were lost, and resets break the connection.
+//! client. A *party* is one node, or all clients together. Each direction between two parties has
+//! its own [`Link`]: open or cut, quick or slow. A *stall* delays data, as a lost TCP packet does.
+//! A *reset* breaks the connection.
 //!
 //! A cut link loses no bytes, like TCP. The bytes wait in the relay and in the kernel until the
 //! link is healed or the connection is reset. A new connection over a cut link waits, too.
@@ -31,7 +32,7 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
-/// Party number of all clients.
+/// Party number that all clients share. The party number of a node is its id.
 pub const CLIENTS: usize = 0;
 
 /// Limit of bytes that the relay holds for one direction, besides the kernel's buffers.
@@ -39,16 +40,17 @@ pub const HELD_BYTES_MAX: usize = 1 << 20;
 
 const READ_BYTES: usize = 32 << 10;
 
-/// Delay of a stalled piece: the retransmission timeout after a lost packet.
+/// Extra delay of stalled data. It imitates TCP's retransmission timeout after a lost packet.
 const STALL: Duration = Duration::from_millis(200);
 
 /// Behaviour of one direction between two parties.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// True when bytes arrive.
+    /// True when bytes pass, false when the link is cut.
     pub open: bool,
     pub latency: Duration,
-    /// Largest additional delay, drawn for each piece.
+    /// Limit of a random delay on top of `latency`. The delay is drawn for each piece of data,
+    /// which is the bytes of one read from the socket.
     pub jitter: Duration,
     /// Chance that a piece of data stalls, per 1,000.
     pub stalls: u64,
@@ -56,11 +58,12 @@ pub struct Link {
     pub resets: u64,
 }
 
-/// State of a link, which its connections watch.
+/// Current state of a link. Each connection over the link watches this state for changes.
 #[derive(Clone, Copy)]
 struct Carried {
     link: Link,
-    /// Number of resets. A change resets all open connections.
+    /// Number of calls of `Relay::reset` for this link. A connection breaks when it sees this
+    /// number change.
     epoch: u64,
 }
 
@@ -98,8 +101,9 @@ impl Relay {
         Relay { shared: Arc::new(shared), listeners: Mutex::default() }
     }
 
-    /// Listens for node `to`, which itself listens at `target`. Returns the address to announce.
-    /// Must run within a tokio runtime.
+    /// Starts a listener that forwards connections to node `to` at the address `target`. Returns
+    /// the listener's address, which the node must announce as its own. Must run within a tokio
+    /// runtime.
     pub fn add(&self, to: usize, target: &str) -> io::Result<String> {
         let listener = StdListener::bind("127.0.0.1:0")?;
         listener.set_nonblocking(true)?;
@@ -113,7 +117,7 @@ impl Relay {
         Ok(address)
     }
 
-    /// Changes one direction, also for open connections.
+    /// Sets the link from party `from` to party `to`. Existing connections are affected, too.
     pub fn set(&self, from: usize, to: usize, link: Link) {
         self.shared.sender(from, to).send_modify(|carried| carried.link = link);
     }
@@ -180,7 +184,8 @@ async fn accept(listener: TcpListener, to: usize, target: String, shared: Arc<Sh
                 Ok((stream, _)) => {
                     connections.spawn(carry(stream, to, target.clone(), shared.clone()));
                 }
-                // Probably out of file descriptors. Other connections may close theirs.
+                // The process is probably out of file descriptors. Waits for connections to close,
+                // then tries again.
                 Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
             },
             Some(_) = connections.join_next() => {}
@@ -221,7 +226,8 @@ fn abort(stream: &TcpStream) {
     let _ = stream.set_zero_linger();
 }
 
-/// Waits until the dialling side closes the connection. Never returns if there is unread data.
+/// Waits until the dialling side closes the connection. Never returns if that side has sent unread
+/// data, because the data must still be forwarded.
 async fn gone(near: &TcpStream) {
     let mut byte = [0];
     if let Ok(1..) = near.peek(&mut byte).await {
@@ -229,7 +235,7 @@ async fn gone(near: &TcpStream) {
     }
 }
 
-/// Returns the party that dialled, and the bytes that were read to find it.
+/// Returns the party that dialled, and the bytes that were read to identify this party.
 async fn who(near: &mut TcpStream) -> io::Result<(usize, Bytes)> {
     let mut first = BytesMut::zeroed(PREAMBLE.len());
     near.read_exact(&mut first).await?;
@@ -403,7 +409,7 @@ mod tests {
             let late = tokio::time::timeout(Duration::from_millis(200), dial(&address, 1)).await;
             assert!(late.is_err());
             relay.heal();
-            // The byte that waited, and one more.
+            // Expects two bytes back: the byte that `echoes` sent during the cut, and this one.
             one.write_all(b"!").await?;
             one.read_exact(&mut [0; 2]).await?;
         }

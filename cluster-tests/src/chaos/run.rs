@@ -1,5 +1,6 @@
-//! One run: a cluster, clients, and a nemesis (a source of faults). Each fault is healed before the
-//! next one begins. At the end the checkers verify all answers that the clients got.
+//! One chaos run: a cluster, clients, and a nemesis (a kind of fault). Each fault is healed before
+//! the next one begins. At the end the checkers of `crate::check` verify the history: all
+//! operations of the clients, with their answers. A *violation* is any finding that fails the run.
 //!
 //! *Invariant*: each violation is in [`Report::violations`]. Its evidence is kept: the history, the
 //! nodes' logs, and the lengths and checksums of their files.
@@ -44,7 +45,7 @@ const TROUBLE: [&str; 5] = [
     "cannot read a part of a large transaction",
 ];
 
-/// Approximate limit of done operations that are passed to the timeline picture.
+/// Approximate limit of successful operations that the run's timeline picture (an SVG file) shows.
 const BARS_PLAIN: usize = 10_000;
 
 /// A choice of [`Workload`].
@@ -80,14 +81,15 @@ pub struct Plan {
     pub lasting: Duration,
     /// Shortest and longest duration of a fault.
     pub fault: (Duration, Duration),
-    /// Number of clients that use the driver. `None`: the workload's default.
+    /// Number of Rust clients. `None`: the workload's default.
     pub clients: Option<usize>,
-    /// Number of clients in each of the other languages.
+    /// Number of Go clients, and also of Python clients.
     pub others: u32,
-    /// True when the driver's clients read stale data from any member, to test the checkers.
+    /// True when the Rust clients read from any member at the read level `Local`. Such reads can be
+    /// stale, which tests that the checkers notice stale reads.
     pub stale: bool,
     pub seed: u64,
-    /// Directory of evidence and pictures.
+    /// Directory for the timeline picture, and for the evidence of a violation.
     pub out: PathBuf,
 }
 
@@ -173,7 +175,7 @@ struct Run<'a, W: Workload> {
     watch: Arc<Watch>,
     watching: tokio::task::JoinHandle<()>,
     report: Report,
-    /// Time when the final reads began. The picture omits them.
+    /// Time when the final reads of `settle` began. The timeline picture omits these reads.
     settled_at: u64,
 }
 
@@ -277,8 +279,8 @@ impl<'a, W: Workload> Run<'a, W> {
         }
     }
 
-    /// Reports a violation if no fault struck, clients completed nothing, or a term had two
-    /// leaders.
+    /// Reports a violation if the run tested nothing: no fault was injected, or clients completed
+    /// no operation. Also reports a term that had two leaders.
     fn look_for_idlers(&mut self) {
         let counts = &self.report.counts;
         // A run needs acknowledged writes and reads. Go and Python must also complete an operation.
@@ -369,7 +371,8 @@ impl<'a, W: Workload> Run<'a, W> {
         }
     }
 
-    /// Heals all faults, waits until all members hold the same bytes, and reads each member.
+    /// Heals all faults, and reads all data from the leader and from each member into the history.
+    /// Waits until all members hold the same bytes.
     async fn settle(&mut self) -> Result<()> {
         self.settled_at = self.ledger.now();
         self.none_has_ended()?;
@@ -402,7 +405,8 @@ impl<'a, W: Workload> Run<'a, W> {
         }
     }
 
-    /// Waits until all members have the same deep digest, at the same version and log index.
+    /// Waits until all members have the same digest, at the same version and log index. Each member
+    /// computes its digest by reading all pages.
     async fn wait_for_one_state(&self) -> Result<()> {
         let mut seen = Vec::new();
         let waited = wait_for("all members to have the same", async || {
@@ -435,7 +439,8 @@ impl<'a, W: Workload> Run<'a, W> {
         .await
     }
 
-    /// Draws the timeline picture. A long history shows only a sample of its done operations.
+    /// Draws the timeline picture. Of a long history, the picture shows only a sample of the
+    /// successful operations.
     fn draw(&mut self, history: &[Event<W::Op>]) -> Result<()> {
         let every = history.len() / BARS_PLAIN + 1;
         let drawn = |(at, event): &(usize, &Event<W::Op>)| {
@@ -495,7 +500,7 @@ fn describe(dir: &Path, into: &mut String) -> Result<()> {
     Ok(())
 }
 
-/// One client that uses the driver.
+/// One Rust client, which runs operations of the workload in a loop.
 struct Worker<W: Workload> {
     database: Database,
     ledger: Arc<Ledger<W::Op>>,
@@ -553,7 +558,8 @@ impl<W: Workload> Worker<W> {
     }
 }
 
-/// Record of the leaders. [`Watch::keep`] asks all members at intervals of [`LOOK`].
+/// Records which node leads in which term, and when. [`Watch::keep`] asks all members for their
+/// status at intervals of [`LOOK`].
 #[derive(Default)]
 struct Watch {
     addresses: Mutex<BTreeMap<usize, String>>,

@@ -1,9 +1,11 @@
-//! The workloads: operations of clients, and the check of their history.
+//! The workloads. Each defines the operations that clients run, and the checker for the recorded
+//! operations and answers (the history).
 //!
-//! The keys of registers and lists change with time, to keep the history of each key short. No
-//! value is written twice.
+//! The workloads [`Register`] and [`Lists`] move on to new keys as time passes, which keeps the
+//! history of each key short. They never write the same value twice.
 //!
-//! *Invariant*: the answer of an operation comes only from the rows that the client read.
+//! *Invariant*: the recorded answer of an operation comes from the database, never from what the
+//! client expects.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -36,11 +38,11 @@ pub struct Turn<'a> {
     pub elapsed: Duration,
     /// Number that no other operation has.
     pub unique: i64,
-    /// Register that the client read or wrote last, and its value.
+    /// Key and value of the register that the client read or wrote last.
     pub last: (u32, i64),
 }
 
-/// True when the operation was done, false when it rolled back and changed nothing.
+/// Result of an operation: `Ok(true)` if it completed, `Ok(false)` if the client rolled it back.
 pub type Done = Result<bool, DriverError>;
 
 pub trait Workload: Send + Sync + 'static {
@@ -59,11 +61,11 @@ pub trait Workload: Send + Sync + 'static {
     /// Executes the operation and fills in its answer.
     fn perform(on: &Database, op: &mut Self::Op, style: Style)
     -> impl Future<Output = Done> + Send;
-    /// Returns the register that the operation found or set, and its value.
+    /// Returns the key and value of the register that the operation read or set, if there is one.
     fn seen(_: &Self::Op) -> Option<(u32, i64)> {
         None
     }
-    /// Reads everything from one member.
+    /// Reads all data of the workload, and returns it as read operations with their answers.
     fn read_all(on: &Database) -> impl Future<Output = Result<Vec<Self::Op>>> + Send;
     fn check(history: &[Event<Self::Op>]) -> Result<(), Violation>;
 }
@@ -75,22 +77,25 @@ fn integer(rows: &Rows) -> Option<i64> {
     }
 }
 
-/// Draws one of `keys` keys. The keys change every `period_ms`.
+/// Draws one of the `keys` keys that are in use now. After each `period_ms`, the next `keys` higher
+/// keys take their place.
 fn key_of_now(turn: &Turn<'_>, keys: u64, period_ms: u64) -> u32 {
     let elapsed = u64::try_from(turn.elapsed.as_millis()).unwrap_or(u64::MAX);
     u32::try_from(elapsed / period_ms * keys + turn.chance.below(keys)).unwrap_or(u32::MAX)
 }
 
-/// Returns all keys up to the last one found, and [`KEYS_BEYOND`] more to find lost rows.
+/// Returns all keys from 0 to the highest key in `found`, and [`KEYS_BEYOND`] more. The extra keys
+/// let the checker notice if the rows with the highest keys were lost.
 fn keys_to_read<'a>(found: impl DoubleEndedIterator<Item = &'a u32>) -> impl Iterator<Item = u32> {
     0..found.last().map_or(0, |last| last + 1) + KEYS_BEYOND
 }
 
-/// Number of extra keys to read. The keys in use grow with time, even while writes are blocked.
-/// During one fault they grow by less than this number.
+/// Number of keys to read above the highest key in the table. Clients move on to higher keys as
+/// time passes, even while a fault blocks all writes. During one fault they advance by fewer keys
+/// than this number.
 const KEYS_BEYOND: u32 = 1_000;
 
-/// Elements that are added one by one.
+/// Workload in which clients add unique elements to a set, and sometimes read the whole set.
 pub struct Set;
 
 impl Workload for Set {
@@ -142,10 +147,11 @@ async fn all_elements(on: &Database) -> Result<Vec<i64>, DriverError> {
     on.query_as("SELECT element FROM s ORDER BY element", vec![]).await
 }
 
-/// Registers that clients read, write and swap.
+/// Workload in which clients read, write and compare-and-swap registers. A register is a row with a
+/// key and one integer.
 pub struct Register;
 
-/// Number of registers in use at a time, and the time until others replace them.
+/// Number of registers in use at a time. New registers replace them every `REGISTERS_PERIOD_MS`.
 const REGISTERS: u64 = 16;
 const REGISTERS_PERIOD_MS: u64 = 250;
 
@@ -166,7 +172,8 @@ impl Workload for Register {
         let key = key_of_now(turn, REGISTERS, REGISTERS_PERIOD_MS);
         match turn.chance.below(10) {
             0..3 => RegisterOp::Read { key, value: 0 },
-            // Swaps the last seen value, but only while its register is in use.
+            // A compare-and-swap expects the value that this client saw last. It is drawn only if
+            // the register of that value is still in use.
             3..6 if u64::from(turn.last.0) / REGISTERS == u64::from(key) / REGISTERS => {
                 let (key, from) = turn.last;
                 RegisterOp::Swap { key, from, to: turn.unique, swapped: false }
@@ -322,7 +329,8 @@ impl Workload for Lists {
     }
 }
 
-/// Parses the numbers in the first value. Any other text gives -1, which no client writes.
+/// Parses the first column of the first row as numbers that are separated by spaces. A part that is
+/// not a number becomes -1. No client writes -1, so the checker reports it.
 fn list_of(rows: &Rows) -> Vec<i64> {
     let text = match rows.rows.first().and_then(|row| row.first()) {
         Some(Value::Text(text)) => text.to_string(),
@@ -409,7 +417,8 @@ async fn balances_in_parts(on: &Database, begin: Begin) -> Result<Vec<i64>, Driv
     Ok(balances)
 }
 
-/// Reads both balances and sets both, so that the sum reveals a lost update.
+/// Moves `amount` between two accounts. The client computes the new balances from the balances that
+/// it read, so a lost update changes the sum of all accounts.
 async fn transfer(mut tx: Transaction, from: i64, to: i64, amount: i64) -> Done {
     const BALANCE_OF: &str = "SELECT b FROM a WHERE id = ?";
     const SET: &str = "UPDATE a SET b = ?2 WHERE id = ?1";

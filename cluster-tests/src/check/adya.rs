@@ -1,15 +1,18 @@
-//! Checks that transactions on lists are strictly serializable (method: Adya; Kingsbury, Alvaro).
-//! They must seem to run one at a time, each at some moment between its call and its return.
+//! Checks that transactions on lists are strictly serializable: they must seem to run one at a
+//! time, each at some moment between its call and its return. The method and the names of the
+//! anomalies are from Adya's thesis and from Kingsbury and Alvaro's checker Elle.
 //!
-//! A transaction appends values, each only once in a history, and reads whole lists. So a list
-//! shows the order of its appends. One transaction comes before another for one of these reasons:
+//! A transaction appends values to lists and reads whole lists. Each list has a key. No value is
+//! appended twice to a list, so a list shows the order of its appends. Transaction A must come
+//! before transaction B for any of these reasons:
 //!
-//! - ww: the other appended the next value to a list
-//! - wr: the other read its value
-//! - rw: the other appended a value that this one had not read yet
-//! - realtime: this one returned before the other was called
+//! - ww (write-write): B appended the value that follows A's value in a list
+//! - wr (write-read): B read a value that A appended
+//! - rw (read-write): A read a list without the value that B appended to it
+//! - realtime: A returned before B was called
 //!
-//! A cycle of such reasons is an anomaly. The other anomalies are defects of the lists.
+//! If these reasons form a cycle, no order is possible. The last five rows of the table name the
+//! cycles. The other rows are violations that show directly in the lists that were read.
 //!
 //! | name | violation |
 //! |---|---|
@@ -17,10 +20,13 @@
 //! | duplicate | a value is in a list twice |
 //! | phantom | a list has a value that no transaction appended |
 //! | G1a | a list has a value of a transaction that was refused |
-//! | G1b | a list has a part of what a transaction appended to it |
+//! | G1b | a list has only some of the values that one transaction appended to it |
 //! | incompatible order | two reads of a key, and neither is a prefix of the other |
-//! | lost append | the value of a done transaction is missing in lists that were read later |
-//! | G0, G1c, G-single, G2 | a cycle. G0: only ww. G1c: also wr. G-single: one rw. G2: more rw |
+//! | lost append | the value of a committed transaction is missing in lists that were read later |
+//! | G0 | a cycle with only ww |
+//! | G1c | a cycle with wr, but no rw |
+//! | G-single | a cycle with exactly one rw |
+//! | G2 | a cycle with several rw |
 //! | ...-realtime | a cycle that exists only with a realtime reason |
 //!
 //! *Invariant*: the check is exact. It accepts a history if some order explains it, and only then.
@@ -67,7 +73,8 @@ fn describe(event: &Transaction) -> String {
 }
 
 struct Appends {
-    /// Transaction of each value of a key. The flag is true for its last append to that key.
+    /// Maps a key and a value to the index of the transaction that appended the value. The flag is
+    /// true if this was the transaction's last append to that key.
     of: HashMap<(u32, i64), (usize, bool)>,
 }
 
@@ -102,8 +109,9 @@ fn appended(event: &Transaction) -> impl Iterator<Item = (u32, i64)> {
     })
 }
 
-/// Checks that each list that a transaction reads ends with its own appends. The values before them
-/// must be the same in all its reads.
+/// Checks that a transaction sees its own appends: a list that it reads must end with the values
+/// that it has appended to that list so far. The rest of the list must be the same in each of the
+/// transaction's reads.
 fn check_internal(event: &Transaction) -> Result<(), Violation> {
     let mut read: BTreeMap<u32, &[i64]> = BTreeMap::new();
     let mut own: BTreeMap<u32, Vec<i64>> = BTreeMap::new();
@@ -149,7 +157,8 @@ fn external_reads(event: &Transaction) -> BTreeMap<u32, usize> {
     reads
 }
 
-/// Longest list that was read for each key. All other lists of the key are prefixes of it.
+/// Longest list that was read for each key, with the transaction that read it. Every other read of
+/// the key returned a prefix of this list.
 struct Lists<'a> {
     longest: BTreeMap<u32, (&'a [i64], &'a Transaction)>,
 }
@@ -192,7 +201,8 @@ fn reads(history: &[Transaction]) -> impl Iterator<Item = (&Transaction, u32, &[
     })
 }
 
-/// Checks that each value of a list was appended once, by a transaction that may have happened.
+/// Checks that each value is in the list only once, and comes from a transaction that was not
+/// refused. The values of one transaction must be in the order of its appends.
 fn check_list(
     history: &[Transaction],
     appends: &Appends,
@@ -249,7 +259,8 @@ fn check_whole(
     }
 }
 
-/// Checks for lost appends: a done append is in no list, although its key was read later.
+/// Checks for lost appends: no read saw a committed append, although a read of its key began after
+/// the commit.
 fn check_lost(history: &[Transaction], lists: &Lists<'_>) -> Result<(), Violation> {
     let mut latest: BTreeMap<u32, &Transaction> = BTreeMap::new();
     for (event, key, _) in reads(history) {
@@ -269,7 +280,8 @@ fn check_lost(history: &[Transaction], lists: &Lists<'_>) -> Result<(), Violatio
     Ok(())
 }
 
-/// Returns the appends that no read saw, with their transactions. Skips refused transactions.
+/// Returns the appends that no read saw, as (index of the transaction, key, value). Skips refused
+/// transactions.
 fn unread(history: &[Transaction], lists: &Lists<'_>) -> impl Iterator<Item = (usize, u32, i64)> {
     let longest = lists.longest.iter();
     let values = longest.flat_map(|(key, (list, _))| list.iter().map(|value| (*key, *value)));
@@ -284,7 +296,8 @@ fn unread(history: &[Transaction], lists: &Lists<'_>) -> impl Iterator<Item = (u
 /// Builds the graph of all reasons why one transaction comes before another.
 fn dependencies(history: &[Transaction], appends: &Appends, lists: &Lists<'_>) -> Graph {
     let mut graph = Graph::new(history.len());
-    // A transaction has happened if it is done, or if a read saw one of its values.
+    // A transaction has certainly happened if its outcome is `Done`, or a read saw one of its
+    // values.
     let mut happened: Vec<bool> =
         history.iter().map(|event| event.outcome == Outcome::Done).collect();
     for (key, (list, _)) in &lists.longest {
@@ -317,7 +330,8 @@ fn dependencies(history: &[Transaction], appends: &Appends, lists: &Lists<'_>) -
         if let Some(last) = last {
             graph.add(last, at, Kind::Ww, key);
         }
-        // Skips the many readers that returned before this call: `add_times` orders them.
+        // No read saw this append, so each reader of the key's longest list comes before it. Skips
+        // the readers that returned before the append was called: `add_times` adds that order.
         let readers = readers.get(&key).into_iter().flatten();
         for reader in readers.filter(|reader| !history[**reader].precedes(&history[at])) {
             graph.add(*reader, at, Kind::Rw, key);
@@ -327,8 +341,9 @@ fn dependencies(history: &[Transaction], appends: &Appends, lists: &Lists<'_>) -
     graph
 }
 
-/// Adds the real-time order, without an edge for each pair. Each return adds a helper node, called
-/// a moment. The moments form a chain. A transaction follows the last moment before its call.
+/// Adds the real-time order, without an edge for each pair of transactions. Each return of a
+/// transaction gets a helper node, called a moment, and an edge to that moment. Edges connect the
+/// moments in order of time. Each transaction gets an edge from the last moment before its call.
 fn add_times(graph: &mut Graph, history: &[Transaction], happened: &[bool]) {
     let all = history.iter().enumerate().filter(|(at, _)| happened[*at]);
     let mut calls: Vec<(u64, usize)> = all.map(|(at, event)| (event.called, at)).collect();

@@ -1,17 +1,23 @@
-//! Checks that each read of a bank's accounts is right. The sum is the initial one, and no account
-//! is overdrawn where that is forbidden. The balances are the initial ones changed by some of the
-//! transfers. These include all transfers that were done before the call, or that an earlier read
-//! certainly saw. They include no refused transfer, and none called after the read returned.
+//! Checks each read of all accounts of a bank:
 //!
-//! The search for the pending and unknown transfers that a read saw is bounded. If the search gives
-//! up, only the sum and the signs of that read are checked. The order of overlapping reads is not
-//! checked here, but in [`adya`](super::adya) and [`register`](super::register).
+//! - The sum of the balances equals the initial sum.
+//! - No balance is negative, unless the rules allow that.
+//! - Some set of transfers *explains* the read: it turns the initial balances into those read.
+//!
+//! The set must contain each transfer that succeeded before the read was called, or that an earlier
+//! read certainly saw. It must contain no refused transfer, and no transfer that was called after
+//! the read returned.
+//!
+//! Any other transfer overlaps the read or has an unknown outcome, so the read may or may not have
+//! seen it. A search tries the combinations of these transfers, and gives up after `STEPS_MAX`
+//! steps. Then only the first two rules are checked for that read. The order of overlapping reads
+//! is not checked here, but in [`adya`](super::adya) and [`register`](super::register).
 //!
 //! *Invariant*: a search that gives up reports no violation. [`Checked`] counts explained reads.
 
 use super::{BankOp, Event, Outcome, Violation};
 
-/// Limit of steps in the search for the transfers of one read.
+/// Limit of steps in the search for the transfers that explain one read.
 const STEPS_MAX: usize = 2_000;
 
 /// Initial state and rules of the bank.
@@ -19,7 +25,7 @@ const STEPS_MAX: usize = 2_000;
 pub struct Rules {
     /// Balances before the first transfer.
     pub start: Vec<i64>,
-    /// True when a balance may be negative. Otherwise the bank refuses such a transfer.
+    /// True when a balance may be negative. Otherwise a negative balance is a violation.
     pub may_overdraw: bool,
 }
 
@@ -27,7 +33,7 @@ pub struct Rules {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Checked {
     pub reads: usize,
-    /// Number of reads for which the search found the transfers.
+    /// Number of reads for which the search found a set of transfers that explains the balances.
     pub explained: usize,
 }
 
@@ -45,7 +51,7 @@ impl Checked {
 pub fn check(rules: &Rules, history: &[Event<BankOp>]) -> Result<Checked, Violation> {
     let mut transfers = Transfers::new(rules, history)?;
     let mut reads: Vec<_> = history.iter().filter_map(balances).collect();
-    // Each read then comes after all reads that returned before its call.
+    // Sorted by call time, each read is checked after all reads that returned before its call.
     reads.sort_by_key(|(event, _)| event.called);
     let mut checked = Checked { reads: reads.len(), explained: 0 };
     for (event, balances) in reads {
@@ -86,16 +92,18 @@ struct Transfer<'a> {
     from: usize,
     to: usize,
     amount: i64,
-    /// Time from which the transfer has certainly happened: it returned, or a read saw it.
+    /// Time by which the transfer has certainly happened: when it returned with success, or when a
+    /// read that saw it returned. `None` if neither is known.
     certain: Option<u64>,
 }
 
 /// State of the transfers while the reads are checked in order.
 struct Transfers<'a> {
-    /// Transfers in the order of their calls. Those from `begun` on were not called yet.
+    /// Transfers in the order of their calls. The first `begun` of them count as started: they were
+    /// called before one of the reads checked so far returned.
     all: Vec<Transfer<'a>>,
     begun: usize,
-    /// Started transfers that a later read may or may not see.
+    /// Indexes in `all` of the started transfers that the current read may or may not see.
     pending: Vec<usize>,
     /// Balances after all started transfers that are not in `pending`.
     settled: Vec<i64>,
@@ -121,7 +129,8 @@ impl<'a> Transfers<'a> {
         Ok(Transfers { all, begun: 0, pending: Vec::new(), settled })
     }
 
-    /// Returns true when the transfers that a read saw were found. Returns an error if none fit.
+    /// Searches for a set of transfers that explains the read. Returns true if a set was found, and
+    /// false if the search gave up first. Returns an error if no such set exists.
     fn explain(&mut self, read: &Event<BankOp>, balances: &[i64]) -> Result<bool, Violation> {
         while self.all.get(self.begun).is_some_and(|next| next.event.called <= read.returned) {
             self.pending.push(self.begun);
@@ -186,7 +195,7 @@ impl Transfer<'_> {
 /// Search for the transfers that explain the difference between read and settled balances.
 struct Puzzle<'a> {
     possible: Vec<(usize, &'a Transfer<'a>)>,
-    /// Amount that the undecided transfers must still add to each account.
+    /// Amount that the undecided transfers (see `solve`) must still add to each account.
     missing: Vec<i64>,
     taken: Vec<usize>,
     found: Option<Vec<usize>>,
@@ -204,7 +213,8 @@ enum Search {
 }
 
 impl Puzzle<'_> {
-    /// Continues the search. The first `decided` transfers are decided already.
+    /// Continues the search. The first `decided` transfers in `possible` are already taken or left
+    /// out. The rest are undecided. Tries the next transfer both ways.
     fn solve(&mut self, decided: usize) -> Search {
         self.steps += 1;
         if self.steps > STEPS_MAX {
@@ -215,7 +225,7 @@ impl Puzzle<'_> {
         }
         self.narrowest_first(decided);
         let Some(&(at, transfer)) = self.possible.get(decided) else {
-            // No transfer is left, and no difference.
+            // All transfers are decided, and `missing` is zero everywhere: `taken` is a solution.
             let first = self.found.is_none();
             self.found.get_or_insert_with(|| self.taken.clone());
             return if first { Search::Over } else { Search::Ambiguous };
@@ -228,7 +238,8 @@ impl Puzzle<'_> {
         if with != Search::Over { with } else { self.solve(decided + 1) }
     }
 
-    /// Returns true when the undecided transfers could make up each account's difference.
+    /// Returns true when, for each account, the `missing` amount lies between the least and the
+    /// most that the undecided transfers can add.
     fn can_be(&self, decided: usize) -> bool {
         let mut bounds = vec![(0_i64, 0_i64); self.missing.len()];
         for (_, transfer) in self.possible.iter().skip(decided) {
@@ -246,7 +257,8 @@ impl Puzzle<'_> {
         self.missing.iter().zip(&bounds).all(fits)
     }
 
-    /// Chooses the next transfer: one on the account with the fewest undecided transfers.
+    /// Chooses the transfer to decide next, and moves it to index `decided`. The chosen transfer
+    /// touches the account with the fewest undecided transfers.
     fn narrowest_first(&mut self, decided: usize) {
         let mut touching = vec![0_usize; self.missing.len()];
         for (_, transfer) in self.possible.iter().skip(decided) {

@@ -1,28 +1,31 @@
-//! The order of transactions as a graph, and the circles in it.
+//! The order of transactions as a directed graph, and the search for a cycle in it. An edge from A
+//! to B says that A must come before B. The code calls a cycle a *circle*.
 //!
-//! The first nodes are transactions. The rest are moments: points in time. A path through moments
-//! says that one transaction returned before another was called. This saves an edge for each pair.
+//! The nodes with the lowest indexes are transactions. The rest are moments: points in time. A path
+//! through moments says that one transaction returned before another was called. So the graph needs
+//! no edge for each such pair of transactions.
 //!
 //! *Invariant*: a circle is found if one exists. [`VISITS_MAX`] limits the search for a short one.
 
 use std::collections::{HashMap, VecDeque};
 
-/// Limit of edges to visit for the shortest circle, once any circle is known.
+/// Limit of edges that one search for the shortest circle visits. The search then returns the
+/// shortest circle that it has found so far.
 const VISITS_MAX: usize = 5_000_000;
 
 /// A circle of at most this many transactions is short enough to report.
 const SHORT: usize = 8;
 
-/// Reason why a transaction comes before another.
+/// Reason why transaction A must come before transaction B.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// The other transaction appended the next value to a list.
+    /// Write-write: B appended the value that follows A's value in a list.
     Ww,
-    /// The other transaction read what this one appended.
+    /// Write-read: B read a value that A appended.
     Wr,
-    /// The other transaction appended what this one had not read.
+    /// Read-write: A read a list without the value that B appended to it.
     Rw,
-    /// This transaction returned before the other was called.
+    /// A returned before B was called.
     Time,
 }
 
@@ -37,7 +40,7 @@ impl Kind {
 pub struct Edge {
     pub to: usize,
     pub kind: Kind,
-    /// Key of the list. Meaningless for [`Kind::Time`].
+    /// Key of the list that implies the order. Meaningless for [`Kind::Time`].
     pub key: u32,
 }
 
@@ -74,7 +77,7 @@ impl Anomaly {
 }
 
 pub struct Graph {
-    /// Edges by the node where they begin.
+    /// Outgoing edges of each node.
     edges: Vec<Vec<Edge>>,
     /// Number of nodes that are transactions.
     transactions: usize,
@@ -97,7 +100,8 @@ impl Graph {
         }
     }
 
-    /// Returns a circle, if there is one. Tries simple kinds of edges first, and time edges last.
+    /// Returns a circle, if there is one. Searches with only ww edges first, then also with wr
+    /// edges, then also with rw edges. Then repeats these searches with the time edges included.
     /// Takes the first circle of at most [`SHORT`] transactions, or else the shortest.
     pub fn anomaly(&self) -> Option<Anomaly> {
         let (ww, wr, rw) = (Kind::Ww.bit(), Kind::Wr.bit(), Kind::Rw.bit());
@@ -124,14 +128,14 @@ impl Graph {
         best.map(Anomaly::new)
     }
 
-    /// Returns a short circle with edges of these kinds.
+    /// Returns a short circle that uses only the edge kinds in `kinds`, a mask of `Kind::bit`.
     fn circle(&self, kinds: u8) -> Option<Vec<Step>> {
         let components = Components::new(self, kinds);
         let starts = (0..self.transactions).filter(|node| components.is_circular(*node));
         self.shortest(starts.map(|node| (node, None)), kinds, &components)
     }
 
-    /// Returns a short circle with edges of these kinds and one rw edge.
+    /// Returns a short circle of exactly one rw edge and other edges of the kinds in `kinds`.
     fn circle_with_one_rw(&self, kinds: u8) -> Option<Vec<Step>> {
         let components = &Components::new(self, kinds | Kind::Rw.bit());
         let starts = (0..self.transactions).filter(|node| components.is_circular(*node));
@@ -143,7 +147,8 @@ impl Graph {
         self.shortest(with_first, kinds, components)
     }
 
-    /// Returns the shortest circle through any of `starts`. A start may fix the first edge.
+    /// Returns the shortest circle found through any of `starts`. A start is a node, and optionally
+    /// the edge by which the circle must leave that node.
     fn shortest(
         &self,
         starts: impl Iterator<Item = (usize, Option<Edge>)>,
@@ -159,7 +164,9 @@ impl Graph {
                 best_length = length;
                 best = Some(first.map(|edge| (start, edge)).into_iter().chain(path).collect());
             }
-            // Without a fixed first edge, the first search always finds a circle.
+            // Stopping here never hides that the graph has a circle. If `first` is `None`, the
+            // first start has already given one. Otherwise `anomaly` searches again without first
+            // edges.
             if visits > VISITS_MAX && (best.is_some() || first.is_some()) {
                 break;
             }
@@ -179,7 +186,7 @@ fn without_detours(mut circle: Vec<Step>) -> Vec<Step> {
     circle
 }
 
-/// Search for the path with the fewest transactions, inside of one component.
+/// Search for the path with the fewest transactions, inside one strongly connected component.
 struct Search<'a> {
     graph: &'a Graph,
     kinds: u8,
@@ -250,7 +257,8 @@ impl Search<'_> {
     }
 }
 
-/// Strongly connected components, found by Tarjan's algorithm: nodes that lie on circles together.
+/// Strongly connected components, found by Tarjan's algorithm. Two nodes are in the same component
+/// if each can be reached from the other.
 struct Components {
     of: Vec<usize>,
     sizes: Vec<usize>,
@@ -264,7 +272,8 @@ impl Components {
         let (mut number, mut low) = (vec![NONE; count], vec![0; count]);
         let (mut stack, mut next) = (Vec::new(), 0);
         for root in 0..count {
-            // Nodes on the path, each with the index of its next edge.
+            // Current path of the depth-first search: each node, with the index of its next edge to
+            // follow.
             let mut way = Vec::new();
             if number[root] == NONE {
                 way.push((root, 0));
@@ -298,7 +307,7 @@ impl Components {
         components
     }
 
-    /// Makes one component of all nodes on the stack down to `node`.
+    /// Pops the nodes from `stack` up to and including `node`, and makes them one component.
     fn close(&mut self, node: usize, stack: &mut Vec<usize>) {
         let number = self.sizes.len();
         let mut size = 0;

@@ -1,5 +1,6 @@
-//! Keeps a history in a file, so that a failed run can be inspected and checked again. The format
-//! is JSON lines: the number of operations, and then one operation a line.
+//! Stores a history (the clients' operations in one test run) in a file. A failed run can then be
+//! inspected and checked again. The format is JSON lines: the first line has the number of
+//! operations, and each further line has one operation.
 //!
 //! *Invariant*: a loaded history equals the saved one. A truncated or damaged file is an error.
 

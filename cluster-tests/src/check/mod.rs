@@ -1,4 +1,5 @@
-//! Checkers, which verify that a history of operations is one that Quire promises.
+//! Checkers, which verify that Quire kept its consistency guarantees in a test run. They read the
+//! run's *history*: all operations of the clients, with their times and answers.
 //!
 //! A history comes from real processes or from the simulation. The checkers treat both in the same
 //! way. Times are nanoseconds on one clock for the whole history. An operation comes before
@@ -13,9 +14,9 @@
 //!
 //! [`history`] keeps a history in a file, to check it again.
 //!
-//! *Invariant*: a checker finds no violation in a history that some order of the operations
-//! explains. An operation with an unknown outcome may take effect once at any time after its call,
-//! or never.
+//! *Invariant*: a checker reports no violation if some serial order of the operations *explains*
+//! the history: it respects the times and gives the same answers. An operation with an unknown
+//! outcome may take effect once at any time after its call, or never.
 
 pub mod adya;
 pub mod bank;
@@ -40,7 +41,8 @@ pub enum Outcome {
 /// One operation of a client, with its answer.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Event<Op> {
-    /// Number of the client. A client has one operation at a time, and ends after an unknown one.
+    /// Number of the client. A client runs one operation at a time. After an operation with an
+    /// unknown outcome, its number is not used again.
     pub client: u32,
     pub called: u64,
     /// Time of the answer. Meaningless if the outcome is unknown.
@@ -90,7 +92,8 @@ fn brief(list: &[i64]) -> String {
     }
 }
 
-/// One operation on a register. Each key is its own register, and 0 at first.
+/// One operation on a register, which holds one integer. Each key names a register. All registers
+/// start at 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[expect(missing_docs, reason = "the variants tell their fields")]
 pub enum RegisterOp {
@@ -134,7 +137,7 @@ pub enum BankOp {
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[expect(missing_docs, reason = "the variants tell their fields")]
 pub enum SetOp {
-    /// Adds an element, which is added only once in a history.
+    /// Adds an element. No other operation of the history adds the same element.
     Add {
         element: i64,
     },

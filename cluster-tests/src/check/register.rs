@@ -1,19 +1,23 @@
-//! Checks that each register of a history is linearizable, after Wing, Gong and Lowe. Each
-//! operation could have taken effect at one moment between its call and its return.
+//! Checks that each register of a history is linearizable: each operation could have taken effect
+//! at one moment between its call and its return. The algorithm is by Wing, Gong and Lowe.
 //!
 //! Each key is checked by itself. The checker goes through calls and returns in time order, and
-//! keeps all possible [`State`]s of the register. An operation takes effect as late as possible,
-//! when some operation returns. An operation that changes nothing takes effect as soon as possible,
-//! because that excludes no other state. When an operation returns, all states without its effect
-//! are dropped. If no state is left, no order explains the history.
+//! keeps all possible [`State`]s of the register. An operation is *pending* between its call and
+//! its return. The checker applies pending changes as late as possible: only when some operation
+//! returns. It applies an operation that changes nothing as soon as the value fits, because that
+//! loses no possible state. When an operation returns, all states without its effect are dropped.
+//! If no state is left, no order explains the history.
 //!
-//! Unknown operations stay pending to the end. These rules keep them few, and lose no explanation:
+//! An *unknown operation* is one with an unknown outcome. It never returns, so it could take effect
+//! at any later time. A state has *used* the operation if it took effect in that state. These rules
+//! limit the number of states, and lose no order that explains the history:
 //!
 //! - unknown reads are ignored
-//! - values that no operation reads or compares count as one value; their writes may be ignored
-//! - operations with the same effect are used in call order, so a counter is enough
+//! - all values that no operation reads or compares count as one value
+//! - an unknown change is ignored if no operation needs its result
+//! - unknown operations with the same effect are interchangeable, so a state only counts them
 //! - an unknown operation takes effect directly before an operation that needs it, or never
-//! - if two states differ only in the unknown operations used, the one that used more is dropped
+//! - a state is dropped if an otherwise equal state has used a subset of its unknown operations
 //!
 //! *Invariant*: the check is exact for up to [`STATES_MAX`] states of a key. With more states, the
 //! check returns the error "undecided". The history may then be right or wrong.
@@ -25,9 +29,10 @@ use super::{Event, Outcome, RegisterOp, Violation};
 /// Limit of states to examine for one key.
 pub const STATES_MAX: usize = 4_000_000;
 
-/// Number of states to keep at a time, for each attempt. States with the fewest used unknown
-/// operations are kept. The first attempt nearly always explains a right history. Only an attempt
-/// that dropped no state can prove a violation.
+/// Limits of the states to keep at a time. The check of a key is tried with each limit in turn, and
+/// keeps the states that used the fewest unknown operations. The first limit is nearly always
+/// enough for a correct history. Only an attempt that stayed within its limit can prove a
+/// violation.
 const WIDTHS: [usize; 3] = [32, 2_048, usize::MAX];
 
 /// Limit of pending operations on one key, without unknown ones.
@@ -68,14 +73,14 @@ fn key(op: &RegisterOp) -> u32 {
 /// Value of a register. `None` stands for all values that no operation reads or compares.
 type Value = Option<i64>;
 
-/// Effect or observation of a done operation.
+/// The change that an operation makes to the register, or the value that it saw.
 #[derive(Clone, Copy)]
 enum Act {
     /// The operation changed the value. `from` is the old value that a swap required.
     Change { from: Option<i64>, to: Value },
     /// The operation saw this value.
     Saw(i64),
-    /// The operation saw another value than this one.
+    /// The operation is a failed swap: the register did not hold this value.
     SawOther(i64),
 }
 
@@ -90,7 +95,7 @@ impl Act {
         }
     }
 
-    /// Returns true when the operation fits this value and does not change it.
+    /// Returns true when the operation changes nothing, and `value` agrees with what it saw.
     fn changes_nothing_at(&self, value: Value) -> bool {
         match self {
             Act::Change { .. } => false,
@@ -100,32 +105,37 @@ impl Act {
     }
 }
 
-/// Possible effect of unknown operations. `from` is the old value that a swap requires.
+/// A change that one or more unknown operations may make. `from` is the old value that a swap
+/// requires.
 struct Effect {
     from: Option<i64>,
     to: Value,
-    /// Last time at which the effect can be of use.
+    /// Last time at which an operation may need the value `to`.
     useful_until: u64,
-    /// Number of called operations with this effect.
+    /// Number of unknown operations with this effect that have been called so far.
     called: u32,
 }
 
-/// Number of used unknown operations of each effect, by the effect's index. Zeros are absent.
+/// Pairs of an index in `Register::effects` and the number of used unknown operations with that
+/// effect. Sorted by index. Effects that were not used are left out.
 type Used = Vec<(usize, u32)>;
 
 #[derive(Clone, Debug)]
 struct State {
     value: Value,
-    /// Bit set of the pending operations that have taken effect. A bit is an index in `places`.
+    /// Bit set of the pending operations that have taken effect. Bit `i` stands for the operation
+    /// in `Register::places[i]`.
     done: u128,
     used: Used,
 }
 
-/// A set of states. If two states differ only in `used`, the one that used less is kept.
+/// A set of states. Of two states that differ only in `used`, one is dropped if its `used` includes
+/// all of the other's.
 #[derive(Default)]
 struct States(BTreeMap<(Value, u128), Vec<Used>>);
 
-/// States to continue from, by the number of used unknown operations. The fewest come first.
+/// States that the search has yet to examine, grouped by their number of used unknown operations.
+/// `pop` returns a state with the lowest number.
 #[derive(Default)]
 struct Open(BTreeMap<u32, Vec<State>>);
 
@@ -146,7 +156,8 @@ impl Open {
 }
 
 impl States {
-    /// Adds a state. Returns false if a known state makes the new one useless.
+    /// Adds a state. Returns false and adds nothing if the set has an otherwise equal state that
+    /// used a subset of the same unknown operations.
     fn insert(&mut self, state: State) -> bool {
         let known = self.0.entry((state.value, state.done)).or_default();
         if known.iter().any(|other| uses_no_more(other, &state.used)) {
@@ -170,10 +181,10 @@ fn uses_no_more(some: &Used, others: &Used) -> bool {
     some.iter().all(|(effect, count)| of(*effect).is_ok_and(|at| others[at].1 >= *count))
 }
 
-/// An event in a history.
+/// A call or a return. `Call` and `Return` hold an index in `Register::events`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Step {
-    /// An unknown operation of this effect is called.
+    /// An unknown operation is called. Holds the index of its effect in `Register::effects`.
     Possible(usize),
     Call(usize),
     Return(usize),
@@ -186,13 +197,13 @@ struct Register<'a> {
     acts: Vec<Act>,
     steps: Vec<(u64, Step)>,
     effects: Vec<Effect>,
-    /// Indexes of the effects that lead to a value.
+    /// For each value, the indexes of the effects that write it.
     leading_to: BTreeMap<Value, Vec<usize>>,
     /// Pending operations, as indexes into `events`. `None` is a free position.
     places: Vec<Option<usize>>,
     states: States,
     looked_at: usize,
-    /// Limit of states to keep at a time. `dropped` is true when there were more.
+    /// Limit of states to keep at a time. `dropped` is true when this limit cut the search short.
     width: usize,
     dropped: bool,
 }
@@ -201,9 +212,9 @@ struct Register<'a> {
 /// wrote them.
 #[derive(Default)]
 struct Needs {
-    /// Last time at which an operation asks for the value.
+    /// For each value, the last time at which an operation needs the register to hold it.
     until: BTreeMap<i64, u64>,
-    /// Values that operations distinguish from all others.
+    /// All values that an operation reads or compares.
     distinct: BTreeSet<i64>,
     /// Last time at which an operation needs the register to differ from some value.
     other_until: Option<u64>,
@@ -233,7 +244,8 @@ impl Needs {
         needs
     }
 
-    /// Adds a need. Returns true if it is later than the known one.
+    /// Notes that `value` is needed up to the time `until`. Returns true if the value was not
+    /// needed before, or only up to an earlier time.
     fn add(&mut self, value: i64, until: Option<u64>) -> bool {
         let Some(until) = until else { return false };
         self.distinct.insert(value);
@@ -343,7 +355,8 @@ impl<'a> Register<'a> {
         Ok(())
     }
 
-    /// Applies all pending operations that change nothing.
+    /// Marks as done each pending read or other operation that changes nothing, if it agrees with
+    /// the state's value.
     fn settle(&self, state: &mut State) {
         for (place, at) in self.under_way() {
             if self.acts[at].changes_nothing_at(state.value) {
@@ -434,7 +447,8 @@ impl<'a> Register<'a> {
         found
     }
 
-    /// Finds the chains of unknown operations from `state` to `wanted`. Returns `Used` for each.
+    /// Finds the chains of unknown operations that change the value of `state` to `wanted`. For
+    /// each chain, returns `state.used` plus the operations of the chain.
     fn ways(&mut self, state: &State, wanted: i64) -> Vec<Used> {
         let mut found = Vec::new();
         // The search goes backwards from `wanted`. Each entry has the values of its chain so far,
@@ -467,7 +481,8 @@ impl<'a> Register<'a> {
         found
     }
 
-    /// Uses one more operation of an effect. Returns `None` if none is left.
+    /// Returns `used` plus one more unknown operation with the effect `number`. Returns `None` if
+    /// all such operations that were called so far are used.
     fn use_one(&self, used: &Used, number: usize) -> Option<Used> {
         let place = used.binary_search_by_key(&number, |(effect, _)| *effect);
         let count = place.map_or(0, |place| used[place].1);

@@ -1,9 +1,10 @@
 //! Checks that a set that only grows is linearizable. Added elements stay, no others appear, and
 //! all reads fit into one order.
 //!
-//! It is enough to check pairs. Of two reads, one must include the other. An add comes before each
-//! read that has its element, and after each read that lacks it. If a longer chain contradicts the
-//! times, a single pair does so, too: all times are on one clock.
+//! The checker compares only pairs of operations. Of two reads, one must have all elements of the
+//! other. An add must come before each read that has its element, and after each read that lacks
+//! it. Longer chains need no check, because all times are on one clock: if the order of a chain
+//! contradicts the times, so does the order of two of its operations.
 //!
 //! *Invariant*: the check is exact. It accepts a history if some order explains it, and only then.
 
@@ -62,7 +63,8 @@ fn adds(history: &[Event<SetOp>]) -> Result<Adds<'_>, Violation> {
     Ok(adds)
 }
 
-/// Checks that each element of a read has an add that may have succeeded and was not called later.
+/// Checks that each element of a read has an add. That add must not be refused, and must not be
+/// called after the read returned.
 fn check_present(read: &Read<'_>, adds: &Adds<'_>) -> Result<(), Violation> {
     for element in &read.elements {
         match adds.get(element) {
@@ -96,7 +98,8 @@ fn check_absent(read: &Read<'_>, adds: &Adds<'_>) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Checks that of two reads one includes the other, and that no seen element disappears.
+/// Checks that of any two reads, one has all elements of the other. Also checks that a read has all
+/// elements of each read that returned before it was called.
 fn check_chain(mut reads: Vec<Read<'_>>) -> Result<(), Violation> {
     reads.sort_by_key(|read| read.elements.len());
     for pair in reads.windows(2) {

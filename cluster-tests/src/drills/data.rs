@@ -10,7 +10,8 @@ use crate::{Cluster, Options, copy_dir};
 const SILENT: &str = "neither votes nor acknowledges";
 const CATCHES_UP: &str = "this node's vote was removed until it has caught up";
 
-/// Past bug: the founder founded a second cluster at the address of the first.
+/// Restarts node 1 with an empty directory. Past bug: with `--bootstrap`, the node then founded a
+/// second cluster at its old address.
 pub async fn founder_emptied() -> Result<()> {
     let mut drill = Drill::start_with(Options { listed: true, ..Options::new(3) }).await?;
     drill.cluster.kill(1)?;
@@ -32,8 +33,8 @@ pub async fn copied() -> Result<()> {
     drill.start_writers();
     drill.cluster.restart_as(copy, 3)?;
     drill.exits(copy, 2, "and this is a copy of its data directory").await?;
-    // Past bug: the others kept dialling the copy's address, so the next leader could not reach
-    // node 3.
+    // Past bug: the other members kept the copy's address as the address of node 3, so the next
+    // leader could not reach node 3. Node 1 or 2 is killed, so that writes need node 3.
     let killed = if drill.cluster.wait_for_leader().await? == 2 { 2 } else { 1 };
     drill.cluster.kill(killed)?;
     drill.wait_for_writes().await?;
@@ -81,7 +82,8 @@ pub async fn swapped() -> Result<()> {
         let why = format!("the data directory belongs to node {owner}, not {place}");
         drill.exits(place, 2, &why).await?;
     }
-    // Each node starts with the id in its directory. To the cluster, two members swapped addresses.
+    // Now each node starts with the id that is stored in its new directory. To the cluster, this
+    // looks as if two members had swapped addresses.
     for (place, owner) in [(2, 3), (3, 2)] {
         drill.cluster.restart_as(place, owner)?;
         drill.logs(place, "this node has a new address").await?;

@@ -1,7 +1,8 @@
 //! A cluster under load, and the checks that all drills share.
 //!
-//! *Invariant*: each node has a writer of its own. If the cluster splits in two, the final check
-//! finds that acknowledged rows are missing.
+//! *Invariant*: each node has its own *writer*, a task that keeps inserting rows through that node.
+//! So if the cluster splits into two clusters that both take writes, `Drill::finish` finds that
+//! acknowledged rows are missing.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -40,7 +40,8 @@ impl Faults {
         Ok((Drill::start_with(options).await?, Faults(dir)))
     }
 
-    /// Begins a fault of node `id`. It ends with the process, or when the returned file is removed.
+    /// Begins a fault of node `id` by creating a file that `machine.c` looks for. Returns the
+    /// file's path. The fault lasts until the file is removed or the node's process ends.
     fn begin(&self, drill: &Drill, id: usize, fault: &str) -> Result<PathBuf> {
         let pid = drill.cluster.pid(id).context("the node does not run")?;
         let file = self.0.path().join(format!("{pid}.{fault}"));
@@ -123,13 +124,14 @@ pub async fn disk_read_only() -> Result<()> {
     drill.finish().await
 }
 
-/// Past bug: the leader lost its lease, and told clients "not leader" and "outcome unknown".
+/// Stalls the disks of both followers for a short time. Past bug: the leader then lost its lease,
+/// and told clients "not leader" and "outcome unknown".
 pub async fn disks_stalled() -> Result<()> {
     let (mut drill, faults) = Faults::start().await?;
     let leader = drill.cluster.wait_for_leader().await?;
     let term = drill.term(leader).await?;
     drill.cluster.raw("shop").await?.run("CREATE TABLE u(x)").await?;
-    // Bare connections retry nothing, so the drill sees every error.
+    // `Raw` connections never retry, so the drill sees every error.
     let client = async |sql| -> Result<()> {
         let mut raw = Raw::open(drill.cluster.address(leader), "shop").await?;
         loop {
@@ -165,7 +167,7 @@ pub async fn clock_wrong() -> Result<()> {
     let (leader, follower) = drill.leader_and_follower().await?;
     let client = drill.cluster.client()?;
     let (shop, id) = (client.database("shop"), client.request_id());
-    // A second execution would fail.
+    // This statement fails if it is executed twice. So it shows if a repeated request runs again.
     let sql = "CREATE TABLE once(x)";
     shop.execute_once(&id, sql, ()).await?;
     faults.begin(&drill, leader, "day-ahead")?;
@@ -194,7 +196,8 @@ pub async fn machine_slept() -> Result<()> {
     let leader = drill.cluster.wait_for_leader().await?;
     let shop = drill.cluster.client()?.at(drill.cluster.address(leader))?.database("shop");
     let shop = shop.read_level(ReadLevel::Lease).timeout(Duration::from_secs(3));
-    // The other writers stop, because the read would wait for their pending commits.
+    // The drill's writers are stopped. Otherwise the last read below would wait for their pending
+    // commits, and time out even if the leader trusted its lease.
     drill.stop_writers().await;
     shop.execute("CREATE TABLE u(x)", ()).await?;
     shop.query("SELECT * FROM u", ()).await?;
@@ -224,7 +227,8 @@ async fn die_in_checkpoint() -> Result<(Drill, usize)> {
     member.checkpoint("big").await?;
     faults.begin(&drill, follower, "dying")?;
     big.execute("UPDATE b SET version = 20", ()).await?;
-    // Both calls fail if the follower has begun the checkpoint by itself.
+    // The follower may already have died in an automatic checkpoint. Then this query fails.
+    // Otherwise the requested checkpoint kills the follower.
     if copy.query("SELECT 1 FROM b LIMIT 1", ()).await.is_ok() {
         ensure!(member.checkpoint("big").await.is_err(), "the follower has survived");
     }
@@ -232,7 +236,8 @@ async fn die_in_checkpoint() -> Result<(Drill, usize)> {
     Ok((drill, follower))
 }
 
-/// Past bug: the file was half old and half new, and stock SQLite read it without an error.
+/// Past bug: after a crash in a checkpoint, the database file had both old and new pages. Stock
+/// SQLite read that file without an error.
 pub async fn checkpoint_torn() -> Result<()> {
     let (mut drill, killed) = die_in_checkpoint().await?;
     let file = drill.cluster.dir(killed).join("databases/big.db");
@@ -244,7 +249,8 @@ pub async fn checkpoint_torn() -> Result<()> {
     drill.finish().await
 }
 
-/// Past bug: at its next start, a node spent 20 s finishing the checkpoint, and logged nothing.
+/// Past bug: after a crash in a checkpoint, a node spent 20 s of its next start finishing the
+/// checkpoint, and logged nothing about it.
 pub async fn checkpoint_resumed() -> Result<()> {
     let (mut drill, killed) = die_in_checkpoint().await?;
     drill.cluster.restart(killed)?;

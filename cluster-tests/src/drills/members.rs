@@ -120,8 +120,8 @@ pub async fn member_gone() -> Result<()> {
     drill.finish().await
 }
 
-/// Replaces two of five voters. From the first membership with five voters on, each quorum must
-/// have at least three voters.
+/// Replaces two of five voters. Once the cluster has had five voters, no membership in the log may
+/// have a quorum of fewer than three.
 pub async fn two_of_five_gone() -> Result<()> {
     let mut drill = Drill::start_with(Options::new(5)).await?;
     replace(&mut drill, 2, 3).await?;
@@ -137,7 +137,7 @@ pub async fn two_of_five_gone() -> Result<()> {
             voters.extend(decode_membership(entry.payload)?.get_joint_config().clone());
         }
     }
-    // The cluster grew from one voter to five before its first write.
+    // Skips the first memberships: the cluster grew from one voter to five before its first write.
     let since: Vec<_> = voters.iter().skip_while(|voters| voters.len() < 5).collect();
     ensure!(since.first().is_some_and(|first| first.iter().copied().eq(1..=5)), "{voters:?}");
     ensure!(since.last().is_some_and(|last| last.iter().copied().eq(3..=7)), "{voters:?}");
@@ -204,7 +204,7 @@ fn earlier_program() -> Result<PathBuf> {
     Ok(root.join("target/earlier/target/release/quire"))
 }
 
-/// Upgrades an earlier Quire node by node. The nodes have a schema gate.
+/// Upgrades a cluster from an earlier release of Quire, node by node. The nodes use the gate.
 pub async fn earlier_version() -> Result<()> {
     let earlier = earlier_program()?;
     let schema = tempfile::tempdir()?;

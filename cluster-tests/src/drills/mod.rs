@@ -18,7 +18,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-/// Amount of data and of repetitions in a drill.
+/// Amount of data and number of repetitions in a drill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Size {
     /// For CI.
@@ -87,7 +87,8 @@ drills! { size:
     "vacuum" => sizes::vacuum(size),
 }
 
-/// Runs the `seed`-th group of `count` drills in full size.
+/// Runs `count` drills in full size. Seed 1 runs the first `count` drills of `NAMES`, seed 2 the
+/// next `count`, and so on, wrapping around. Returns how often each drill ran.
 pub async fn portion(seed: u64, count: u64) -> Result<BTreeMap<&'static str, u64>> {
     let (first, count) = (usize::try_from((seed - 1) * count)?, usize::try_from(count)?);
     let (mut counts, mut wrong) = (BTreeMap::new(), Vec::new());

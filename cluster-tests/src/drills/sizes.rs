@@ -1,4 +1,4 @@
-//! Drills with gigabytes. Each prints its figures.
+//! Drills with large amounts of data, up to gigabytes. Most of them print what they measured.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,10 +16,11 @@ use crate::{Options, PATIENCE, wait_for};
 
 const CATCH_UP_MAX: Duration = Duration::from_secs(120);
 
-/// Creates the database `name`, with 1,000 rows for each 2 MB.
+/// Creates the database `name` and writes `megabytes` MB to its table `b`, in rows of 2,000 bytes.
+/// Returns a connection to the database on the leader.
 async fn fill(drill: &Drill, name: &str, megabytes: u64) -> Result<Raw> {
-    // With a slow build, an election may happen during the filling. The driver then retries, so the
-    // drill can continue.
+    // With a slow build, an election may happen while the rows are written. Unlike `Raw`, this
+    // client then retries, so the drill can continue.
     let client = drill.cluster.client()?;
     let database = client.database(name).timeout(PATIENCE);
     let create = "CREATE TABLE b(id INTEGER PRIMARY KEY, x)".to_owned();
@@ -29,16 +30,18 @@ async fn fill(drill: &Drill, name: &str, megabytes: u64) -> Result<Raw> {
     drill.cluster.raw(name).await
 }
 
-/// Returns the statement that writes or overwrites the `part`-th 2 MB.
+/// Returns the statement that writes or overwrites part number `part` of table `b`. A part is 1,000
+/// rows, or 2 MB.
 fn write_part(part: u64) -> String {
-    // Without `generate_series`, so that the drills also run on Quire 0.1.
+    // This avoids `generate_series`, so that the drills also run on Quire 0.1.
     format!(
         "REPLACE INTO b WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n LIMIT 1000) \
          SELECT {part} * 1000 + i, randomblob(2000) FROM n"
     )
 }
 
-/// Waits until `member` has all that the leader had a second before.
+/// Waits until the node at the address `member` has the last row that the leader had one second
+/// earlier. Returns how long the wait took.
 async fn wait_level(cluster: &Client, member: &str) -> Result<Duration> {
     const LAST: &str = "SELECT max(id) FROM b";
     let copy = cluster.at(member)?.database("big").read_level(ReadLevel::Local);
@@ -54,7 +57,7 @@ async fn wait_level(cluster: &Client, member: &str) -> Result<Duration> {
     }
 }
 
-/// A member that was away for too long catches up.
+/// A member catches up from a snapshot, because the log was purged while the member was down.
 pub async fn far_behind(size: Size) -> Result<()> {
     let mut drill = start_with_short_log(size).await?;
     let (leader, away) = drill.leader_and_follower().await?;
@@ -65,7 +68,7 @@ pub async fn far_behind(size: Size) -> Result<()> {
     catch_up(drill, away, raw, megabytes).await
 }
 
-/// A new member of a large database catches up.
+/// A new member joins a cluster that has a large database, and catches up.
 pub async fn late_join(size: Size) -> Result<()> {
     let mut drill = start_with_short_log(size).await?;
     let megabytes = size.pick(200, 3000);
@@ -102,7 +105,8 @@ async fn catch_up(mut drill: Drill, id: usize, mut raw: Raw, megabytes: u64) -> 
     drill.finish().await
 }
 
-/// Past bug: a reader was ended after 64 MiB of its pages had been overwritten.
+/// Past bug: the node aborted a read transaction once writers had overwritten 64 MiB of the pages
+/// in its snapshot.
 pub async fn long_reader(size: Size) -> Result<()> {
     const SEEN: &str = "SELECT sum(unicode(hex(substr(x, 1, 1))) * id) FROM b";
     // A small overlay makes the checkpoints overwrite the reader's pages early.
@@ -122,8 +126,8 @@ pub async fn long_reader(size: Size) -> Result<()> {
     drill.finish().await
 }
 
-/// Past bug: the old pages that a reader needed counted as work for a checkpoint. So the leader
-/// made two checkpoints a second, and each kept another file open.
+/// Past bug: old page images that were kept for a long read transaction made a checkpoint seem due.
+/// So the leader made two checkpoints a second, and each checkpoint left one more file open.
 pub async fn old_reader() -> Result<()> {
     let mut drill = Drill::start().await?;
     let (mut writer, mut reader) =
@@ -191,7 +195,7 @@ pub async fn long_statements(size: Size) -> Result<()> {
     for _ in 0..size.pick(1, 10) {
         raw.run("INSERT INTO n SELECT random() FROM generate_series(1, 1000000)").await?;
     }
-    // With the row's header, this is the longest possible row.
+    // The longest possible blob, less 100 bytes for the row's header.
     let largest = limits::VALUE_BYTES_MAX - 100;
     run_long(&drill, size, &format!("INSERT INTO b VALUES(-1, randomblob({largest}))")).await?;
     let read =
@@ -220,7 +224,7 @@ pub async fn vacuum(size: Size) -> Result<()> {
     Ok(())
 }
 
-/// Past bug: in a load with large deltas, the leader made four times as many checkpoints as a
+/// Past bug: during writes with large deltas, the leader made four times as many checkpoints as a
 /// follower.
 pub async fn bulk_writes(size: Size) -> Result<()> {
     let mut drill = Drill::start().await?;
@@ -241,7 +245,8 @@ pub async fn bulk_writes(size: Size) -> Result<()> {
     drill.finish().await
 }
 
-/// Past bug: after a large load, the leader kept memory and unnamed files while any client wrote.
+/// Past bug: after a bulk insert, the leader did not free its memory and its unlinked temporary
+/// files as long as any client kept writing.
 pub async fn bulk_load(size: Size) -> Result<()> {
     let mut drill = Drill::start().await?;
     let (leader, follower) = drill.leader_and_follower().await?;
@@ -261,7 +266,7 @@ pub async fn bulk_load(size: Size) -> Result<()> {
                 .unwrap_or_default()
                 .parse::<u64>()
         };
-        // A temporary file that is removed in time never reaches the disk.
+        // Linux counts writes as cancelled if their file is removed before they reach the disk.
         Ok(bytes("write_bytes: ")?.saturating_sub(bytes("cancelled_write_bytes: ")?) / 1_000_000)
     };
     let is_small = async || {
@@ -271,7 +276,8 @@ pub async fn bulk_load(size: Size) -> Result<()> {
         Ok((!has_unnamed && drill.cluster.memory_bytes(leader, "RssAnon")? < 120 << 20)
             .then_some(()))
     };
-    // The next checkpoint may be a minute away.
+    // The next checkpoint frees the memory and files. It may be a minute away, which is the timeout
+    // of `wait_for`. So one timeout is allowed.
     if wait_for("a checkpoint", is_small).await.is_err() {
         wait_for("the leader to free memory and files", is_small).await?;
     }
@@ -284,7 +290,7 @@ pub async fn bulk_load(size: Size) -> Result<()> {
 /// Past bug: memory grew with the number of databases that were written, until the kernel ended
 /// the leader.
 pub async fn many_loaded() -> Result<()> {
-    // This is the default on a machine with 512 MiB.
+    // 128 MiB is the default of `limits.memory` on a machine with 512 MiB.
     let mut drill = Drill::start_with(Options::new(3).set("limits.memory", "128 MiB")).await?;
     let names: Vec<String> = (0..10).map(|number| format!("big{number}")).collect();
     futures::future::try_join_all(names.iter().map(|name| fill(&drill, name, 100))).await?;

@@ -1,7 +1,7 @@
 //! The faults of a simulation, drawn from the seed. Each lasts a limited time, and some overlap.
 //!
-//! *Invariant*: after [`Faults::heal`] every node runs or is starting, on its present disk. Every
-//! link is whole and every clock is right.
+//! *Invariant*: after [`Faults::heal`] every node runs or is starting, every network link works,
+//! and every clock is right. Data that a fault has removed from a disk is not restored.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -26,13 +26,14 @@ const PAUSES_MS: [u64; 4] = [2_000, 4_000, 8_000, 16_000];
 /// Time limit of a graceful stop.
 const STOP_MAX: Duration = Duration::from_secs(8);
 
-/// Limit of queued requests of the operator.
+/// Limit of requests that wait for the simulated operator, such as a leadership transfer.
 const ASKED_MAX: usize = 8;
 
 /// Longest duration of a fault.
 const LASTS_MS: u64 = 9_000;
 
-/// Pause between the end of a copied node and the next fault.
+/// Pause between the end of a *twin* and the next fault. A twin is a second node that runs on a
+/// copy of a member's directory.
 const AFTER_TWIN: Duration = Duration::from_secs(2);
 
 /// A step that ends a fault.
@@ -41,14 +42,15 @@ enum Repair {
     Start(NodeId),
     /// Repairs the link from one node to another.
     Link(NodeId, NodeId),
-    /// Delivers the held messages between two nodes.
+    /// Delivers the messages between two nodes that `Faults::hold` has delayed.
     Release(NodeId, NodeId),
     /// Restores the normal latency.
     Latency,
-    /// Gives the disk room and ends its errors.
+    /// Removes the disk's size limit and ends its I/O errors.
     Room(NodeId),
     Clock(NodeId),
-    /// Stops the node, to start it with the new program.
+    /// Stops the node, and schedules its start with the new program, which has one more schema
+    /// update.
     Upgrade(NodeId),
     /// Stops the node that runs on a copy of another's directory.
     Twin(NodeId),
@@ -64,13 +66,14 @@ pub struct Faults {
     shared: Rc<Shared>,
     /// True when a member was replaced, which happens once in a run.
     replaced: bool,
-    /// Node that will lose data, and the time when it starts again.
+    /// Node that will crash and lose data as soon as `is_settled` is true, and the time of its
+    /// restart.
     forgets: Option<(NodeId, Duration)>,
     /// Number of nodes that were started on a copy of another's directory.
     twins: u64,
     /// True when the upgrade has begun.
     upgraded: bool,
-    /// Time of the upgrade, if nodes have a schema gate.
+    /// Time at which the nodes begin to restart with a newer schema. Only for runs with a gate.
     upgrade_at: Duration,
     counts: BTreeMap<&'static str, u64>,
 }
@@ -185,8 +188,8 @@ impl Faults {
             11 => self.fill(id, until),
             12 => self.fail(id, until),
             13 => self.ask(Ask::Transfer(1 + self.below(self.nodes()))),
-            // Not with three nodes: only two voters might be left. Then neither voter could safely
-            // lose its data.
+            // A role change needs more than three nodes. With three, it could leave only two
+            // voters, and then neither voter could safely lose its data.
             14 if self.nodes() > 3 => {
                 self.ask(Ask::Assign(1 + self.below(self.nodes()), self.below(3)))
             }
@@ -271,7 +274,8 @@ impl Faults {
         "one-way cut"
     }
 
-    /// Leaves each node only the links to its two neighbours. With three nodes, one link is cut.
+    /// Arranges the nodes in a ring, and cuts all links except those between neighbours. With three
+    /// nodes all are neighbours, so one random link is cut instead.
     fn ring(&mut self, sim: &mut Sim<'_>, until: Duration) -> &'static str {
         let nodes = self.nodes();
         let first = 1 + self.below(nodes);
@@ -293,7 +297,7 @@ impl Faults {
         let other = 1 + (id + self.below(self.nodes() - 1)) % self.nodes();
         let cut = |repair: &Repair| matches!(repair, Repair::Link(..) | Repair::Release(..));
         if other == id || self.repairs.iter().any(|(_, repair)| cut(repair)) {
-            // Turmoil does not support held and cut links together.
+            // Turmoil, the network simulator, cannot hold and cut links at the same time.
             return "nothing";
         }
         self.trace.note(|| format!("hold between {id} and {other}"));
@@ -352,8 +356,9 @@ impl Faults {
         kind
     }
 
-    /// Returns true when all members vote, have the same entries, and change no membership. Then
-    /// any one of them may lose its data: the others are a majority with all entries.
+    /// Returns true when all nodes are voters, have applied the same whole log, and no membership
+    /// change is in progress. Then any one node may safely lose its data: the others are a majority
+    /// and have all entries.
     fn is_settled(&self) -> bool {
         let last = |place: &Rc<Place>| {
             let member = place.member()?;
@@ -383,8 +388,8 @@ impl Faults {
         *self.counts.entry(what).or_default() += 1;
     }
 
-    /// Starts a copy of a member's directory while the member runs. No other fault is active then:
-    /// a partition between the two would hide that there are two.
+    /// Starts a second node on a copy of a member's directory, while the member runs. No other
+    /// fault may be active then, because a partition could keep the cluster from noticing the copy.
     fn twin(&mut self, sim: &mut Sim<'_>, id: NodeId, until: Duration) -> &'static str {
         let upgrades = self.places[0].schema().is_some() && !self.upgraded;
         if upgrades || !self.repairs.is_empty() || !self.is_settled() {
@@ -400,7 +405,7 @@ impl Faults {
         "two of one directory"
     }
 
-    /// Removes a member permanently, and puts a new node with another id in its place.
+    /// Removes a member permanently, and starts a new node with another id on the same machine.
     fn replace(&mut self, sim: &mut Sim<'_>, id: NodeId, until: Duration) -> &'static str {
         if self.replaced || !self.is_settled() {
             return "nothing";
@@ -425,7 +430,8 @@ impl Faults {
         }
     }
 
-    /// Starts all stopped nodes. A node that was asked to stop may stop after the healing.
+    /// Starts all stopped nodes. The simulation keeps calling this after `heal`, because a graceful
+    /// stop that began earlier may finish only then.
     pub fn start_all(&self, sim: &mut Sim<'_>) {
         for id in 1..=self.nodes() {
             if !sim.is_host_running(host(id)) {

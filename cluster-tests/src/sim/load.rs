@@ -1,7 +1,8 @@
-//! The clients of the simulation: workers that write and read through the driver. Their
-//! observations become histories for the checkers.
+//! The clients of the simulation: workers that write and read through the driver, `quire_client`.
+//! Their operations and answers are recorded in histories, which `crate::check` checks.
 //!
-//! *Invariant*: in a history, a done operation got its answer. A refused one left nothing behind.
+//! *Invariant*: an operation is recorded as `Done` only if it got its answer, and as `Refused` only
+//! if it changed nothing.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
@@ -33,7 +34,8 @@ const CALL_MAX: Duration = Duration::from_secs(5);
 /// Longest pause of a worker between two operations.
 const REST_MS: u64 = 300;
 
-/// Time after which the operator ends a migration that sends nothing.
+/// Time after which the simulated operator ends the session of a schema migration that sends no
+/// requests.
 pub const MIGRATION_SILENCE_MAX: Duration = Duration::from_secs(10);
 
 const ROLES: [Role; 3] = [Role::Voter, Role::Standby, Role::Spare];
@@ -54,11 +56,12 @@ pub struct Histories {
     pub lists: Vec<Event<Vec<ListOp>>>,
     pub bank: Vec<Event<BankOp>>,
     pub set: Vec<Event<SetOp>>,
-    /// Increments with a request id, each on its own counter.
+    /// Increments that were sent with a request id. Each has its own counter, and `op` is the id of
+    /// that counter.
     pub once: Vec<Event<i64>>,
-    /// Elements of the set that any reader saw, at any level and on any member.
+    /// Elements of the set that `Worker::look` read from any member, at the read level `Local`.
     pub seen: BTreeSet<i64>,
-    /// Final values of the counters.
+    /// Id and final value of each counter.
     pub counters: Vec<(i64, i64)>,
 }
 
@@ -75,7 +78,7 @@ impl Histories {
     }
 }
 
-/// A request of an operator. Members are named by their ids.
+/// A request that the simulated operator sends to the cluster. Members are named by their ids.
 #[derive(Clone, Copy, Debug)]
 pub enum Ask {
     Transfer(NodeId),
@@ -109,7 +112,7 @@ pub struct Shared {
     pub ready: Cell<bool>,
     /// Set once, when all faults are healed.
     pub healed: Cell<bool>,
-    /// Number of workers that got an answer after the healing.
+    /// Number of workers that completed an operation after all faults were healed.
     pub recovered: Cell<usize>,
     pub workers: Cell<usize>,
     /// Set when the workers must end and the last reads begin.
@@ -137,7 +140,8 @@ struct Worker {
     recovered: Cell<bool>,
 }
 
-/// Runs the clients' host, from the first tables to the last reads.
+/// Runs all clients on one simulated host: creates the tables, runs the workers until they are
+/// stopped, and then reads all data.
 pub async fn clients(
     seed: u64,
     nodes: NodeId,
@@ -296,7 +300,9 @@ impl Worker {
         Ok(())
     }
 
-    /// Records an operation. After an unknown outcome, the worker gets a new client number.
+    /// Creates the event of an operation that has just returned. After an unknown outcome, the
+    /// worker gets a new client number: the operation may still run, and a client in a history has
+    /// only one operation at a time.
     fn event<Op: std::fmt::Debug>(&self, called: u64, outcome: Outcome, op: Op) -> Event<Op> {
         let client = self.client.get();
         self.load.trace.note(|| format!("client {client}: {outcome:?} {op:?}"));
@@ -318,7 +324,8 @@ impl Worker {
     async fn read_register(&self, key: u64) -> bool {
         let called = self.load.now();
         let sql = "SELECT value FROM registers WHERE key = ?";
-        // Simulated clocks run equally fast, so a lease read is linearizable too.
+        // A lease is safe if the clocks of all nodes run equally fast, as simulated clocks do. So a
+        // lease read is checked as a linearizable read.
         let level = if self.below(2) == 0 { ReadLevel::Lease } else { ReadLevel::Linearizable };
         let read =
             self.shop.clone().read_level(level).query_as::<(i64,)>(sql, params![key as i64]).await;
@@ -474,7 +481,7 @@ impl Worker {
         outcome == Outcome::Done
     }
 
-    /// Reads the set from any member at level local.
+    /// Reads the set from a random member, at the read level `Local`.
     async fn look(&self) -> bool {
         let at = address(1 + self.below(self.load.nodes));
         let options = Options {
@@ -496,7 +503,8 @@ async fn elements(shop: &Database) -> Result<Vec<i64>, DriverError> {
     Ok(rows.into_iter().map(|(element,)| element).collect())
 }
 
-/// Returns the outcome that the driver promises for a result.
+/// Converts a result to an outcome. The driver promises that an operation was not executed if it
+/// fails with any error other than `OutcomeUnknown`.
 fn outcome<T>(result: &Result<T, DriverError>) -> Outcome {
     match result {
         Ok(_) => Outcome::Done,

@@ -1,4 +1,4 @@
-//! Runs many seeds, each in its own process, and several at a time.
+//! Runs the simulation for many seeds, each in its own process, and several at a time.
 //!
 //! *Invariant*: every process that is started here has ended when [`Many::run`] returns.
 
@@ -12,21 +12,22 @@ use std::time::Duration;
 
 use super::Report;
 
-/// Limit of real time for a seed. A slower one is stuck: its simulated time no longer moves.
+/// Limit of real time for the run of one seed. A run that takes longer counts as stuck, and is
+/// killed.
 const SEED_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Debug)]
 pub struct Ended {
     pub seed: u64,
-    /// Report of the run, or the violation with the command that repeats it.
+    /// Report of the run. After a failure: the run's output, and the command that repeats the run.
     pub report: Result<Report, String>,
 }
 
 #[derive(Clone, Debug)]
 pub struct Many<'a> {
-    /// Program of this package.
+    /// Path of the `cluster-tests` executable.
     pub program: &'a Path,
-    /// Simulated seconds with faults.
+    /// Length of the phase with faults, in simulated seconds.
     pub seconds: u64,
     /// Number of processes at a time.
     pub at_once: usize,

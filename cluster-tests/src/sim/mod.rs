@@ -1,15 +1,18 @@
-//! Simulates a whole cluster in one process and on one thread, from one seed. The node, the driver
-//! and SQLite are real. Turmoil provides the network and the clock, and [`FakeDisk`] a disk that
-//! can lose power. Faults are drawn from the seed, and the [`invariants`] are checked all the time.
+//! Simulates a whole cluster in one process and on one thread, from one seed. The node, the Rust
+//! client and SQLite are real. The crate `turmoil` simulates the network and the clock.
+//! [`FakeDisk`] simulates a disk that can lose power. Faults are drawn from the seed. The
+//! [`invariants`] are checked after each step of the simulation, or at its end.
 //!
 //! Nodes start and form a cluster. Clients create tables and work while faults come and go. Then
-//! all faults are healed, and every client gets an answer within thirty simulated seconds. At the
-//! end the replicas agree, and the histories are checked.
+//! all faults are healed, and every client must get an answer within thirty simulated seconds. At
+//! the end the replicas must agree, and the recorded operations of the clients are checked.
 //!
-//! A run is repeatable to the byte, and equal digests of the trace prove that. A process runs one
-//! seed on one thread. Clocks and random numbers come from the seed, also those of openraft.
+//! Two runs of one seed are identical. To check that, each run reports a hash of its trace (the
+//! list of its events). A process runs only one seed. Clocks and random numbers come from the seed,
+//! also the random numbers of openraft.
 //!
-//! The simulation does not test real disks, real networks or several threads; `chaos` does.
+//! The simulation does not test real disks, real networks or several threads. The tests in
+//! `crate::chaos` do.
 //!
 //! *Invariant*: the simulation inspects nodes only between two network steps, when no node runs.
 //!
@@ -52,13 +55,14 @@ const TOGETHER_MAX: Duration = Duration::from_secs(60);
 /// Time limit from the last fault to an answer for every client.
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
 
-/// Time limit for the last reads and the agreement of the replicas.
+/// Time limit for each of the last two waits: until all nodes have joined, and until the clients
+/// have ended and the replicas agree.
 const LAST_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
     pub seed: u64,
-    /// Simulated seconds with faults.
+    /// Length of the phase with faults, in simulated seconds.
     pub seconds: u64,
     pub print: bool,
 }
@@ -72,7 +76,7 @@ pub struct Report {
     /// Time from the last fault's end until every client had an answer.
     pub recovery: Duration,
     pub simulated: Duration,
-    /// Digest of the trace, which is the same in a second run of the seed.
+    /// Hash of the run's events. A second run of the seed has the same hash.
     pub trace: u64,
 }
 
@@ -90,7 +94,8 @@ pub fn run(options: &Options) -> Result<Report, String> {
     done.map_err(|what| format!("seed {} at {:.3} s: {what}", options.seed, now.as_secs_f64()))
 }
 
-/// Writes the schemas of an old program and of a new one.
+/// Writes two schema directories, for an old and a new version of an application. The new version
+/// has one more schema update.
 fn programs(dir: &Path) -> io::Result<Program> {
     const FIRST: &str = "CREATE TABLE words(word TEXT PRIMARY KEY);";
     const SECOND: &str = "ALTER TABLE words ADD COLUMN meaning TEXT;";
@@ -163,8 +168,9 @@ impl Run {
             run.shared.recovered.get() == run.shared.workers.get()
         })?;
         let recovery = self.trace.now() - healed;
-        // Stopping the clients also stops the simulated operator. So wait first: a new node may be
-        // able to join only after the operator has removed a member (seed 41305).
+        // A new node may be able to join only after the simulated operator has removed a member
+        // (seen with seed 41305). The operator stops together with the clients. So wait until all
+        // nodes have joined, and only then stop the clients.
         self.until(LAST_MAX, "every node to join", |run| {
             let mut running = run.places.iter().filter_map(|place| place.member());
             running.all(|member| member.core().applied_index().is_some())
@@ -194,9 +200,10 @@ impl Run {
         })
     }
 
-    /// Ends stuck migrations, as an operator would: ends their sessions and stops the migrating
-    /// nodes. A migration has no timeout: it relies on TCP to resend lost bytes or close the
-    /// connection. The simulated network does neither (seed 40481).
+    /// Ends stuck schema migrations, as an operator would: ends their sessions and stops the
+    /// migrating nodes. A migration has no timeout: it relies on TCP to resend lost bytes or close
+    /// the connection. The simulated network does neither, so a migration can hang (seen with seed
+    /// 40481).
     fn end_migrations(&self) {
         self.shared.asked.borrow_mut().push_back(Ask::EndSilentMigration);
         self.places.iter().filter(|place| place.is_migrating()).for_each(|place| place.stop());

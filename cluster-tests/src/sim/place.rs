@@ -1,4 +1,5 @@
-//! A *place* is one machine of the simulation: its host, disk, clock, and running node, if any.
+//! In the simulation, a *place* is one machine: its host in the simulated network, its disk, its
+//! clock, and its running node, if any.
 //!
 //! *Invariant*: only the disk's content survives a crash and reaches the next start.
 
@@ -40,7 +41,7 @@ const BEGIN: Duration = Duration::from_secs(1_800_000_000);
 /// Time after which an absent member loses its role.
 const OFFLINE_AFTER: Duration = Duration::from_secs(8);
 
-/// Schema directories of an old and of a new program.
+/// Schema directories of the old and of the new version of an application (the "program").
 #[derive(Clone)]
 pub struct Program(pub [PathBuf; 2]);
 
@@ -53,10 +54,10 @@ pub fn address(id: NodeId) -> String {
 }
 
 pub struct Place {
-    /// Number in the host's name, and id of the first node here.
+    /// Number in the host's name. It is also the node's id, until the node is replaced.
     pub number: NodeId,
     seed: u64,
-    /// Number of all places.
+    /// Number of places in the cluster.
     places: NodeId,
     program: Option<Program>,
     node: Cell<NodeId>,
@@ -64,12 +65,13 @@ pub struct Place {
     schema: Cell<usize>,
     /// Program of the last start: 0 is the old one, 1 the new one.
     runs: Cell<usize>,
-    /// Time since which no node runs here. `None` while a node runs.
+    /// Simulated time at which the node went down. `None` while the node runs.
     down: Cell<Option<Duration>>,
     disk: RefCell<FakeDisk>,
     /// A copy of the disk, made while the node ran.
     copy: RefCell<Option<FakeDisk>>,
-    /// True when the node has lost data. It then joins the others, even if it founded the cluster.
+    /// True when the node has lost data. The node is then configured to join the cluster, even if
+    /// it was the founder.
     joins: Cell<bool>,
     member: RefCell<Option<Arc<Member>>>,
     gate: RefCell<Option<watch::Receiver<Gate>>>,
@@ -77,13 +79,14 @@ pub struct Place {
     /// True when the node was asked to stop since the last start.
     stopping: Cell<bool>,
     starts: Cell<u64>,
-    /// True when the disk failed or was full. The first start after the repair clears the flag.
+    /// True when the disk was set to fail or to be full, so the node is allowed to end by itself.
+    /// The first start after the disk's repair clears the flag.
     struck: Cell<bool>,
-    /// True when the disk is whole again. The next start then clears `struck`.
+    /// True when the disk has no faults any more. The next start then clears `struck`.
     repaired: Cell<bool>,
     /// Reason why the node ended by itself.
     ended: RefCell<Option<String>>,
-    /// Error of the wall clock in seconds.
+    /// Offset of the node's wall clock from the right time, in seconds.
     off: Arc<AtomicI64>,
     trace: Rc<Trace>,
 }
@@ -169,7 +172,7 @@ impl Place {
         self.copy.replace(Some(self.disk().cut(Cut::Keep)));
     }
 
-    /// Creates another place with the same node id and a copy of the present disk.
+    /// Creates another place with the same node id and a copy of this place's disk.
     pub fn twin(&self, number: NodeId) -> Rc<Place> {
         let twin = Place::new(number, self.places, self.seed, self.program.clone(), &self.trace);
         twin.node.set(self.node.get());
@@ -178,7 +181,8 @@ impl Place {
         twin
     }
 
-    /// Replaces the disk by its older copy, if there is one.
+    /// Replaces the disk by the copy that [`Place::copy`] made, if there is one. Returns a
+    /// description of what was done.
     pub fn restore(&self) -> &'static str {
         let Some(copy) = self.copy.take() else { return "nothing" };
         self.disk.replace(copy);
@@ -192,7 +196,8 @@ impl Place {
         "emptied"
     }
 
-    /// Shortens or removes one of the two newest files of the log.
+    /// Shortens or removes one of the two newest files of the log. The random number `how` selects
+    /// the file, the action and the new length. Returns a description of what was done.
     pub fn cut_log(&self, how: u64) -> &'static str {
         let disk = self.disk();
         let files = disk.list("log").unwrap_or_default();
@@ -227,7 +232,7 @@ impl Place {
         self.repaired.set(false);
     }
 
-    /// Ends the disk's errors and gives it room.
+    /// Stops the disk's errors and removes the limit on its space.
     pub fn repair_disk(&self) {
         let disk = self.disk();
         disk.set_budget(None);
@@ -351,7 +356,7 @@ async fn listen() -> io::Result<Listener> {
     Ok(Listener::Streams(receiver))
 }
 
-/// Connections over the simulated network.
+/// Opens connections over the simulated network.
 pub struct Outside;
 
 impl Dial for Outside {
@@ -364,7 +369,7 @@ impl Dial for Outside {
     }
 }
 
-/// Simulated time, for SQL.
+/// Clock that gives the simulated time to SQLite.
 pub struct Simulated;
 
 impl Clock for Simulated {
@@ -377,7 +382,8 @@ impl Clock for Simulated {
     }
 }
 
-/// Clocks of a node: the host's own clock, and a wall clock that may be wrong.
+/// Clocks of a node: a monotonic clock that begins at the node's start, and a wall clock that is
+/// wrong by `off` seconds.
 struct Wall {
     begun: Instant,
     off: Arc<AtomicI64>,

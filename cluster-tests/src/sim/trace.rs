@@ -6,7 +6,7 @@ use std::cell::{Cell, RefCell};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::Duration;
 
-/// Hash of the lines. With `print`, the lines also go to standard error.
+/// Keeps a hash of all lines of a run. If `print` is true, the lines also go to standard error.
 #[derive(Default)]
 pub struct Trace {
     hash: RefCell<DefaultHasher>,

@@ -1,11 +1,13 @@
 //! Test R3 of docs/reliability.md: the power fails after any call to a disk. Data that was not
-//! synced is lost, kept or torn into sectors of 512 bytes. Then every node opens, holds the right
-//! transactions, and takes writes. Each transaction is complete and was attempted, and no
-//! acknowledged one is missing.
+//! synced is lost, kept, or kept only in some of its sectors of 512 bytes. Then every node must
+//! start, hold the right transactions, and take writes. Each transaction that a node holds must be
+//! complete, and must have been sent by a client. No acknowledged transaction may be missing.
 //!
-//! Three sweeps cut a lone node, three nodes at once, and a follower that receives a snapshot.
+//! A *cut* is one such power failure, and a *sweep* is a series of cuts. There are three sweeps:
+//! for a lone node, for three nodes at once, and for a follower that receives a snapshot.
 //!
-//! *Invariant*: a run is recorded once and cut at many places. No cut changes the record.
+//! *Invariant*: the disk calls of a run are recorded once. Each cut builds new disks from the calls
+//! up to some moment, and leaves the recording unchanged.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,18 +24,18 @@ use crate::memory::Trio;
 /// Number of cuts of one recorded run.
 const CUTS_OF_A_RUN: u64 = 100;
 
-/// One run in this many has transactions that are sent in parts.
+/// One run in this many has a transaction that is too large for one log entry.
 const LARGE_EVERY: u64 = 8;
 
 pub(super) struct Run {
     pub(super) ledger: Ledger,
     pub(super) disks: BTreeMap<NodeId, FakeDisk>,
-    /// First and last moment of the cuts, in calls to the disks.
+    /// Cuts happen between `from` and `to`. Both are counts of the calls to all disks.
     pub(super) from: u64,
     pub(super) to: u64,
 }
 
-/// Records runs, and checks `cuts` cuts of them. `what` names the sweep.
+/// Records runs and cuts them, until `cuts` cuts are checked in total. `what` names the sweep.
 fn sweep(
     what: &'static str,
     seed: u64,
@@ -54,7 +56,8 @@ fn sweep(
         };
         let of_this = CUTS_OF_A_RUN.min(cuts - done);
         for cut in 0..of_this {
-            // The cuts cover the whole run. Each one treats unsynced data differently.
+            // The cuts are spread over the whole run. `check` also uses the number `cut` as a seed,
+            // which decides what happens to unsynced data.
             let span = run.to - run.from;
             let tick = run.from + (span * cut / of_this + Dice::nth(seed, cut).below(7)).min(span);
             let said = format!("R3 {what}, run {seed}, cut {cut} after {tick} of {}", run.to);
@@ -120,7 +123,8 @@ async fn phases(nodes: &mut Trio, ledger: &Ledger, seed: u64) -> Result<()> {
         futures::future::try_join(working, checkpoints).await?;
         client.close(std::time::Duration::from_secs(1)).await;
         if phase < 3 {
-            // A graceful restart moves leadership and begins a new segment.
+            // A graceful restart makes the node begin a new log segment. If the node leads, it also
+            // hands over its leadership.
             let id = *dice.pick(&nodes.nodes.keys().copied().collect::<Vec<_>>());
             nodes.stop(id).await;
             nodes.run(id).await;
@@ -133,7 +137,7 @@ async fn phases(nodes: &mut Trio, ledger: &Ledger, seed: u64) -> Result<()> {
 async fn checkpoints(client: &Client, dice: &Dice) -> Result<()> {
     for _ in 0..3 {
         tokio::time::sleep(std::time::Duration::from_millis(50 + dice.below(600))).await;
-        // The database may not exist yet, or have nothing to fold.
+        // Errors are ignored: the database may not exist yet, or have no changes to checkpoint.
         let _ = client.checkpoint(CHAINS[0]).await;
     }
     Ok(())
@@ -174,7 +178,8 @@ pub(super) async fn record_three(seed: u64) -> Result<Run> {
     Ok(Run { ledger, disks, from, to })
 }
 
-/// Records a run in which the others purge the log that node 3 lacks.
+/// Records a run in which node 3 receives a snapshot. While node 3 is stopped, nodes 1 and 2 purge
+/// the log entries that node 3 lacks.
 pub(super) async fn record_reception(seed: u64) -> Result<Run> {
     let (ticks, disks) = run::disks(3);
     let ledger = Ledger::new(ticks, seed, 36, 0)?;
@@ -185,7 +190,8 @@ pub(super) async fn record_reception(seed: u64) -> Result<Run> {
     run::agree(&nodes).await?;
     let has = nodes.member(3).catalog().applied().last.map_or(0, |last| last.index);
     nodes.stop(3).await;
-    // A restart begins a segment, and a purge removes only whole segments.
+    // The purge below removes only whole log segments. So restart nodes 1 and 2, which makes each
+    // begin a new segment.
     for (upto, set, again) in [(24, 18, 1), (36, 30, 2)] {
         run::phase(&client, &ledger, seed, upto, set).await?;
         nodes.stop(again).await;
@@ -200,7 +206,8 @@ pub(super) async fn record_reception(seed: u64) -> Result<Run> {
     let from = ledger.now();
     nodes.run(3).await;
     run::agree(&nodes).await?;
-    // The recorded run goes on until node 3 has removed its install record and made a checkpoint.
+    // Cuts should also hit the end of the snapshot's installation. So record until node 3 has
+    // removed its install record (the file `incoming/install`) and made a checkpoint.
     nodes.member(3).checkpoint().await?;
     let installed =
         nodes.disks[&3].transcript().iter().any(|call| call.contains("incoming/install"));
@@ -210,7 +217,7 @@ pub(super) async fn record_reception(seed: u64) -> Result<Run> {
     Ok(Run { ledger, disks, from, to })
 }
 
-/// Opens the node, checks its content, and writes.
+/// Starts the lone node, checks its content, and checks that it takes a write.
 async fn opens(mut nodes: Trio, ledger: &Ledger, bounds: &Bounds) -> Result<()> {
     nodes.try_run(1).await.context("the node does not open")?;
     let member = run::leader(&nodes).await;
@@ -234,8 +241,9 @@ async fn healthy(
     reader.check_sound().await
 }
 
-/// Opens two nodes and checks their content, because any two are a quorum. Then opens the third
-/// one, which `cut` selects, and waits until all are equal.
+/// Starts two of the three nodes and checks their content: any two are a quorum, so they must have
+/// all acknowledged transactions. Then starts the last node, and waits until all have applied the
+/// same versions. `cut` selects the last node; `u64::MAX` selects node 3.
 async fn open_together(mut nodes: Trio, ledger: &Ledger, bounds: &Bounds, cut: u64) -> Result<()> {
     let last = if cut == u64::MAX { 3 } else { 1 + cut % 3 };
     for id in (1..=3).filter(|id| *id != last) {

@@ -1,15 +1,18 @@
-//! R4: bytes of a stopped node change. Single bits and bytes change, a file ends early, or a block
-//! is replaced. The new block is zeros, or comes from elsewhere or from an earlier time. All files
-//! of the data directory are hit, also those of a snapshot that the node was receiving.
+//! Test R4 of docs/reliability.md: a file of a stopped node is damaged. Bits or bytes change, the
+//! file is truncated, or a block is replaced. The new block is zeros, data from another position,
+//! or an older version of the block. Any file of the data directory can be hit, except temporary
+//! files. That includes the files of a snapshot that the node was receiving.
 //!
-//! The node refuses to start and says why, or it answers every read correctly or not at all. A
-//! damaged log record before a valid later one never counts as a torn tail. Records may be missing
-//! only if the damage reaches the very end of the log. Such damage looks like a torn write.
+//! The node must refuse to start and say why, or else answer every read correctly or not at all.
+//! Log records may be lost only if the damage reaches the very end of the log. Such damage looks
+//! like a write that a power failure interrupted (a *torn write*). The node must not mistake a
+//! damaged record for a torn write if a valid record follows.
 //!
-//! Four sweeps damage a lone node, one of three, a follower that receives a snapshot, and all three
-//! ([`all`]). In the second and third, a node that starts must become byte-identical to its peers.
+//! There are four series of cases: for a lone node, one of three nodes, a follower that receives a
+//! snapshot, and all three nodes ([`all`]). In the second and third series, a damaged node that
+//! starts must end with the same database files as its peers.
 //!
-//! *Invariant*: the right content is read from a copy of the undamaged directory.
+//! *Invariant*: the expected content of a lone node is read from a copy of its undamaged directory.
 
 mod all;
 
@@ -38,16 +41,18 @@ const DAMAGES_OF_A_RUN: u64 = 400;
 /// Number of damage cases that are tried on one recorded run of three nodes.
 const OF_THREE_OF_A_RUN: u64 = 30;
 
-/// Time limit of a start. A node that needs a peer would wait without end.
+/// Time limit for the start of a node. A node that needs a peer to repair its log waits without a
+/// limit of its own.
 const START_MAX: Duration = Duration::from_secs(30);
 
-/// Length limit of the last group in a log after [`end_the_log`].
+/// Maximum length of the sync group that [`end_the_log`] appends. A *sync group* is a run of log
+/// records that are written and synced together.
 const LAST_GROUP_BYTES_MAX: u64 = 96;
 
 /// A data directory of a stopped node.
 struct Image {
     disk: FakeDisk,
-    /// Length limit of the log's last group. Damage to that group looks like a torn write.
+    /// Maximum length of the log's last sync group. Damage to that group looks like a torn write.
     last_group_bytes_max: u64,
     /// The same directory at an earlier time.
     earlier: FakeDisk,
@@ -63,7 +68,7 @@ struct Damage {
     to: u64,
 }
 
-/// Checks `damages` damages of a lone node.
+/// Checks `damages` cases in which a file of a lone node is damaged.
 pub fn alone(seed: u64, damages: u64) -> Result<Counts> {
     let mut counts = Counts::new();
     let mut done = 0;
@@ -98,7 +103,9 @@ pub fn alone(seed: u64, damages: u64) -> Result<Counts> {
     Ok(counts)
 }
 
-/// Returns directories of one run: after a stop, a power cut, and cuts during checkpoints.
+/// Records a run of a lone node, and returns its data directory at four moments. The first is after
+/// the clean stop, and the second after a random power cut. The other two are normally after power
+/// cuts during checkpoints.
 fn images(seed: u64) -> Result<(Run, Vec<Image>)> {
     let run = on_a_stopped_clock(cuts::record_alone(seed))?;
     let disk = &run.disks[&1];
@@ -107,7 +114,8 @@ fn images(seed: u64) -> Result<(Run, Vec<Image>)> {
     let transcript = disk.transcript();
     let published = |call: &&String| call.starts_with("Rename") && call.contains(".ckpt\"");
     for (at, _) in transcript.iter().enumerate().filter(|(_, call)| published(call)) {
-        // Soon after the checkpoint's commit point, and when its base is half written.
+        // The rename to `NAME.ckpt` commits a checkpoint. Cut soon after the rename, and again when
+        // the pages are partly copied into the base.
         wanted.extend([at as u64 + 2, (at as u64 + 6).min(calls)]);
     }
     let dice = Dice::new(seed);
@@ -159,7 +167,7 @@ fn end_the_log(disk: &FakeDisk) -> Result<()> {
     Ok(())
 }
 
-/// Reads the exact content of a directory.
+/// Starts a node on `disk`, and returns bounds for exactly the transactions that the node holds.
 async fn what_is_there(ledger: &Ledger, disk: FakeDisk) -> Result<Bounds> {
     let mut nodes = run::nodes_again([(1, disk)]);
     nodes.try_run(1).await?;
@@ -202,7 +210,7 @@ fn inflict_on(
 ) -> Result<Option<Damage>> {
     let before = disk.bytes(path)?;
     let written = before.iter().rposition(|byte| *byte != 0).map_or(0, |at| at as u64 + 1);
-    // Most damages hit the written part.
+    // In 19 of 20 cases, aim at the written part of the file and skip the zeros at its end.
     let len = before.len() as u64;
     let within = if dice.below(20) == 0 { len } else { written };
     let at = dice.below(within.max(1));
@@ -295,7 +303,8 @@ async fn judge(
     }
 }
 
-/// Returns the content that the log holds before the damage. `None` unless the log's end is hit.
+/// Returns the bounds for a log that has lost everything from the first damaged byte on. Returns
+/// `None` if the damage does not reach the log's last sync group: then nothing may be lost.
 async fn at_the_end(ledger: &Ledger, image: &Image, damage: &Damage) -> Result<Option<Bounds>> {
     let cut = image.disk.cut(quire_fake_disk::Cut::Keep);
     let Some((path, end)) = end_of_log(&cut)? else { return Ok(None) };
@@ -323,8 +332,8 @@ fn end_of_log(disk: &FakeDisk) -> Result<Option<(String, u64)>> {
     Ok(head)
 }
 
-/// Returns which file made the node refuse to start. Fails if the node's message does not name the
-/// damaged file, or gives no advice.
+/// Returns the name of the counter for a refused start, by the kind of file that the error blames.
+/// Fails if the error's message names no known kind of file, or gives no advice.
 fn refusal(error: &NodeError) -> Result<&'static str> {
     let said = error.to_string();
     let about = [
@@ -341,7 +350,7 @@ fn refusal(error: &NodeError) -> Result<&'static str> {
     found.with_context(|| format!("it refuses and does not say what is wrong: {said}"))
 }
 
-/// Checks `damages` damages of one of three nodes.
+/// Checks `damages` cases in which a file of one of three nodes is damaged.
 pub fn one_of_three(seed: u64, damages: u64) -> Result<Counts> {
     let mut counts = Counts::new();
     let mut done = 0;
@@ -378,7 +387,8 @@ pub fn one_of_three(seed: u64, damages: u64) -> Result<Counts> {
     Ok(counts)
 }
 
-/// Checks `damages` damages of a partly received snapshot, after the follower was stopped.
+/// Checks `damages` cases in which a follower loses power while it receives a snapshot, and a file
+/// of that snapshot is then damaged.
 pub fn receiving(seed: u64, damages: u64) -> Result<Counts> {
     let mut counts = Counts::new();
     let mut done = 0;
@@ -423,12 +433,14 @@ pub fn receiving(seed: u64, damages: u64) -> Result<Counts> {
     Ok(counts)
 }
 
-/// Returns true for a received file that is not in its place yet, and for the install record.
+/// Returns true for a snapshot's file that does not have its final name yet. Also returns true for
+/// `incoming/install`, the record of an unfinished installation.
 fn is_received(path: &str) -> bool {
     path.starts_with("incoming/") || path.starts_with("databases/.")
 }
 
-/// Returns all moments between the first received file and the end of the install.
+/// Returns the numbers of all disk calls from the first file of a received snapshot to the end of
+/// the snapshot's installation.
 fn of_a_reception(disk: &FakeDisk) -> Result<Vec<u64>> {
     let transcript = disk.transcript();
     let of_it = |call: &String| call.contains("incoming/") || call.contains("databases/.");
@@ -437,7 +449,8 @@ fn of_a_reception(disk: &FakeDisk) -> Result<Vec<u64>> {
     Ok((from as u64 + 1..=to as u64).collect())
 }
 
-/// Checks that the others serve. The damaged node refuses to start, or becomes equal to them.
+/// Starts three nodes, of which `hurt` is damaged, and checks that the leader serves the right
+/// content. Node `hurt` must refuse to start, or become equal to its peers. Returns the outcome.
 async fn whole_again(
     mut nodes: Trio,
     hurt: NodeId,
@@ -464,7 +477,7 @@ async fn whole_again(
     let told = timeout(START_MAX, Reader::local(&hurt_member).compare(ledger, bounds)).await;
     let noticed = match told.context("no answer from the damaged node")? {
         Ok(found) => found.contains(&Found::Damaged),
-        // The node does not read before it has heard from the others.
+        // A restarted node refuses reads until it has applied its log again.
         Err(error) if format!("{error:#}").contains("has just started") => false,
         // The node may lag behind, but its answers must be right for an earlier time.
         Err(_) => {

@@ -1,8 +1,10 @@
-//! R5: the N-th call to a disk fails with EIO or ENOSPC, once or from then on. The node refuses
-//! what it cannot do, or stops. After a power cut and on a good disk, all acknowledged transactions
-//! are there. Nothing is there that was never attempted.
+//! Test R5 of docs/reliability.md: the N-th call to a disk fails with EIO or ENOSPC, once or from
+//! then on. The node must refuse the requests that it cannot serve, or stop. Then the test cuts the
+//! power, and restarts the nodes on disks that no longer fail. The nodes must hold all acknowledged
+//! transactions, and no transaction that was never sent.
 //!
-//! The disk belongs to a lone node, or to the leader or a follower of three nodes.
+//! The failing disk belongs to a lone node, a lone node that is starting, or the leader or a
+//! follower of three nodes.
 //!
 //! *Invariant*: an unacknowledged transaction is either complete or absent.
 
@@ -24,8 +26,8 @@ const MORE: u64 = 14;
 /// Limit of transactions if the failing call is never made.
 const TRANSACTIONS_MAX: u64 = 1500;
 
-/// Calls below this number are tested with every [`FailingNode`]. Each later call is tested with
-/// only one of them.
+/// For N below this number, the N-th call is made to fail on every kind of [`FailingNode`]. For a
+/// larger N, only one kind is tested.
 const ALL_MEET: u64 = 400;
 
 /// Time after which a node without an answer counts as stuck.
@@ -53,7 +55,8 @@ struct Failing {
     reads: bool,
 }
 
-/// Fails each of the first `upto` calls: on a lone node, a starting node, a leader and a follower.
+/// Runs the test for each N below `upto`, with the N-th call to the disk as the failing call.
+/// `ALL_MEET` says on which kinds of node.
 pub fn calls(seed: u64, upto: u64) -> Result<Counts> {
     let mut counts = Counts::new();
     for nth in 0..upto {
@@ -130,7 +133,7 @@ async fn starting(seed: u64, nth: u64, failing: Failing, counts: &mut Counts) ->
     let tick = Dice::nth(seed, 1).below(run.to);
     let disk = &run.disks[&1];
     let start = disk.after_cut(disk.calls_before(tick), nth);
-    // A start makes few calls.
+    // A start makes few calls to the disk. So let one of the first 40 calls fail.
     let failing = Failing { nth: nth % 40, ..failing };
     let at = failing.made(&start) + failing.nth;
     plan(&start, failing);
@@ -163,13 +166,14 @@ async fn starting(seed: u64, nth: u64, failing: Failing, counts: &mut Counts) ->
     opens(run::nodes([(1, after)]), 1, &run.ledger, &bounds).await
 }
 
-/// Counts calls that failed, and planned ones that were never made.
+/// Counts one case, by whether the node reached the call that was planned to fail.
 fn count_reached(counts: &mut Counts, reached: bool) {
     count(counts, if reached { "failing calls" } else { "calls that were not reached" }, 1);
 }
 
 impl Failing {
-    /// Returns the disk's count of reads if reads are to fail, and else its count of calls.
+    /// Returns the disk's number of reads so far if a read is to fail. Otherwise returns the number
+    /// of calls that changed the disk.
     fn made(&self, disk: &FakeDisk) -> u64 {
         if self.reads { disk.reads() } else { disk.calls() }
     }
@@ -208,7 +212,8 @@ async fn work(
     let (at, mut more) = (failing.made(disk) + failing.nth, 0);
     for number in 0..TRANSACTIONS_MAX {
         more += u64::from(failing.made(disk) > at);
-        // Transactions rarely read from the disk, so more of them would not reach the failing read.
+        // Stop `MORE` transactions after the failing call. If a read is to fail, stop after about
+        // 40 at the latest: transactions rarely read from the disk, so running more would not help.
         if more > MORE || failing.reads && number > 40 {
             break;
         }

@@ -7,8 +7,8 @@
 //! makes calls fail. A sweep is a series of such faults. It takes a seed and the number of faults,
 //! and returns its counts.
 //!
-//! A ledger ([`run`]) has the times of all attempted and acknowledged transactions. Stock SQLite
-//! provides the right content after each transaction ([`ops`]).
+//! A ledger ([`run`]) records when each transaction was sent and when it was acknowledged. The same
+//! transactions run on plain SQLite, which gives the expected content after each one ([`ops`]).
 //!
 //! *Invariant*: random numbers come only from the seed, and no code here reads the machine's clock.
 //! An error names the test, the seed and the case, so that the failure can be repeated.
@@ -24,7 +24,7 @@ use std::future::Future;
 
 use quire_base::{Randomness, SplitMix};
 
-/// Counts of a sweep.
+/// Counters of a sweep by name, for example the number of faults and of each outcome.
 pub type Counts = BTreeMap<&'static str, u64>;
 
 pub fn add_all(counts: &mut Counts, more: Counts) {

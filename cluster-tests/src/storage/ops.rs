@@ -198,18 +198,19 @@ fn ours(value: rusqlite::types::ValueRef<'_>) -> ValueRef<'_> {
     }
 }
 
-/// Query for all definitions in a database.
+/// Query for the schema of a database, without the node's own `_quire` tables.
 pub const TABLES: &str = "SELECT type, name, sql FROM sqlite_schema \
                           WHERE name NOT LIKE '\\_quire%' ESCAPE '\\' ORDER BY type, name";
 
-/// Query for the user version, which is also part of the content.
+/// Query for SQLite's `user_version`, which counts as part of the [`Content`].
 pub const VERSION: &str = "PRAGMA user_version";
 
 pub fn rows_of(table: &str) -> String {
     format!("SELECT rowid, * FROM \"{table}\" ORDER BY rowid")
 }
 
-/// Hash of rows. The first rows must be those of [`TABLES`].
+/// Hash of the rows of several queries. The first query must be [`TABLES`]: the names in `tables`
+/// are collected from its rows.
 #[derive(Default)]
 pub struct Digest {
     hasher: DefaultHasher,

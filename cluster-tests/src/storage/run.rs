@@ -1,8 +1,10 @@
-//! Runs transactions on nodes with recording disks, and keeps a ledger of them. Compares the
-//! content of a node that was started later with the ledger.
+//! Runs transactions on nodes with fake disks that record every call. A *ledger* notes when each
+//! transaction was sent and acknowledged. After a fault and a restart, [`Reader`] compares a node's
+//! content with the ledger.
 //!
-//! *Invariant*: the ledger notes a beginning before the transaction is sent, and an acknowledgement
-//! after it has arrived. Both times are counts of the calls to all disks.
+//! *Invariant*: the ledger notes a transaction's beginning before the transaction is sent. It notes
+//! the acknowledgement only after the answer has arrived. Time is measured as the number of calls
+//! to all disks so far.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,15 +25,15 @@ use super::Dice;
 use super::ops::{Content, Digest, Op, Script, TABLES, VERSION, rows_of};
 use crate::memory::{Trio, address, until};
 
-/// Databases that execute one transaction at a time.
+/// Names of the *chains*: databases in which one writer executes a script of transactions in order.
 pub const CHAINS: [&str; 2] = ["shop", "till"];
 
-/// Database with several writers at a time.
+/// Name of the *set*: a database to which several concurrent writers add numbered transactions.
 pub const SET: &str = "set";
 
 const WRITERS: u64 = 3;
 
-/// Rows of each transaction on the set.
+/// Number of rows that each transaction adds to the set.
 const PARTS: u64 = 3;
 
 /// Sets small limits, so that there are many segments, checkpoints and purges.
@@ -48,7 +50,8 @@ pub fn nodes(disks: impl IntoIterator<Item = (NodeId, FakeDisk)>) -> Trio {
     nodes
 }
 
-/// Prepares nodes that take their identity only from their directories.
+/// Prepares nodes for a restart. Their configuration has no id and no cluster to found or join, so
+/// they depend on their data directories.
 pub fn nodes_again(disks: impl IntoIterator<Item = (NodeId, FakeDisk)>) -> Trio {
     let mut nodes = nodes(disks);
     nodes.configure = |config| {
@@ -65,7 +68,7 @@ pub fn disks(count: u64) -> (Arc<AtomicU64>, BTreeMap<NodeId, FakeDisk>) {
     (ticks, disks)
 }
 
-/// Creates a client for all nodes, also for those that do not run.
+/// Creates a client that knows the addresses of all nodes, also of stopped nodes.
 pub fn client(nodes: &Trio) -> Result<Client> {
     Ok(Client::new(nodes.disks.keys().copied().map(address), nodes.options())?)
 }
@@ -104,17 +107,19 @@ pub struct Ledger {
     set: Mutex<Vec<Noted>>,
 }
 
-/// Required and allowed content.
+/// The transactions that the databases must contain, and the transactions that they may contain.
 #[derive(Clone, Debug)]
 pub struct Bounds {
-    /// Least and largest number of transactions of each chain.
+    /// For each chain, the minimum and the maximum number of transactions that it contains.
     pub chains: Vec<(usize, usize)>,
-    /// Required transactions of the set, and the first number that is not allowed.
+    /// Numbers of the transactions that the set must contain, and a limit: all numbers in the set
+    /// must be below the limit.
     pub set: (Vec<u64>, u64),
 }
 
 impl Ledger {
-    /// Creates a ledger with `count` transactions for each chain, drawn from `seed`.
+    /// Creates a ledger with `count` transactions for each chain, drawn from `seed`. In the first
+    /// chain, up to `large` transactions are too large for one log entry.
     pub fn new(ticks: Arc<AtomicU64>, seed: u64, count: usize, large: usize) -> Result<Ledger> {
         let scripts: Result<Vec<Script>> = (0..CHAINS.len())
             .map(|n| Script::new(seed + n as u64, count, if n == 0 { large } else { 0 }))
@@ -140,8 +145,9 @@ impl Ledger {
         let chains = self.chains.lock();
         let bounds = chains.iter().map(|chain| {
             let acknowledged = chain.iter().rposition(|noted| by(&noted)).map_or(0, |at| at + 1);
-            // A transaction that changed nothing made no call to a disk. So it can be acknowledged
-            // at `tick` without counting in `begun`.
+            // A transaction that changed nothing made no call to a disk. So it can be both sent and
+            // acknowledged at `tick`. Then `acknowledged` counts it and `begun` does not, which is
+            // why the upper bound is the larger of the two.
             let begun = chain.iter().filter(|noted| noted.begun < tick).count();
             (acknowledged, begun.max(acknowledged))
         });
@@ -162,7 +168,8 @@ impl Ledger {
     }
 }
 
-/// Runs the transactions of one phase, on several databases and with several writers at a time.
+/// Writes to all databases concurrently, until each chain has `upto` transactions and the set has
+/// `set` transactions.
 pub async fn phase(
     client: &Client,
     ledger: &Ledger,
@@ -201,8 +208,8 @@ async fn chain(
     }
 }
 
-/// Executes the next transaction of a chain, which may fail. After a failure the chain sends
-/// nothing more, and the failed transaction may be there or not.
+/// Executes the next transaction of chain number `at`. A transaction that fails may have been
+/// executed or not. So after a failure, later calls for this chain do nothing.
 pub async fn chain_step(client: &Client, ledger: &Ledger, at: usize) -> Result<(), DriverError> {
     let number = {
         let mut chains = ledger.chains.lock();
@@ -433,7 +440,8 @@ impl<'a> Reader<'a> {
         Ok(found)
     }
 
-    /// Checks all databases with SQLite's integrity check and with the deep digest.
+    /// Checks all databases with SQLite's integrity check and with `Store::verify`. The latter
+    /// reads every page and checks the hashes and the digest (the "deep digest").
     pub async fn check_sound(&self) -> Result<()> {
         for store in self.member.catalog().all() {
             let name = store.name().to_string();
@@ -451,7 +459,8 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Accepts a refusal to read only if its message says that the copy is damaged.
+/// Turns the error of a read into [`Found::Damaged`]. Fails if the error's message does not say
+/// that the copy is damaged.
 fn damaged(name: &str, error: anyhow::Error) -> Result<Found> {
     let said = format!("{error:#}");
     ensure!(said.contains("damaged"), "{name} is refused without saying why: {said}");

@@ -1,6 +1,7 @@
-//! Tests of the history checkers, and of the timeline that is drawn for a run. A checker must find
-//! planted anomalies and accept correct histories. For a tiny history, it must agree with a search
-//! that tries every order of the operations.
+//! Tests of the checkers of histories, and of the timeline that is drawn for a run. A *history*
+//! lists the clients' operations and their answers. A checker must accept correct histories, and
+//! find the anomalies that a test has put in. For a tiny history, the checker must agree with a
+//! search that tries every order of the operations.
 
 mod adya;
 mod bank;

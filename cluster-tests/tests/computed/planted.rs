@@ -1,6 +1,7 @@
-//! Rung R9 (a rung is a kind of test): turns on known bugs, one at a time. The rung listed in
-//! `FOUND` must find the bug. For bugs that no test here finds, see docs/reliability.md. Each bug
-//! has its own process. The tests `storage` and `sim` run the same rungs without a bug.
+//! Turns on known bugs, one at a time, to check that the tests find them. A *rung* is a kind of
+//! test; docs/reliability.md lists the rungs (this is R9) and the bugs that no rung here finds.
+//! `FOUND` names the rung that must find each bug. Each attempt runs in its own process.
+//! `storage.rs` and `sim.rs` run the same rungs without a bug.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -32,7 +33,7 @@ const FOUND: &[(&str, Rung, u64, u64)] = &[
     ("gate-alone", Rung::Simulation, 13, 1),
 ];
 
-/// Number of seeds for one bug.
+/// Number of seeds to try before a bug counts as not found. The simulation has its own number.
 const SEEDS: u64 = 6;
 const SEEDS_OF_SIMULATION: u64 = 180;
 
@@ -45,7 +46,8 @@ fn portion(bug: &str, rung: Rung, seed: u64, count: u64) -> Result<(bool, String
     Ok((output.status.success(), streams.concat()))
 }
 
-/// Fails when the rung does not find `bug`, or finds something else.
+/// Runs `rung` with `bug` turned on, one seed after another, until a run fails. Returns an error if
+/// no run fails, or if the output of the failed run names neither a rung nor a seed.
 fn find(bug: &str, rung: Rung, seed: u64, count: u64) -> Result<()> {
     let mut found = None;
     let seeds = if rung == Rung::Simulation { SEEDS_OF_SIMULATION } else { SEEDS };

@@ -1,4 +1,4 @@
-//! The part of the simulation that CI has time for: see `cluster_tests::sim`.
+//! Runs as many seeds of the simulation (`cluster_tests::sim`) as CI has time for.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,12 +6,14 @@ use std::time::{Duration, Instant};
 
 use cluster_tests::sim::many::Many;
 
-/// Numbers of seeds: by default, in CI, and with `QUIRE_LONG=1`. 17 seeds find all planted bugs.
+/// Numbers of seeds: by default, in CI, and with `QUIRE_LONG=1`. The first 17 seeds are enough to
+/// find each bug that `planted.rs` expects the simulation to find.
 const SEEDS: u64 = 17;
 const SEEDS_CI: u64 = 50;
 const SEEDS_LONG: u64 = 5_000;
 
-/// In CI no further seed begins after this time, so a slow machine runs fewer.
+/// No further seed begins after this time, so a slow machine runs fewer seeds. With `QUIRE_LONG=1`
+/// there is no time limit.
 const TIME_MAX: Duration = Duration::from_secs(8 * 60);
 
 fn many(bug: Option<&'static str>) -> Many<'static> {
@@ -42,10 +44,10 @@ fn what_must_hold_holds_in_every_simulation() {
         "{done} of {seeds} seeds, {simulated:.0} simulated seconds, {acknowledged} acknowledged"
     );
     assert!(violations.is_empty(), "{}", violations.join("\n"));
-    // An idle cluster would violate nothing.
+    // Checks that the clients got work done, because an idle cluster would pass all other checks.
     assert!(acknowledged > done * 100);
     // A seed must give the same trace again, or a bug could not be reproduced. Seeds 13, 16 and 17
-    // start with nodes that have an older schema and wait for each other.
+    // also cover the schema gate: some nodes start with an older schema, so the others must wait.
     for seed in [1, 13, 2, 16, 3, 17].into_iter().take(crate::short_or_ci(2, 6) as usize) {
         assert_eq!(many(None).one(seed).report.map(|report| report.trace), Ok(traces[&seed]));
     }

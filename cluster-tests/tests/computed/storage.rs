@@ -1,6 +1,6 @@
-//! Tests of whole nodes with power cuts (R3), damaged bytes (R4) and failing disk calls (R5). Their
-//! code is in `cluster_tests::storage`. CI runs fixed seeds in at most three minutes on two free
-//! cores. `QUIRE_LONG=1` runs many more cases.
+//! Tests of whole nodes with power cuts, damaged bytes and failing disk calls. These are R3, R4 and
+//! R5 in docs/reliability.md. Their code is in `cluster_tests::storage`. CI runs fixed seeds in at
+//! most three minutes on two free cores. `QUIRE_LONG=1` runs many more cases.
 
 use anyhow::{Result, ensure};
 use cluster_tests::storage::{Counts, cuts, damage, fails};

@@ -40,7 +40,8 @@ impl<'a> LogFrom<'a> {
     }
 }
 
-/// Returns a frame of this type and schema. `words` need not match the length of `body`.
+/// Returns a frame with the request type `kind` and the layout version `schema`. `words` is the
+/// length that the header announces, in units of 8 bytes. It need not match the length of `body`.
 fn frame(words: u32, kind: u8, schema: u8, body: &[u8]) -> Vec<u8> {
     let mut bytes = words.to_le_bytes().to_vec();
     bytes.extend([kind, schema, 0, 0]);
@@ -66,7 +67,8 @@ async fn a_wrong_handshake_is_closed_without_a_word_and_logged_once() -> Result<
     Ok(())
 }
 
-/// A malformed body closes its connection without an answer. The log has each reason once.
+/// After a malformed frame, the node closes the connection without an answer. The node logs each
+/// reason only once.
 #[tokio::test]
 async fn a_frame_that_is_malformed_closes_its_connection_and_is_logged_once() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -105,7 +107,8 @@ async fn a_frame_that_is_malformed_closes_its_connection_and_is_logged_once() ->
     log.has(&["WARN", "a frame of 671088", "more than the 67108864 allowed"], 1).await
 }
 
-/// Before Open a request has at most 64 KiB. A client may send Open and a larger request together.
+/// Until a client has opened a database with Open, its requests are limited to 64 KiB. The client
+/// may still send a larger request right after Open, without waiting for the answer.
 #[tokio::test]
 async fn a_large_request_may_follow_open_at_once() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -140,13 +143,13 @@ async fn a_request_that_is_not_known_fails_and_its_connection_goes_on() -> Resul
         let failure = raw.answer().await?.failure();
         assert_eq!(failure, Some((code, text.to_owned())), "{:?}", &bytes[..8]);
     }
-    // Requests about members have only one layout.
+    // The requests about members (types 12 to 19) have only layout version 0, so 1 is refused.
     for kind in 12..=19 {
         raw.send_bytes(&frame(3, kind, 1, &[9; 24])).await?;
         let failure = raw.answer().await?.failure();
         assert_eq!(failure, Some((1005, "unrecognized schema version".to_owned())), "{kind}");
     }
-    // A parameter with an invalid type, or with a type that only rows have.
+    // Each of these type codes is invalid for a parameter. Some are valid only in result rows.
     for kind in [0, 6, 9, 12, 255] {
         let body = [&sql[..], &[1, kind, 0, 0, 0, 0, 0, 0], &[0; 8]].concat();
         for request in [8, 9] {
@@ -159,7 +162,8 @@ async fn a_request_that_is_not_known_fails_and_its_connection_goes_on() -> Resul
     Ok(())
 }
 
-/// Past bug: a name of 60,000 bytes was looked up, and the answer repeated it.
+/// Past bug: the node tried to resolve a host name of 60,000 bytes, and its error message repeated
+/// the whole name.
 #[tokio::test]
 async fn addresses_that_are_no_texts_or_endless_are_refused_in_a_sentence() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -193,7 +197,7 @@ async fn a_client_that_stops_within_a_frame_is_forgotten_with_its_transaction() 
     ensure!(raw.is_closed().await?);
     other.run("INSERT INTO t VALUES('kept')").await?;
     assert_eq!(other.integer("SELECT count(*) FROM t").await?, 1);
-    // A client that leaves is no error of the node.
+    // The node must not log an error when a client disconnects.
     assert_eq!(log.lines_with(&["ERROR"]), 0);
     // A client stops within the handshake, another within its second frame.
     let mut raw = Raw::dial(cluster.address(leader)).await?;
@@ -221,13 +225,13 @@ async fn memory_follows_the_bytes_received_not_the_bytes_announced() -> Result<(
     let pid = cluster.pid(leader).context("a leader that runs")?;
     let before = memory_kib(pid)?;
     let mut waiting = Vec::new();
-    // Announces a frame of 64 MiB 200 times, and sends 64 KiB of each.
+    // Each of 200 clients announces a frame of 64 MiB, and sends only 64 KiB of that frame.
     for _ in 0..200 {
         let mut raw = Raw::open(cluster.address(leader), "announced").await?;
         raw.send_bytes(&frame((64 << 17) - 1, 8, 0, &[0; 64 << 10])).await?;
         waiting.push(raw);
     }
-    // After 50 more round trips, the node has probably read all those bytes.
+    // These 50 round trips give the node time to read what the 200 clients have sent.
     let mut last = Raw::connect(cluster.address(leader)).await?;
     for _ in 0..50 {
         last.ask(&Request::Leader).await?;
@@ -470,15 +474,16 @@ async fn a_directory_that_is_not_this_nodes_is_refused_and_left_as_it_is() -> Re
     Ok(())
 }
 
-/// Returns a file with a valid checksum, as a newer build may write it.
+/// Returns the content of a file in a newer format: `magic`, unknown data, and a valid checksum.
 fn newer(magic: &[u8; 8]) -> Vec<u8> {
     let mut bytes = [&magic[..], b"what this build cannot know"].concat();
     bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
     bytes
 }
 
-/// Covers each file type that has its own format number. For `NAME.db`, `NAME.sum` and received
-/// files, the number in `node.toml` applies. The test above covers that number.
+/// Covers each file type that has its own format number. `NAME.db`, `NAME.sum` and received files
+/// have none: the format number in `node.toml` applies to them. For that number, see
+/// `a_directory_that_is_not_this_nodes_is_refused_and_left_as_it_is`.
 #[tokio::test]
 async fn files_of_a_newer_format_are_refused_and_left_as_they_are() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;
@@ -517,8 +522,8 @@ async fn files_of_a_newer_format_are_refused_and_left_as_they_are() -> Result<()
     Ok(())
 }
 
-/// Past bug: a node of one cluster started with the addresses of another. It ignored them and
-/// waited for missing members, without a message.
+/// Past bug: a node of one cluster was started with the addresses of another cluster. The node
+/// ignored those addresses and waited for the members of its own cluster, without a message.
 #[tokio::test]
 async fn a_directory_of_another_cluster_does_not_join_this_one() -> Result<()> {
     let mut one = Cluster::start(1).await?;
@@ -552,10 +557,11 @@ fn segments(dir: &Path) -> Result<Vec<(PathBuf, usize)>> {
     paths.into_iter().map(written).collect()
 }
 
-/// A damaged byte in the middle of the log is restored from the data around it. For larger damage
-/// see `log_damage.rs`. Damage in the last record looks like an interrupted write, so the node
-/// starts and receives the lost entries again. Past bug: the leader did not accept a shorter log.
-/// A debug build exited. A release build sent that follower nothing for the rest of the term.
+/// The node repairs a single damaged byte in the middle of its log. For larger damage see
+/// `log_damage.rs`. Damage in the last record looks like an interrupted write, so the node drops
+/// that record, starts, and receives the lost entries again. Past bug: the leader could not handle
+/// a follower's log that had become shorter. In a debug build, the leader exited. In a release
+/// build, it sent that follower nothing for the rest of the term.
 #[tokio::test]
 async fn a_byte_in_the_middle_of_the_log_is_put_back_and_a_torn_end_is_cut() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -572,7 +578,8 @@ async fn a_byte_in_the_middle_of_the_log_is_put_back_and_a_torn_end_is_cut() -> 
         cluster.restart(3)?;
         cluster.wait_for_leader().await?;
     }
-    // Adds a new entry at the end. Entries that a start copied to a new segment are synced already.
+    // Appends a new entry, so that the log does not end with entries that the last start copied to
+    // the new segment. Those entries are known to be synced.
     database.execute("INSERT INTO t VALUES(-1)", vec![]).await?;
     ensure!(cluster.quire(&["digest", "damage"])?.status.success());
     cluster.kill(3)?;

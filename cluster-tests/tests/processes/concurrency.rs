@@ -1,4 +1,4 @@
-//! Many sessions at once: transactions that wait, open ones, interrupts, and slow readers.
+//! Many sessions at once: waiting and open transactions, interrupts, and slow readers.
 
 mod ended;
 mod greedy;
@@ -14,20 +14,20 @@ use quire_client::wire::{End, Params, Request, Response};
 use quire_client::{Begin, Database, DriverError, Value};
 use tokio::task::JoinSet;
 
-/// Has long limits, so that no test reaches them.
+/// A shared cluster with timeouts so long that no test reaches them.
 static PATIENT: Shared = Shared::new(|| {
     let options = Options::new(3).set("timeouts.busy", "40s");
     options.set("timeouts.idle_writer", "30s").set("timeouts.transaction", "60s")
 });
 
-/// Has short limits, so that a test can wait for them.
+/// A shared cluster with timeouts so short that a test can wait until they expire.
 static HASTY: Shared = Shared::new(|| {
     let options = Options::new(3).set("timeouts.busy", "20s");
     let options = options.set("timeouts.statement", "1s");
     options.set("timeouts.idle_writer", "300ms").set("timeouts.transaction", "1500ms")
 });
 
-/// An operation that is faster than this did not wait for [`PATIENT`]'s limits.
+/// An operation that takes less than this time did not wait for any timeout of [`PATIENT`].
 const AT_ONCE: Duration = Duration::from_secs(15);
 
 const CLIENTS: i64 = 64;
@@ -52,7 +52,8 @@ async fn counter(database: &Database) -> Result<i64> {
     }
 }
 
-/// Adds one to the counter in a transaction, until that succeeds. Returns the number of retries.
+/// Adds one to the counter in a transaction, and retries after each `BUSY_SNAPSHOT`. Returns the
+/// number of retries.
 async fn add_one(database: &Database, begin: Begin) -> Result<usize> {
     for again in 0.. {
         let mut transaction = database.begin_with(begin).await?;
@@ -155,7 +156,8 @@ async fn a_writer_that_waits_longer_than_its_busy_timeout_is_told_locked() -> Re
     Ok(())
 }
 
-/// Past bug: the handover of a free slot counted as waiting, so a writer with timeout 0 failed.
+/// Past bug: even taking a free write slot counted as waiting. So a writer with `busy_timeout = 0`
+/// failed although no other session was writing.
 #[tokio::test]
 async fn a_busy_timeout_of_zero_gets_a_slot_that_is_free() -> Result<()> {
     let cluster = PATIENT.get().await?;
@@ -180,8 +182,9 @@ fn told_lost() -> Option<(u64, String)> {
     failure(TRANSACTION_ENDED, &format!("{IDLE}: send ROLLBACK first"))
 }
 
-/// Past bug: the error came only once. A program that continued had its later statements committed
-/// one by one, and its ROLLBACK did nothing.
+/// Past bug: after the node had rolled a transaction back, only the next statement got an error. If
+/// the client continued, its later statements were committed one by one, and its ROLLBACK did
+/// nothing.
 #[tokio::test]
 async fn an_idle_transaction_that_was_rolled_back_stays_ended() -> Result<()> {
     let cluster = HASTY.get().await?;
@@ -216,7 +219,7 @@ async fn a_transaction_is_ended_only_when_others_wait_for_it() -> Result<()> {
     assert_eq!(reader.integer("SELECT count(*) FROM t").await?, 0);
     writer.run("BEGIN IMMEDIATE").await?;
     writer.run("INSERT INTO t VALUES(1)").await?;
-    // Longer than both limits.
+    // Longer than both `timeouts.idle_writer` and `timeouts.transaction`.
     tokio::time::sleep(Duration::from_secs(2)).await;
     writer.run("COMMIT").await?;
     assert_eq!(reader.integer("SELECT count(*) FROM t").await?, 0);
@@ -224,7 +227,8 @@ async fn a_transaction_is_ended_only_when_others_wait_for_it() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a client with BEGIN IMMEDIATE and a rare SELECT blocked other writers without a limit.
+/// Past bug: a client ran BEGIN IMMEDIATE, and then a SELECT from time to time. It never counted as
+/// idle, so it blocked other writers without a time limit.
 #[tokio::test]
 async fn a_busy_transaction_reaches_its_time_limit() -> Result<()> {
     let cluster = HASTY.get().await?;
@@ -241,7 +245,8 @@ async fn a_busy_transaction_reaches_its_time_limit() -> Result<()> {
     Ok(())
 }
 
-/// A migration may take longer than the limits. The exemption ends with its transaction.
+/// A schema migration may take long, so its client can exempt the transaction from
+/// `timeouts.idle_writer` and `timeouts.transaction`. The next transaction is not exempt.
 #[tokio::test]
 async fn an_exempt_transaction_is_not_ended() -> Result<()> {
     let cluster = HASTY.get().await?;
@@ -280,8 +285,8 @@ async fn a_refused_writer_blocks_no_other() -> Result<()> {
         other.run("INSERT INTO t VALUES(3)").await?;
         ensure!(began.elapsed() < AT_ONCE, "it waited for a transaction that cannot write");
         late.run("ROLLBACK").await?;
-        // After such a refusal, the session's next transaction takes the write slot at its BEGIN.
-        // So its snapshot stays the newest.
+        // After a `BUSY_SNAPSHOT`, the session's next transaction takes the write slot already at
+        // its BEGIN. So no other session can commit first, and this time the INSERT succeeds.
         late.run("BEGIN").await?;
         late.integer("SELECT count(*) FROM t").await?;
         let writing = tokio::spawn(async move {
@@ -295,8 +300,8 @@ async fn a_refused_writer_blocks_no_other() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a client held the write slot and asked for the leader at times, as pools do. So it
-/// never counted as idle, and all other writes failed.
+/// Past bug: a client held the write slot and regularly sent the request Leader, as connection
+/// pools do. So its transaction never counted as idle, and all other writes failed.
 #[tokio::test]
 async fn a_transaction_is_idle_whatever_its_client_asks_beside_statements() -> Result<()> {
     let cluster = HASTY.get().await?;
@@ -337,8 +342,9 @@ async fn a_reader_that_stays_open_blocks_no_writer_and_sees_one_version() -> Res
     Ok(())
 }
 
-/// Bytes of log that a node keeps after a purge. `LOG_MAX` is larger. It also allows for the
-/// entries until the next checkpoint, a few more segments, and the writes during that checkpoint.
+/// Bytes of log that a node keeps after a purge (`limits.log_keep_bytes`). `LOG_MAX` is the largest
+/// log that the test accepts. It adds room for the entries until the next checkpoint, for the
+/// writes during that checkpoint, and for a few more segment files.
 const LOG_KEPT: u64 = 32 << 20;
 const LOG_MAX: u64 = 2 * LOG_KEPT + (160 << 20);
 
@@ -355,8 +361,9 @@ fn log_bytes(cluster: &Cluster) -> Result<u64> {
     Ok(most)
 }
 
-/// A reader stays open for 5 s (`QUIRE_LONG=1`: 60 s) while its rows change all the time. It sees
-/// its first version throughout. Writes, checkpoints and the purging of the log do not wait for it.
+/// A read transaction stays open for at least 5 s (`QUIRE_LONG=1`: 60 s) while its rows change all
+/// the time. The reader always sees the version that it began with. Writes, checkpoints and the
+/// purging of the log do not wait for the reader.
 #[tokio::test]
 async fn a_reader_that_stays_long_holds_up_neither_writes_nor_the_purging_of_the_log() -> Result<()>
 {
@@ -428,7 +435,7 @@ async fn counters_belong_to_the_session() -> Result<()> {
     assert_eq!(two.run("UPDATE t SET a = a + 1 WHERE a > 100").await?, (20, 0));
     assert_eq!(two.query(COUNTERS).await?, counters(20, 0, 1));
     assert_eq!(one.query(COUNTERS).await?, counters(12, 3, 6));
-    // Inside an INSERT, the function returns the session's last rowid.
+    // Inside an INSERT, too, `last_insert_rowid()` returns this session's last rowid (20).
     assert_eq!(two.run("INSERT INTO t VALUES(last_insert_rowid() + 100)").await?, (120, 1));
     Ok(())
 }
@@ -438,7 +445,7 @@ async fn requests_sent_ahead_are_answered_in_their_order() -> Result<()> {
     let cluster = PATIENT.get().await?;
     let mut raw = cluster.raw("ahead").await?;
     raw.run("CREATE TABLE t(a INTEGER PRIMARY KEY)").await?;
-    // More requests than the server reads ahead.
+    // Sends more requests at once than the server buffers for one connection.
     let requests: Vec<Request> = (0..200)
         .flat_map(|row| {
             let insert = exec_sql(&format!("INSERT INTO t VALUES({row})"));
@@ -462,7 +469,8 @@ async fn requests_sent_ahead_are_answered_in_their_order() -> Result<()> {
 
 const ENDLESS: &str = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)";
 
-/// Reads up to the one Empty that answers an Interrupt. Returns the responses before it.
+/// Reads responses up to the Empty that answers an Interrupt, and checks that nothing follows.
+/// Returns the responses before the Empty.
 async fn until_empty(raw: &mut Raw) -> Result<Vec<Response>> {
     let mut before = Vec::new();
     loop {
@@ -492,13 +500,13 @@ async fn an_interrupted_query_ends_with_exactly_one_empty() -> Result<()> {
         let Response::Rows(body) = part else { anyhow::bail!("{part:?}") };
         assert_eq!(add_rows(&body, &mut Vec::new())?, End::Part, "an end before the end");
     }
-    // Inside a transaction, which stays open.
+    // Interrupts a query inside a transaction. The transaction stays open.
     raw.run("BEGIN").await?;
     raw.integer("SELECT count(*) FROM sqlite_schema").await?;
     raw.send(&[query_sql(&format!("{ENDLESS} SELECT count(*) FROM c")), INTERRUPT]).await?;
     assert_eq!(until_empty(&mut raw).await?, []);
     raw.run("COMMIT").await?;
-    // The query has ended already.
+    // This query is so short that it may end before the node sees the Interrupt.
     raw.send(&[query_sql("SELECT 1"), INTERRUPT]).await?;
     ensure!(until_empty(&mut raw).await?.len() <= 1);
     Ok(())
@@ -514,7 +522,8 @@ async fn an_interrupted_exec_fails_changes_nothing_and_has_one_empty() -> Result
     let interrupted = [Response::failure(9, "interrupted")];
     assert_eq!(until_empty(&mut raw).await?, interrupted);
     assert_eq!(raw.integer("SELECT count(*) FROM t").await?, 0);
-    // SQLite rolls this transaction back, so the next statements must not commit alone.
+    // When a write in a transaction is interrupted, SQLite rolls the whole transaction back. The
+    // node must then refuse the next statements, or each would be committed on its own.
     raw.run("BEGIN").await?;
     raw.run("INSERT INTO t VALUES(1)").await?;
     raw.send(&[exec_sql(&endless), INTERRUPT]).await?;
@@ -538,7 +547,7 @@ async fn an_interrupt_stops_the_request_before_it() -> Result<()> {
     raw.run("CREATE TABLE t(a)").await?;
     let endless = exec_sql(&format!("INSERT INTO t {ENDLESS} SELECT x FROM c"));
     let query = query_sql(&format!("{ENDLESS} SELECT count(*) FROM c"));
-    // The node checks for a stop many times while this statement runs.
+    // This statement runs long enough for the node to check many times if it was interrupted.
     let long = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c WHERE x < 99999)
         INSERT INTO t SELECT count(*) FROM c";
     let stopped = Response::failure(9, "interrupted");
@@ -556,7 +565,7 @@ async fn an_interrupt_stops_the_request_before_it() -> Result<()> {
     raw.send(&[exec_sql(long), query, INTERRUPT, exec_sql(long), INTERRUPT, INTERRUPT]).await?;
     inserted(&mut raw).await?;
     assert_eq!(raw.response().await?, Response::Empty);
-    // This request may end before the node sees its Interrupt.
+    // Accepts any answer to the second `long`, which may end before the node sees its Interrupt.
     raw.response().await?;
     assert_eq!(raw.response().await?, Response::Empty);
     assert_eq!(until_empty(&mut raw).await?, []);
@@ -590,7 +599,8 @@ async fn a_statement_that_runs_for_too_long_is_stopped() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: an Interrupt did not reach a writer in the queue, which waited for its whole timeout.
+/// Past bug: an Interrupt did not stop a writer that was waiting for the write slot. The writer
+/// waited for its whole busy timeout.
 #[tokio::test]
 async fn an_interrupted_writer_leaves_the_queue_at_once() -> Result<()> {
     let cluster = PATIENT.get().await?;
@@ -627,7 +637,8 @@ async fn a_large_result_is_streamed_to_a_slow_reader_while_writes_go_on() -> Res
         if add_rows(&body, &mut read)? == End::Done {
             break;
         }
-        // The socket is full meanwhile, and the statement waits with its snapshot.
+        // During these writes the reader's socket is full, so its SELECT is paused. The SELECT must
+        // keep its snapshot.
         if parts % 10 == 1 {
             writer.run("INSERT INTO t(b) VALUES('new')").await?;
             writer.run("DELETE FROM t WHERE a = (SELECT max(a) FROM t WHERE b <> 'new')").await?;
@@ -743,8 +754,9 @@ async fn creating_databases_does_not_disturb_transactions() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a prepared PRAGMA came from the statement cache, without a call of the authorizer. So
-/// the changed connection went back to the pool, and another session got its settings.
+/// Past bug: a repeated PRAGMA came from the statement cache, so SQLite did not call the
+/// authorizer. The node relies on that callback to notice changed settings. So the changed
+/// connection went back to the pool, and another session got its settings.
 #[tokio::test]
 async fn what_a_session_sets_is_its_own() -> Result<()> {
     let cluster = PATIENT.get().await?;

@@ -1,4 +1,5 @@
-//! The cost of idle, short, leaked, silent and refused connections, and the operator's view.
+//! The cost of connections that are idle, short-lived, leaked, refused, or never send a request.
+//! Also how an operator lists and ends sessions.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -24,7 +25,8 @@ const IDLE_BYTES_MAX: u64 = 100 << 20;
 const COMING_AND_GOING: usize = 10_000;
 const AT_A_TIME: usize = 100;
 
-/// Allowed growth of memory, for the allocator's caches and the effects of a checkpoint.
+/// Limit of the node's memory growth after many clients have connected and left. Some growth is
+/// normal, because of the allocator's caches and checkpoints.
 const LEFT_BYTES_MAX: u64 = 16 << 20;
 
 /// Raises this process's limit of open files, because the test needs a socket for each connection.
@@ -70,8 +72,8 @@ fn open_files(cluster: &Cluster) -> Result<usize> {
     Ok(std::fs::read_dir(format!("/proc/{pid}/fd"))?.count())
 }
 
-/// Past bug: one slow reader, long statement or unfinished frame stopped the leader. All of them at
-/// once must not affect other clients.
+/// Past bug: a single slow reader, long statement or unfinished frame blocked the leader. This test
+/// has all three kinds of hostile client at once, and they must not affect other clients.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hostile_clients_do_not_harm_others() -> Result<()> {
     raise_file_limit()?;
@@ -95,8 +97,8 @@ async fn a_long_step_keeps_no_other_client_waiting() -> Result<()> {
     let mut other = Raw::open(address, "shop").await?;
     let mut step = hostile::long_step(address).await?;
     for _ in 0..3 {
-        // One statement for each CPU core. Each has a new SQL text, because the node moves
-        // statements that it knows as slow to other threads.
+        // One slow statement for each CPU core. Each statement has a new SQL text. The node would
+        // recognize a repeated text as slow, and would not run it on a thread that serves sockets.
         let mut steps = Vec::new();
         for _ in 0..std::thread::available_parallelism()?.get() {
             step = format!("SELECT abs(({step}))");
@@ -128,7 +130,8 @@ async fn idle_connections_are_cheap_and_closed_ones_leave_nothing() -> Result<()
     first.ask(&sql(false, "CREATE TABLE t(n); INSERT INTO t VALUES (1)")).await?;
     // Allows 16 more open files, because the log and the databases may open new ones.
     let files = open_files(&cluster)? + 16;
-    // After the first clients, the node keeps some memory permanently.
+    // Warms the node up before the measurement, because the first clients make it allocate memory
+    // that it keeps.
     drop(clients(&address, AT_A_TIME).await?);
     let closed = async |files: usize| {
         wait_for("the node to close what its clients closed", async || {
@@ -176,8 +179,9 @@ fn answers_an_operator(cluster: &Cluster, id: usize) -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a program that leaked connections used all places of a node. A failed health check
-/// restarted the healthy leader, members could not connect, and the program got no error.
+/// Past bug: a program that leaked connections used all places for sockets on a node. The health
+/// check failed, so the healthy leader was restarted. Members could not connect, and the leaking
+/// program got no error.
 #[tokio::test]
 async fn leaked_connections_shut_out_their_own_program_alone() -> Result<()> {
     const LEAKED: usize = 1100;
@@ -221,7 +225,8 @@ async fn leaked_connections_shut_out_their_own_program_alone() -> Result<()> {
     .await
 }
 
-/// Opens a connection as a joining node, which never sends a request.
+/// Connects with the members' protocol, as a node that is in no cluster yet. Only exchanges the
+/// greetings (`Hello`), and sends no request.
 async fn stranger(address: &str, promise: Promise) -> Result<PeerConnection> {
     let mut stream = TcpStream::connect(address).await?;
     stream.write_all(&PREAMBLE).await?;
@@ -234,8 +239,8 @@ async fn stranger(address: &str, promise: Promise) -> Result<PeerConnection> {
 }
 
 /// Past bug: any computer could make a node believe that the node had forgotten a promise. The node
-/// then stayed silent. That computer could also get the cluster's id, and send any member request
-/// except a vote request.
+/// then stayed silent. That computer could also get the cluster's id, and send all requests of the
+/// members' protocol except a vote request.
 #[tokio::test]
 async fn a_stranger_is_not_believed_and_learns_no_cluster_id() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -245,7 +250,8 @@ async fn a_stranger_is_not_believed_and_learns_no_cluster_id() -> Result<()> {
         connection.send(encode_request(0, &PeerRequest::of(question, body.into()))).await?;
         anyhow::Ok(decode_answer(connection.expect().await?.1)?.1?)
     };
-    // The answer says that the node is in a cluster (2). The cluster's id is hidden: it is 0.
+    // The first byte (2) says that the node is in a cluster. The next eight bytes are the cluster's
+    // id, which the node replaces with 0 for a caller that is no member.
     assert_eq!(call(Question::Found, &[0; 17]).await?[..9], [2, 0, 0, 0, 0, 0, 0, 0, 0]);
     for question in [Question::Describe, Question::ReadIndex] {
         ensure!(call(question, b"").await.is_err(), "{question:?} was answered");
@@ -255,13 +261,14 @@ async fn a_stranger_is_not_believed_and_learns_no_cluster_id() -> Result<()> {
     answers_an_operator(&cluster, 1)
 }
 
-/// Past bug: any computer could ask for a vote in the highest term. The node stored that term, and
-/// then ended at each start.
+/// Past bug: any computer could ask for a vote in the highest possible term. The node stored that
+/// term, and then exited at each start.
 #[tokio::test]
 async fn a_stranger_gets_no_vote() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;
-    // Fields of the vote request: id, type, term, candidate, "not committed", the last entry's term
-    // and index, and the flag for a leadership transfer.
+    // Fields of the vote request: request id, type, term, candidate, the flag "committed" (0), the
+    // flag "has a last entry" (1), that entry's term and index, and the flag for a leadership
+    // transfer.
     let (most, id) = (u64::MAX.to_le_bytes(), 99u64.to_le_bytes());
     let body = [&id[..], &[1], &most, &id, &[0], &[1], &id, &id, &[1]].concat();
     let (_, vote) = decode_request(body.into())?;
@@ -275,8 +282,8 @@ async fn a_stranger_gets_no_vote() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a socket could not be closed while the node answered it. So dumps that were never read
-/// took all places, and health checks and members could not connect.
+/// Past bug: the node could not close a socket while it was sending an answer there. So clients
+/// that never read their dumps took all places, and health checks and members could not connect.
 #[tokio::test]
 async fn unread_dumps_shut_out_no_operator() -> Result<()> {
     raise_file_limit()?;
@@ -298,7 +305,8 @@ async fn unread_dumps_shut_out_no_operator() -> Result<()> {
     answers_an_operator(&cluster, 1)
 }
 
-/// Past bug: silent connections stayed open, until the node had no file descriptor for its log.
+/// Past bug: connections that sent nothing stayed open, until the node had no file descriptor left
+/// for its log.
 #[tokio::test]
 async fn silent_connections_are_closed() -> Result<()> {
     const CLIENTS: usize = 8;
@@ -336,7 +344,7 @@ async fn silent_connections_are_closed() -> Result<()> {
         .await
 }
 
-/// Past bug: clients used the last file descriptor. The log needed one, and the node ended.
+/// Past bug: clients used up all file descriptors. The node could not open a log file, and exited.
 #[tokio::test]
 async fn clients_leave_file_descriptors_to_the_node() -> Result<()> {
     const DESCRIPTORS: u64 = 160;
@@ -358,12 +366,12 @@ async fn clients_leave_file_descriptors_to_the_node() -> Result<()> {
         }
     };
     ensure!(refused.0 == 14 && refused.1.contains("ulimit -n"), "{refused:?}");
-    // The node closes a silent connection when it needs the place for a new one.
+    // These connections send nothing. The node closes them when it needs places for new ones.
     for _ in 0..2 * DESCRIPTORS {
         open.push(Raw::dial(&address).await?);
     }
     answers_an_operator(&cluster, 1)?;
-    // The log and a checkpoint create new files.
+    // These writes make the log and a checkpoint create new files, which needs file descriptors.
     open[0].run("CREATE TABLE t(b)").await?;
     for _ in 0..5 {
         open[0].run("INSERT INTO t VALUES(randomblob(8000000))").await?;
@@ -385,7 +393,8 @@ fn sessions(cluster: &Cluster, database: &str) -> Result<Vec<serde_json::Value>>
     Ok(lines?.into_iter().filter(|line| line["database"] == database).collect())
 }
 
-/// Waits until the first listed session matches, and returns its name.
+/// Waits until the first listed session of `database` satisfies `is_it`. Returns the session's
+/// name, as `quire sessions end` expects it.
 async fn find(
     cluster: &Cluster,
     database: &str,
@@ -436,7 +445,7 @@ async fn an_operator_sees_who_is_in_the_way_and_ends_it() -> Result<()> {
     assert_eq!(holder.integer("SELECT count(*) FROM t").await?, 1);
 
     // The session has no statement or transaction now, so the second `end` closes its connection.
-    // The answer "not leader" makes a client look for another node.
+    // Before that, the node sends "not leader", which makes a client reconnect.
     let said = end().map_err(anyhow::Error::msg)?;
     ensure!(said.contains("its connection was closed"), "{said}");
     let not_leader = Response::failure(quire_client::wire::code::NOT_LEADER, "not leader");
@@ -489,7 +498,8 @@ async fn an_operator_ends_a_statement() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: the system queued only 128 new connections for the node, and reset some of the rest.
+/// Past bug: the kernel queued only 128 connections that the node had not accepted yet, and reset
+/// some of the others.
 #[tokio::test]
 async fn a_thousand_clients_may_connect_at_one_moment() -> Result<()> {
     raise_file_limit()?;
@@ -506,9 +516,10 @@ async fn a_thousand_clients_may_connect_at_one_moment() -> Result<()> {
     Ok(())
 }
 
-/// A node leaves a query's bytes unread in its socket until the answer, which saves a packet. If a
-/// process dies with unread bytes, the system resets the connection. After a reset, the Go client
-/// sends the request again. So the node must not leave a write unread.
+/// For a read, the node only peeks at the request, and removes it from the socket after answering.
+/// That saves a TCP packet. But if a process dies with unread bytes in a socket, the kernel resets
+/// the connection. After a reset, the Go client sends the request again, so a write could run
+/// twice. Therefore the node must remove a write from the socket before executing it.
 #[tokio::test]
 async fn a_node_that_dies_during_a_write_resets_no_connection() -> Result<()> {
     let endless = "WITH RECURSIVE c(n) AS (VALUES (1) UNION ALL SELECT n FROM c)";

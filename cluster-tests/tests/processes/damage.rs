@@ -1,5 +1,6 @@
-//! A byte changes in a member's base file. The member finds it, stops serving and leading, and
-//! repairs the page from another member. The rest of the cluster continues.
+//! A byte changes in a member's base file. The member finds the damage, stops serving that
+//! database, and gives up its leadership. Then it gets the correct page from another member. The
+//! rest of the cluster continues.
 
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
@@ -26,7 +27,7 @@ async fn start() -> Result<(Cluster, Client)> {
     let other = client.database("other");
     other.execute("CREATE TABLE t(x)", params![]).await?;
     for address in cluster.addresses() {
-        // Followers copy their applied pages to the base file, too.
+        // Makes a checkpoint on every member, so that the followers' base files have the rows, too.
         client.at(&address)?.checkpoint("shop").await?;
     }
     Ok((cluster, client))
@@ -147,7 +148,7 @@ async fn a_copy_is_repaired_under_a_write_load() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_leaders_page_is_found_by_a_read_and_it_hands_over_first() -> Result<()> {
     let (mut cluster, _) = start().await?;
-    // Empties all page caches.
+    // Restarts all nodes to empty their page caches, so that reads go to the base files.
     cluster.kill_all()?;
     for id in 1..=3 {
         cluster.restart(id)?;
@@ -178,12 +179,13 @@ async fn the_leaders_page_is_found_by_a_read_and_it_hands_over_first() -> Result
     Ok(())
 }
 
-/// Past bug: with two damaged copies and the third member away, the leader tried to hand over to
-/// the other damaged member. That one refused, and all databases lost their leader.
+/// Past bug: the copies of the leader and of one follower were damaged, and the third member was
+/// down. The leader tried to hand its leadership to the damaged follower. The follower refused, and
+/// all databases lost their leader.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_leader_keeps_leading_without_a_successor() -> Result<()> {
     let (mut cluster, _) = start().await?;
-    // Empties all page caches.
+    // Restarts all nodes to empty their page caches, so that reads go to the base files.
     cluster.kill_all()?;
     for id in 1..=3 {
         cluster.restart(id)?;
@@ -196,10 +198,12 @@ async fn a_damaged_leader_keeps_leading_without_a_successor() -> Result<()> {
     damage(&cluster, damaged)?;
     let page = damage(&cluster, leader)?;
     let client = Client::new(cluster.addresses(), Options::default())?;
-    // The follower finds its damage and asks the leader, which then finds its own damage.
+    // The follower finds its damage and asks the leader for the page. That makes the leader find
+    // its own damage.
     let at = client.at(cluster.address(damaged))?;
     wait_for("the damage to be found", async || {
-        // An error is fine, because the damage may be known already.
+        // The deep digest makes the member read all pages. The request may fail if the member has
+        // found the damage already.
         let _ = at.digest("shop", true).await;
         Ok(cluster.log(leader).contains("a copy is damaged here").then_some(()))
     })
@@ -240,7 +244,7 @@ async fn a_damaged_leader_keeps_leading_without_a_successor() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn different_damage_on_all_members_is_repaired() -> Result<()> {
     let (mut cluster, client) = start().await?;
-    // Empties all page caches.
+    // Restarts all nodes to empty their page caches, so that reads go to the base files.
     cluster.kill_all()?;
     let mut pages = Vec::new();
     for id in 1..=3 {
@@ -251,7 +255,8 @@ async fn different_damage_on_all_members_is_repaired() -> Result<()> {
     for (id, page) in (1..=3).zip(pages) {
         let at = client.at(cluster.address(id))?;
         wait_for("the damage to be found", async || {
-            // An error is fine, because the damage may be known already.
+            // The deep digest makes the member read all pages. The request may fail if the member
+            // has found the damage already.
             let _ = at.digest("shop", true).await;
             Ok(cluster.log(id).contains(&format!("page {page} does not match")).then_some(()))
         })
@@ -287,7 +292,7 @@ async fn a_lone_node_serves_what_is_whole_and_the_rest_can_be_salvaged() -> Resu
     cluster.wait_for_leader().await?;
     let all = "SELECT sum(length(name)) FROM goods";
     ensure!(cluster.raw("shop").await?.integer(all).await.is_err());
-    // The node first tries a repair.
+    // The node serves the undamaged pages only after its attempt at a repair has failed.
     wait_for("the rest to be served", async || {
         Ok(cluster.log(1).contains("the rest is served").then_some(()))
     })

@@ -1,4 +1,6 @@
-//! Drills of each family, in small size. `soak` runs all of them in full size.
+//! Runs a selection of the operator drills, with little data. A drill causes one failure from
+//! docs/operations.md and follows the documented steps. `cluster-tests soak` runs all drills in
+//! full size.
 
 use cluster_tests::drills::{self, Size};
 

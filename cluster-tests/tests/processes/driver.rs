@@ -1,5 +1,5 @@
-//! The client against real nodes: abandoned statements, spread reads, transactions during a change
-//! of leader, and errors that name the reason for a missing leader.
+//! The Rust client against real nodes: abandoned statements, reads that are spread over all
+//! members, transactions during a change of leader, and errors that say why there is no leader.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -47,7 +47,7 @@ async fn a_query_that_is_given_up_ends_at_the_server() -> Result<()> {
         assert!(client.metrics().dials <= dials + probes, "the connection was kept");
     }
     assert!(client.metrics().cancels >= 2);
-    // A stream that its caller drops in the middle.
+    // The same must hold when the caller drops a stream of rows before its end.
     let sql = "WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c) SELECT n FROM c";
     let mut stream = db.query_stream(sql, vec![]).await?;
     assert!(stream.next_batch().await?.is_some());
@@ -56,7 +56,8 @@ async fn a_query_that_is_given_up_ends_at_the_server() -> Result<()> {
     Ok(())
 }
 
-/// Reads on each member in turn see every acknowledged write, while one member is killed.
+/// Linearizable reads go to each member in turn, and must see every acknowledged write. Halfway
+/// through the test, a follower is killed.
 #[tokio::test]
 async fn spread_reads_see_what_was_acknowledged() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -67,8 +68,8 @@ async fn spread_reads_see_what_was_acknowledged() -> Result<()> {
         Ok((client.metrics().refreshes > 0).then_some(()))
     })
     .await?;
-    // A local read may see a version without the table. After this loop, every member has the
-    // table.
+    // The local reads below would fail on a member that has not applied the CREATE TABLE yet. A
+    // linearizable read on each member waits for that.
     for address in cluster.addresses() {
         client.at(&address)?.database("spread").query("SELECT v FROM r", ()).await?;
     }
@@ -160,7 +161,8 @@ async fn transactions_outlive_a_leader() -> Result<()> {
     Ok(())
 }
 
-/// With two of three members down, client and node give the reason and the missing votes.
+/// With two of three members down, the client's error and the remaining node both say why there is
+/// no leader, and how many votes are missing.
 #[tokio::test]
 async fn everybody_says_why_there_is_no_leader() -> Result<()> {
     for leader_stays in [false, true] {
@@ -189,7 +191,7 @@ async fn everybody_says_why_there_is_no_leader() -> Result<()> {
         let status = client.at(cluster.address(stays))?.status().await?;
         ensure!(status.why.to_string().contains(missing), "{status:?}");
         ensure!(lines() == 1, "said {} times", lines());
-        // The reason disappears with the problem.
+        // When the members are back, the status must no longer give a reason for a missing leader.
         for id in 1..=3 {
             cluster.restart(id)?;
         }
@@ -223,7 +225,8 @@ struct Hasty {
     client: Client,
     db: Database,
     random: SplitMix,
-    /// Keys of the written rows, in groups that must be kept together.
+    /// For each write: the keys of its rows, and the outcome that the caller was told. The database
+    /// must have all rows of a write, or none.
     written: Vec<(Vec<i64>, Told)>,
 }
 
@@ -280,7 +283,8 @@ impl Hasty {
                 };
                 self.call(async |db| db.transaction(work).await).await
             }
-            // The second attempt gets the result of the first, whatever happened to that one.
+            // The first call may be abandoned. The second call has the same request id, so the row
+            // is inserted exactly once, and the second call returns the result of that insert.
             3 => {
                 self.call(async |db| db.execute_once(&id, INSERT, params![key]).await).await;
                 let patient = self.db.clone().timeout(PATIENCE);
@@ -315,8 +319,9 @@ impl Hasty {
     }
 }
 
-/// Past bug: the next caller of the pool got the answer to an abandoned call. So reads and
-/// acknowledgements were wrong. Here 10,000 calls meet a deadline or are cancelled.
+/// Past bug: the answer to an abandoned call went to the next caller that used the same pooled
+/// connection. So callers got wrong rows and wrong acknowledgements. In this test, about 10,000
+/// calls have a very short timeout or are dropped early.
 #[tokio::test]
 async fn no_caller_gets_the_answer_of_an_abandoned_call() -> Result<()> {
     const CALLERS: i64 = 16;
@@ -366,8 +371,9 @@ async fn no_caller_gets_the_answer_of_an_abandoned_call() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a script switched foreign keys off, and the leader changed. The session went on with a
-/// new connection, so its DROP TABLE deleted the rows of another table.
+/// Past bug: a script switched foreign keys off, and the leader changed. The session continued on a
+/// new connection, where foreign keys were on again. So its DROP TABLE also deleted the rows of
+/// another table, through ON DELETE CASCADE.
 #[tokio::test]
 async fn a_session_does_not_go_on_without_its_settings() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;
@@ -383,7 +389,8 @@ async fn a_session_does_not_go_on_without_its_settings() -> Result<()> {
         assert_eq!(session.execute(kept, ()).await.is_err(), kept == "SELECT nothing");
         assert_eq!(session.query_as::<i64>("PRAGMA foreign_keys", ()).await?, [0], "{kept}");
     }
-    // Past bug: on a session's own connection, a NUL cut off the rest of the statement.
+    // Past bug: in a session, a NUL byte cut off the rest of the statement. This DELETE would have
+    // run without its WHERE clause.
     session.execute("DELETE FROM child\0 WHERE id = 2", ()).await.err().context("a NUL")?;
     cluster.kill(1)?;
     cluster.restart(1)?;

@@ -1,5 +1,6 @@
-//! Copies of a database from a running cluster. A copy has one version and is complete or fails. It
-//! comes from any member, and the node never holds it whole in memory.
+//! Dumps: copies of a database from a running cluster. A copy shows exactly one version, and an
+//! incomplete copy ends with an error. Any member can send a copy, and never holds the whole copy
+//! in memory.
 
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -28,7 +29,7 @@ async fn dumped(client: &Client, database: &str) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Opens a copy with stock SQLite, checks it, and returns the integer of a query.
+/// Opens a copy with plain SQLite and checks its integrity. Returns the integer that `sql` selects.
 fn integer(file: &Path, sql: &str) -> Result<i64> {
     let sqlite = rusqlite::Connection::open(file)?;
     let check: String = sqlite.query_row("PRAGMA integrity_check", [], |row| row.get(0))?;
@@ -62,8 +63,9 @@ async fn every_member_gives_the_same_file_and_sqlite_opens_it() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: `digest --deep` read all pages again for each comparison. With a large database and
-/// constant writes it never finished. This database is small, so the test counts the bytes read.
+/// Past bug: `digest --deep` read all pages again each time that it retried to compare the members.
+/// With a large database and constant writes, the command never finished. This database is too
+/// small to show that, so the test limits the bytes that a node reads.
 #[tokio::test(flavor = "multi_thread")]
 async fn pages_are_compared_while_others_write() -> Result<()> {
     let cluster = Cluster::start(3).await?;
@@ -115,7 +117,7 @@ async fn the_answer_has_two_files_and_what_is_not_there_is_said() -> Result<()> 
         }
         other => anyhow::bail!("{other:?}"),
     }
-    // An opened database without a write has no page yet.
+    // A database that was opened but never written has no pages, so its dump is empty.
     let mut empty = cluster.raw("never-written").await?;
     match empty.ask(&Request::Dump { name: "never-written".into() }).await? {
         Said::Message(Response::Files { files }) => assert!(files[0].content.is_empty()),
@@ -170,8 +172,8 @@ async fn a_copy_taken_while_others_write_is_of_one_version() -> Result<()> {
     Ok(())
 }
 
-/// The copy is larger than a frame, and the client reads slowly. The node reads it in pieces, and
-/// keeps the version readable during writes and checkpoints.
+/// The copy is larger than a frame, and the client reads slowly. The node reads the database in
+/// pieces. It keeps the version of the copy readable while writes and checkpoints continue.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_copy_costs_the_node_little_and_keeps_its_version() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -188,7 +190,8 @@ async fn a_large_copy_costs_the_node_little_and_keeps_its_version() -> Result<()
     let mut dump = client.dump("large").await?;
     ensure!(dump.bytes() > 96_000_000, "{} bytes", dump.bytes());
     let mut bytes = dump.piece().await?.context("a first piece")?.to_vec();
-    // The socket is full long before the end. Meanwhile the first and the last row change.
+    // The client stops reading, so the node's dump pauses at a full socket, long before its end.
+    // Meanwhile the first and the last row change.
     large.execute("UPDATE t SET b = 'new' WHERE id IN (1, 96)", params![]).await?;
     cluster.checkpoint("large").await?;
     let mut grown = 0;
@@ -205,8 +208,8 @@ async fn a_large_copy_costs_the_node_little_and_keeps_its_version() -> Result<()
     Ok(())
 }
 
-/// A damaged page ends the copy with an error, never as a complete file. Then the member refuses
-/// all copies. (No other member can repair it here.)
+/// A dump that reaches a damaged page ends with an error, so it never looks complete. Then the node
+/// refuses further dumps of that database. The cluster has one node, so no repair is possible.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_copy_is_never_given_out_whole() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;

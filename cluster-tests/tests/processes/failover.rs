@@ -1,6 +1,7 @@
-//! Time without writes after the leader is killed or hands over, and stability of a healthy leader.
-//! `QUIRE_LONG=1` runs a hundred changes and an hour of observation. `CHAOS_TIMES=30` runs 30
-//! changes and 30 s. `--nocapture` shows the figures. The asserted limits are generous.
+//! Measures the time without writes after the leader is killed or hands over its leadership. Also
+//! checks that a healthy leader stays leader. `QUIRE_LONG=1` runs 100 changes of leader, and
+//! watches the healthy leader for an hour. `CHAOS_TIMES=30` runs 30 changes and watches for 30 s.
+//! `--nocapture` shows the measured times. The asserted limits are generous.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -58,8 +59,8 @@ async fn leaders_stay_under_full_load() -> Result<()> {
     Ok(())
 }
 
-/// Disks and virtual machines can stop for a moment. Past bug: when both followers did, the leader
-/// refused new writes ("not leader") while it still led, and dropped pending versions.
+/// Disks and virtual machines can stall for a moment. Past bug: when both followers stalled, the
+/// leader refused new writes ("not leader") while it still led, and dropped pending versions.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn followers_that_stand_still_for_a_moment_cost_a_delay_and_no_error() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -84,7 +85,7 @@ async fn followers_that_stand_still_for_a_moment_cost_a_delay_and_no_error() -> 
     for _ in 0..5 {
         tokio::time::sleep(Duration::from_millis(300)).await;
         block_in_place(|| followers.iter().try_for_each(|id| cluster.pause(*id)))?;
-        // Longer than the lease, but shorter than the followers' election timeout.
+        // Longer than the lease (450 ms), but too short for the followers to start an election.
         tokio::time::sleep(Duration::from_millis(500)).await;
         followers.iter().try_for_each(|id| cluster.resume(*id))?;
     }
@@ -99,8 +100,9 @@ async fn followers_that_stand_still_for_a_moment_cost_a_delay_and_no_error() -> 
     Ok(())
 }
 
-/// Past bug: a voter that was far behind became the successor. The cluster had no leader for a
-/// second, and another node took over. The transfer still reported success.
+/// Past bug: the leader handed its leadership to a voter that was far behind in the log. The
+/// cluster had no leader for a second, and a third node took over. The transfer still reported
+/// success.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_goes_only_to_members_with_the_whole_log() -> Result<()> {
     let relay = Arc::new(Relay::new(1));
@@ -202,7 +204,8 @@ async fn a_handover_ends_even_if_its_connection_breaks() -> Result<()> {
     for _ in 0..8 {
         let leader = cluster.wait_for_leader().await?;
         let mut operator = Raw::connect(cluster.address(leader)).await?;
-        // Closing a socket with an unread answer resets the connection.
+        // The test closes the socket while the answer to Leader is still unread. That resets the
+        // connection during the handover.
         operator.send(&[Request::Leader, Request::Transfer { id: 0 }]).await?;
         operator.close_when_readable().await?;
         let moved = async || Ok(cluster.leader().await.filter(|now| *now != leader));

@@ -1,5 +1,6 @@
-//! Nodes are killed and paused while 64 clients write. Acknowledged rows are kept, no foreign row
-//! appears, reads are fresh, and writes return soon. `QUIRE_LONG=1` runs more rounds.
+//! Nodes are killed and paused while clients write. Acknowledged rows must be kept, and no row may
+//! appear that no client wrote. Reads must not be stale, and writes must succeed again soon.
+//! `QUIRE_LONG=1` runs more rounds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ const WRITERS: usize = 64;
 /// three seconds, and the tests print the measured time.
 const RECOVERY_MAX: Duration = Duration::from_secs(10);
 
-/// Pause of a leader, longer than any election.
+/// Time for which a test pauses the leader. It is longer than any election.
 const PAUSE: Duration = Duration::from_secs(5);
 
 fn rounds(short: usize) -> usize {
@@ -38,7 +39,7 @@ enum Told {
 struct Load {
     stop: Arc<AtomicBool>,
     began: Instant,
-    /// Start and acknowledgement of the newest acknowledged write, relative to `began`.
+    /// Times at which the newest acknowledged write began and was acknowledged, since `began`.
     newest: Arc<std::sync::Mutex<(Duration, Duration)>>,
     writers: JoinSet<Result<Vec<(i64, Told)>>>,
 }
@@ -120,7 +121,7 @@ async fn write(
     Ok(told)
 }
 
-/// Compares the ledger with the database, through the leader and on each member.
+/// Compares the ledger with the rows on the leader, and checks that all members have equal copies.
 async fn check(cluster: &Cluster, ledger: &BTreeMap<i64, Told>) -> Result<()> {
     let client = cluster.client()?;
     let rows = client.database("ledger").query("SELECT id, writer FROM t", vec![]).await?.rows;
@@ -217,7 +218,8 @@ async fn no_acknowledged_row_is_lost_when_all_three_nodes_are_killed_at_once() -
     Ok(())
 }
 
-/// Registers with one writer each, and their last acknowledged values.
+/// The last acknowledged value of each register. A register is a row of the table `r`, with a
+/// number that a single writer increases.
 #[derive(Default)]
 struct Registers {
     acknowledged: [AtomicI64; REGISTERS],
@@ -254,9 +256,10 @@ impl Registers {
     }
 }
 
-/// Sets a register to 1, 2, 3, ... A value with an unknown outcome is set again.
+/// Sets a register to 1, 2, 3, ... After an error, writes the same value again.
 async fn grow(client: Client, registers: Arc<Registers>, key: usize) -> Result<()> {
-    // The timeout is short, so writers leave the paused leader. That leader's values become stale.
+    // The short timeout makes this writer give up on a paused leader and write through the new one.
+    // So the paused leader's values become stale, as the test needs.
     let database = client.database("registers").timeout(Duration::from_secs(2));
     let mut value = 1;
     while !registers.stopped() {
@@ -289,9 +292,10 @@ async fn watch(client: Client, registers: Arc<Registers>, key: usize) -> Result<
     Ok(())
 }
 
-/// Connections to the leader from before its pause.
+/// Connections that were opened to the leader before the test paused it.
 struct Held {
-    /// Reads that wait in the paused leader's sockets, with the acknowledged value at that time.
+    /// For each reader: its connection, its register, and the value that was acknowledged when it
+    /// sent its last read.
     readers: Vec<(Raw, usize, i64)>,
     writers: Vec<Raw>,
     transactions: Vec<Raw>,
@@ -317,7 +321,7 @@ impl Held {
         Ok(held)
     }
 
-    /// Sends requests to the paused leader. The kernel keeps the bytes.
+    /// Sends requests to the paused leader. They wait in its sockets until it resumes.
     async fn speak(&mut self, registers: &Registers) -> Result<()> {
         for (raw, key, floor) in &mut self.readers {
             *floor = registers.floor(*key);
@@ -329,7 +333,8 @@ impl Held {
         self.transactions[0].send(&[exec_sql("INSERT INTO stray VALUES('transaction')")]).await
     }
 
-    /// Reads the resumed leader's answers, sends more, and returns the names of acknowledged rows.
+    /// Reads the resumed leader's answers and sends it more requests. Returns the ids of the rows
+    /// in `stray` that this leader has acknowledged.
     async fn hear(mut self, registers: &Registers) -> Result<Vec<String>> {
         let mut acknowledged = Vec::new();
         for (raw, key, floor) in &mut self.readers {
@@ -361,8 +366,9 @@ impl Held {
     }
 }
 
-/// A leader is paused during an election, and still believes that it leads when it resumes. Its
-/// answers must still be true in the new term.
+/// A leader is paused until the others have elected a new one. When the old leader resumes, it
+/// still believes that it leads. It must neither return stale values nor acknowledge a write that
+/// is lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_paused_leader_that_goes_on_acknowledges_nothing_that_is_lost_and_reads_nothing_stale()
 -> Result<()> {

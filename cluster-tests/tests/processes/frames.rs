@@ -15,9 +15,10 @@ struct Exchange {
     on: String,
     asked: String,
     sent: Vec<u8>,
-    /// dqlite's messages. `None` when it closes the connection.
+    /// Bytes of dqlite's answer. `None` if dqlite closed the connection.
     recorded: Option<Vec<u8>>,
-    /// Quire's messages and the reason, where they differ.
+    /// Quire's answer and the reason for the difference, if Quire does not answer as dqlite does.
+    /// The reason "LEADER" stands for an answer that [`node`] builds.
     ours: Option<(Vec<u8>, String)>,
 }
 
@@ -52,8 +53,8 @@ fn parse() -> Result<Vec<Exchange>> {
     Ok(exchanges)
 }
 
-/// Builds the expected answer to a Leader request. `on` is the name of the connection. On the
-/// connection `l`, the answer has only the address and no id.
+/// Builds the expected answer to a Leader request. `on` is the name of the connection in
+/// `data/frames.txt`. The connection `l` uses the legacy handshake, so its answer has no node id.
 fn node(on: &str, id: usize, address: &str) -> Result<Vec<u8>> {
     let mut body = if on == "l" { vec![] } else { u64::try_from(id)?.to_le_bytes().to_vec() };
     body.extend(address.as_bytes());
@@ -62,7 +63,8 @@ fn node(on: &str, id: usize, address: &str) -> Result<Vec<u8>> {
     Ok([&header.to_bytes()[..], &body].concat())
 }
 
-/// Reads the messages of one answer, until it has `expected` bytes. Reads at least one message.
+/// Reads the first message of an answer. If that message has rows, reads more messages until
+/// `expected` bytes have arrived. Returns `None` if the node closes the connection.
 async fn answer(raw: &mut Raw, expected: usize) -> Result<Option<Vec<u8>>> {
     const ROWS: u8 = 7;
     let mut said = Vec::new();
@@ -100,7 +102,8 @@ async fn recorded_conversations_are_answered_byte_for_byte() -> Result<()> {
         }
         let raw = connections.get_mut(on).context("just made")?;
         if exchange.asked.contains("busy timeout 1 s") {
-            // The recorded server waited 1 s. A short wait makes sure that this request fails
+            // Another connection is in a write transaction, so this request must fail as busy.
+            // dqlite waited 1 s for that. Here the wait is shorter, so that the request fails
             // before the node ends the other connection's idle transaction.
             raw.integer("PRAGMA busy_timeout = 200").await?;
         }

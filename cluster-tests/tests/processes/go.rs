@@ -1,5 +1,6 @@
-//! Go's `database/sql` and go-dqlite's administration client, unmodified, against a cluster. The
-//! program is in `clients/go`, built without C. Without Go or Debian's package, the tests skip.
+//! Runs the unmodified go-dqlite against a cluster: its `database/sql` driver and its
+//! administration client. The Go test program is in `cluster-tests/clients/go`, and is built
+//! without cgo. The tests are skipped if Go or Debian's package of go-dqlite is missing.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -11,7 +12,8 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-/// Runs scenarios, and does what the program asks for.
+/// Runs scenarios of the Go program. The program prints a line when it needs an action on the
+/// cluster, such as killing a node. This function performs the action and answers "done".
 async fn run(cluster: &mut Cluster, dir: &Path, scenarios: &[&str]) -> Result<()> {
     let Some(program) = go_clients()? else { return Ok(()) };
     let mut child = Command::new(program)
@@ -38,7 +40,8 @@ async fn run(cluster: &mut Cluster, dir: &Path, scenarios: &[&str]) -> Result<()
     Ok(())
 }
 
-/// Does what a line of the program asks for. Returns false for any other line.
+/// Performs the action that a line of the Go program asks for. Returns false if the line asks for
+/// no action.
 async fn does(cluster: &mut Cluster, line: &str) -> Result<bool> {
     if let Some(address) = line.strip_prefix("kill ") {
         let id = (1..).zip(cluster.addresses()).find(|(_, known)| known == address);
@@ -145,13 +148,14 @@ async fn members_tell_what_they_are_and_change_and_leadership_moves() -> Result<
     run(&mut cluster, dir.path(), &["metadata", "transfer", "members"]).await
 }
 
-/// Past bug: a leader that handed over or stopped still claimed to lead, but refused requests. Of
-/// eight goroutines' INSERTs, 113 failed in 16 handovers, and 56 in 8 stops.
+/// Past bug: during a handover or a shutdown, the leader still reported itself as leader, but
+/// refused requests. With eight goroutines writing, 113 INSERTs failed in 16 handovers, and 56
+/// failed in 8 shutdowns.
 #[tokio::test]
 async fn planned_handovers_and_stops_are_no_errors_of_the_application() -> Result<()> {
     let mut options = Options::new(3);
     if std::env::var_os("QUIRE_LONG").is_none() {
-        // Prevents other changes of leader, even while other tests keep the machine busy.
+        // Long election timeouts prevent unplanned elections while other tests load the machine.
         options = options.set("timeouts.election_min", "1s").set("timeouts.election_max", "1500ms");
     }
     let mut cluster = Cluster::start_with(options).await?;

@@ -1,6 +1,6 @@
 //! Large transactions and databases on three nodes. Other databases stay usable, memory stays below
-//! the stated bound, and a full disk refuses only writes. `QUIRE_LONG=1` runs the full size instead
-//! of a tenth. `--nocapture` shows the figures.
+//! `limits::memory_bytes_max`, and a full disk refuses only writes. With `QUIRE_LONG=1` the data is
+//! ten times as large. `--nocapture` shows the measurements.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -217,7 +217,8 @@ async fn a_full_disk_refuses_writes_and_nothing_else() -> Result<()> {
     println!("{acknowledged} rows of 100 kB fit");
     ensure!(acknowledged > 50);
 
-    // The node refuses a transaction that is too large, but reads continue, and all nodes run.
+    // The node refuses a transaction that does not fit on the disk. Reads still work, and no node
+    // has ended.
     let said = raw.exec(&rows(1_000_000, 1_000, 1000)).await?;
     ensure!(matches!(said.failure(), Some((FULL, _))), "{said:?}");
     ensure!(raw.integer("SELECT count(*) FROM t").await? == i64::try_from(acknowledged)?);
@@ -228,7 +229,7 @@ async fn a_full_disk_refuses_writes_and_nothing_else() -> Result<()> {
     }
     agree(&cluster, "shop")?;
 
-    // A wrong configuration changes nothing.
+    // A node refuses to reload an invalid configuration, and keeps its old disk budget.
     let pids = [1, 2, 3].map(|id| cluster.pid(id));
     budget("much")?;
     cluster.reload(1)?;
@@ -239,7 +240,8 @@ async fn a_full_disk_refuses_writes_and_nothing_else() -> Result<()> {
     .await?;
     ensure!(matches!(raw.exec("INSERT INTO t(x) VALUES(1)").await?.failure(), Some((FULL, _))));
 
-    // All disks get more space. With two full disks of three, no node takes writes.
+    // Raises the budget on all nodes. The leader alone would not be enough: no write is accepted
+    // while two of the three disks are full.
     budget("400 MiB")?;
     for id in [1, 2, 3] {
         cluster.reload(id)?;

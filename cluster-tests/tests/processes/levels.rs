@@ -1,5 +1,6 @@
-//! Read levels on a follower. Linearizable reads use the leader's read index, and local reads the
-//! applied version, with an optional limit of its age.
+//! Read levels, mostly on a follower. For a linearizable read, the follower asks the leader how far
+//! the log is committed. A local read uses the follower's applied version, and the client may limit
+//! how old that version is.
 
 use std::time::Duration;
 
@@ -10,8 +11,8 @@ use quire_client::{ReadLevel, Value};
 /// Number of writes, each followed by reads on the followers.
 const ROUNDS: i64 = 60;
 
-/// Past bug: a node compared the read level only with its own leadership. So a follower refused
-/// linearizable reads that it could serve.
+/// Past bug: a node served linearizable reads only if it was the leader. A follower refused such
+/// reads, although it can serve them after asking the leader.
 #[tokio::test]
 async fn a_follower_answers_linearizable_reads_with_what_was_acknowledged_before() -> Result<()> {
     let cluster = Cluster::start(3).await?;
@@ -36,8 +37,9 @@ async fn a_follower_answers_linearizable_reads_with_what_was_acknowledged_before
     Ok(())
 }
 
-/// Past bug: the leader trusted its own long lease, although its followers had granted short ones.
-/// They elected another leader meanwhile, and lease reads were stale.
+/// Past bug: the leader took the length of its lease from its own settings, but its followers had
+/// granted shorter leases. After those leases ended, the followers elected another leader, and the
+/// old leader served stale reads.
 #[tokio::test]
 async fn a_lease_ends_with_the_shortest_that_a_voter_granted() -> Result<()> {
     let mut cluster = Cluster::start_with(
@@ -58,7 +60,7 @@ async fn a_lease_ends_with_the_shortest_that_a_voter_granted() -> Result<()> {
     shop.execute("CREATE TABLE t(x)", ()).await?;
     shop.query("SELECT * FROM t", ()).await?;
     followers.iter().try_for_each(|id| cluster.pause(*id))?;
-    // The length of the followers' leases.
+    // Waits until the leases that the followers have granted are over.
     tokio::time::sleep(Duration::from_secs(1)).await;
     let read = shop.timeout(Duration::from_secs(3)).query("SELECT * FROM t", ()).await;
     ensure!(read.is_err(), "a read was answered without a lease");

@@ -1,5 +1,6 @@
-//! A stopped member loses more than a byte of its log. It fetches the lost part from another member
-//! before it takes part in anything. If no member can help, it tells the operator what to do.
+//! A part of a stopped member's Raft log is damaged or lost. After its start, the member fetches
+//! that part from another member before it votes or accepts entries. If no member can help, the
+//! node tells the operator what to do.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt;
@@ -12,8 +13,8 @@ use quire_client::params;
 /// Text of one row. The tests search the log files for it.
 const MARK: &str = "a row that will be lost";
 
-/// Starts nodes with five rows. The middle one contains [`MARK`]. Later writes follow that row in
-/// every log, so damage to it cannot look like a torn last write.
+/// Starts a cluster and inserts five rows. The third row contains [`MARK`]. Later writes follow
+/// that row in every log, so a node cannot mistake damage there for a write that a crash cut short.
 async fn start(options: Options) -> Result<Cluster> {
     let cluster = Cluster::start_with(options).await?;
     let database = cluster.client()?.database("shop");
@@ -94,7 +95,7 @@ async fn a_follower_fetches_what_its_log_lost_and_catches_up() -> Result<()> {
     ensure!(line.contains("entries: 1") && line.contains("log/damaged/"), "{line}");
     cluster.wait_for_leader().await?;
     same_digests(&cluster).await?;
-    // The repaired log is good for the next start.
+    // At the next start, the node finds no damage in the repaired log.
     cluster.kill_all()?;
     let before = cluster.log(damaged).len();
     for id in 1..=3 {
@@ -109,8 +110,9 @@ async fn a_follower_fetches_what_its_log_lost_and_catches_up() -> Result<()> {
     Ok(())
 }
 
-/// All nodes were down, and the damaged one starts first. It cannot read its votes, so it takes
-/// part in nothing until another member is there.
+/// All nodes were down, and the node with the damaged log starts first. The lost part may contain a
+/// vote. So the node neither votes nor accepts entries until it can fetch that part from another
+/// member.
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_peer_it_waits_and_neither_votes_nor_takes_entries() -> Result<()> {
     let mut cluster = start(Options::new(3)).await?;
@@ -122,7 +124,8 @@ async fn without_a_peer_it_waits_and_neither_votes_nor_takes_entries() -> Result
     for part in [cluster.address(1), cluster.address(2), "entries", "neither votes nor accepts"] {
         ensure!(line.contains(part), "{part}: {line}");
     }
-    // The node does not answer for two seconds, enough time for more attempts.
+    // This call gets no answer and times out after two seconds. Meanwhile the node tries the repair
+    // again, but must not repeat its log message.
     ensure!(leader_known_to(cluster.address(3)).await.is_none());
     ensure!(files(cluster.dir(3))? == before.1, "its log has changed");
     let log = cluster.log(3).split_off(before.0);
@@ -140,8 +143,9 @@ async fn without_a_peer_it_waits_and_neither_votes_nor_takes_entries() -> Result
     same_digests(&cluster).await
 }
 
-/// No other member has the lost part any more. The node continues without its log, silent until its
-/// vote is removed, and then receives a full copy.
+/// The other members have purged the part of the log that this node lost. The node continues
+/// without its log, and is silent until its vote is removed. Then it receives a snapshot and
+/// becomes a voter again.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_no_peer_holds_any_more_costs_the_vote_for_a_while() -> Result<()> {
     let options = Options::new(3).set("limits.log_keep_bytes", "1MiB");
@@ -170,8 +174,8 @@ async fn what_no_peer_holds_any_more_costs_the_vote_for_a_while() -> Result<()> 
     same_digests(&cluster).await
 }
 
-/// The newest log file was cut, as after a repair of the file system. Past bug: the member started
-/// as if its log was whole, and 40 acknowledged rows were lost without a message.
+/// The newest log file was truncated, as can happen in a repair of the file system. Past bug: the
+/// member started as if its log was complete, and 40 acknowledged rows were lost without a message.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_without_its_end_costs_the_vote_for_a_while() -> Result<()> {
     let mut cluster = start(Options::new(3)).await?;
@@ -185,7 +189,7 @@ async fn a_log_without_its_end_costs_the_vote_for_a_while() -> Result<()> {
     logged(&cluster, damaged, before, "this node's vote was removed").await?;
     cluster.wait_for_roles("VVV").await?;
     same_digests(&cluster).await?;
-    // The next start is an ordinary one.
+    // At the next start, the member keeps its vote.
     cluster.kill(damaged)?;
     let before = cluster.log(damaged).len();
     cluster.restart(damaged)?;
@@ -197,8 +201,9 @@ async fn a_log_without_its_end_costs_the_vote_for_a_while() -> Result<()> {
     Ok(())
 }
 
-/// Node 1 founded the cluster, and starts with an empty log because its own is beyond repair. Past
-/// bug: because of `--bootstrap` it founded a second cluster, and two nodes took writes.
+/// Node 1 founded the cluster. Its log is damaged beyond repair, so it starts with an empty log.
+/// Past bug: node 1 still had the flag `--bootstrap`, so it founded a second cluster, and both
+/// clusters accepted writes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_founder_without_its_log_founds_nothing() -> Result<()> {
     let mut cluster = start(Options::new(3)).await?;
@@ -207,13 +212,15 @@ async fn a_founder_without_its_log_founds_nothing() -> Result<()> {
     cluster.kill(1)?;
     cluster.restart(1)?;
     cluster.wait_for_roles("VVV").await?;
-    // Role changes write the member list into a newer log file of node 1.
+    // Role changes write the member list into a newer log file of node 1. So node 1 still knows the
+    // members after the test has emptied the first log file.
     for role in ["spare", "voter"] {
         let assigned = cluster.quire(&["cluster", "assign", "3", role])?;
         ensure!(assigned.status.success(), "{assigned:?}");
     }
     cluster.kill(1)?;
-    // On a slow machine there may be a checkpoint, which also names the members.
+    // On a slow machine, node 1 may have made a checkpoint, which also lists the members. The test
+    // removes the checkpoint, so that only the log is left.
     if cluster.dir(1).join("checkpoint").exists() {
         std::fs::remove_file(cluster.dir(1).join("checkpoint"))?;
         std::fs::remove_file(cluster.dir(1).join("checkpoint.copy"))?;
@@ -230,7 +237,8 @@ async fn a_founder_without_its_log_founds_nothing() -> Result<()> {
     same_digests(&cluster).await
 }
 
-/// No other node has the lost part, so the operator decides.
+/// The only node of a cluster cannot fetch the lost end of its log. The node starts only when the
+/// operator accepts the loss.
 #[tokio::test]
 async fn a_lone_node_goes_on_without_its_end_when_it_is_told_to() -> Result<()> {
     let mut cluster = start(Options::new(1)).await?;
@@ -250,7 +258,8 @@ async fn a_lone_node_goes_on_without_its_end_when_it_is_told_to() -> Result<()> 
     Ok(())
 }
 
-/// Runs a few of the drills that damage a node's files. `soak` runs many more.
+/// Runs a few random scenarios that damage the files of stopped nodes.
+/// `cargo run -p cluster-tests -- soak` runs many more.
 #[tokio::test(flavor = "multi_thread")]
 async fn files_that_were_hurt_cost_no_acknowledged_row() -> Result<()> {
     let ends = cluster_tests::chaos::files::drills(1, 8).await?;
@@ -258,15 +267,16 @@ async fn files_that_were_hurt_cost_no_acknowledged_row() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: two members had the last acknowledged row, and one bit of it changed on one of them.
-/// That member cut the row off as a torn write. Then it and the third member elected a leader that
-/// did not have the row.
+/// Past bug: two of three members had the last acknowledged row, and a bit of the row flipped in
+/// the log of one member. That member took the entry for an unfinished write, and dropped it. Then
+/// that member and the third one elected a leader that did not have the row.
 #[tokio::test]
 async fn a_flipped_bit_in_the_last_entry_loses_no_row() -> Result<()> {
     change_the_last_entry(&[MARK.as_bytes()[0] ^ 1]).await
 }
 
-/// Past bug: as above, but several bytes changed, so the entry could not be restored.
+/// Past bug: the same loss as in the previous test. Here several bytes change, so the member cannot
+/// restore the entry by itself.
 #[tokio::test]
 async fn an_overwritten_last_entry_loses_no_row() -> Result<()> {
     change_the_last_entry(b"other bytes").await

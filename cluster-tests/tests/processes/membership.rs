@@ -15,7 +15,8 @@ use quire_client::{
 };
 use tokio::task::JoinSet;
 
-/// Returns options with automatic roles. A member that is away for two seconds is replaced.
+/// Returns options for a cluster in which the leader assigns the roles. A voter that is unreachable
+/// for two seconds loses its vote to another member.
 fn automatic(nodes: usize) -> Options {
     Options::new(nodes).set("roles.offline_after", "2s")
 }
@@ -47,7 +48,7 @@ fn id(id: usize) -> u64 {
     id as u64
 }
 
-/// Forwards connections from one address to another, as a gateway does.
+/// Forwards TCP connections from one address to another, like a proxy in front of a node.
 fn gateway(from: String, to: String) {
     tokio::spawn(async move {
         let listener = tokio::net::TcpListener::bind(from).await.unwrap();
@@ -228,13 +229,13 @@ async fn members_are_added_and_given_roles_and_removed() -> Result<()> {
     let address = cluster.address(new).to_owned();
     let leader = cluster.wait_for_leader().await?;
     let mut raw = Raw::connect(cluster.address(leader)).await?;
-    // The node does not run yet.
+    // Adds the new node as a member before its process is started.
     agrees(&mut raw, add(id(new), &address)).await?;
     cluster.wait_for_roles("VVV-").await?;
     agrees(&mut raw, assign(id(new), 1)).await?;
     cluster.wait_for_roles("VVVS").await?;
     agrees(&mut raw, assign(id(new), 2)).await?;
-    // All members know the new one.
+    // Every member lists the new member as a spare (role 2).
     for of in cluster.running() {
         let at = cluster.client()?.at(cluster.address(of))?;
         wait_for("a member to know the new one", async || {
@@ -244,7 +245,8 @@ async fn members_are_added_and_given_roles_and_removed() -> Result<()> {
         })
         .await?;
     }
-    // The node does not run, so it cannot get a vote and keeps its role. Other changes continue.
+    // The new node does not run, so the request to make it a voter (role 0) fails. Other changes of
+    // the members succeed while that request waits.
     let refused = async {
         let failure = raw.ask(&assign(id(new), 0)).await?.failure();
         anyhow::Ok(failure.context("a ghost became a voter")?)
@@ -387,8 +389,9 @@ async fn a_leader_is_removed_and_the_last_voter_is_not() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: the manual said to remove a dead member and to join a new one. Then only one of two
-/// members voted, and 302 rows were lost with its disk.
+/// Past bug: the manual said to remove a dead member first, and then to add a new one. In between,
+/// only one of the two remaining members was a voter. When that voter's disk failed, 302 rows were
+/// lost.
 #[tokio::test]
 async fn a_dead_member_is_replaced_by_one_change() -> Result<()> {
     let mut cluster = Cluster::start_by_hand(3).await?;
@@ -430,8 +433,8 @@ async fn a_replacement_that_is_not_ready_is_waited_for() -> Result<()> {
     Ok(())
 }
 
-/// An operator removes a dead member and adds no new one. The automatic roles must then keep both
-/// remaining voters.
+/// An operator removes a dead member and adds no new one. The leader assigns the roles
+/// automatically, and must leave both remaining members their votes.
 #[tokio::test]
 async fn after_a_dead_member_is_removed_a_write_still_needs_two_disks() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -453,8 +456,8 @@ async fn after_a_dead_member_is_removed_a_write_still_needs_two_disks() -> Resul
     Ok(())
 }
 
-/// One member was added but never started, another was killed while it joined. The cluster works
-/// without them, and they continue when they start.
+/// One member was added but never started, and another was killed while it joined. The cluster
+/// works without these two members. Both finish joining when they are started.
 #[tokio::test]
 async fn unknown_members_and_half_finished_joins_block_no_change() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(1)).await?;
@@ -496,7 +499,7 @@ async fn an_unreachable_node_cannot_join() -> Result<()> {
     Ok(())
 }
 
-/// A node joins while another is down, and takes over its vote.
+/// A new node joins while a voter is down, and gets that voter's vote.
 #[tokio::test]
 async fn a_voter_that_stays_away_is_replaced() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(3)).await?;
@@ -590,8 +593,8 @@ async fn members_that_have_moved_tell_the_others() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: two members swapped their addresses. Each was refused because the other one had that
-/// address, so the list stayed wrong.
+/// Past bug: two members swapped their addresses. The leader refused each new address, because the
+/// other member was still listed with it. So the member list stayed wrong.
 #[tokio::test]
 async fn members_that_trade_their_addresses_are_listed_where_they_are() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(3)).await?;
@@ -616,7 +619,7 @@ async fn members_that_trade_their_addresses_are_listed_where_they_are() -> Resul
         insert(&cluster.client()?, 1).await?;
     }
     assert_eq!(count(&cluster.client()?).await?, 3);
-    // Without a swap, an address stays with its member.
+    // A new member still cannot be added at the address of an existing member.
     let new = cluster.prepare()?;
     let taken = cluster.address(1).to_owned();
     let mut raw = Raw::connect(cluster.address(cluster.wait_for_leader().await?)).await?;
@@ -625,7 +628,8 @@ async fn members_that_trade_their_addresses_are_listed_where_they_are() -> Resul
     Ok(())
 }
 
-/// Clients that write until `stop` is set. Each row has a request id, so no call may fail.
+/// Clients that write until `stop` is set. Each write has a request id, so the client can always
+/// retry it. Therefore any error fails the test.
 struct Load {
     stop: Arc<AtomicBool>,
     written: Arc<AtomicUsize>,
@@ -703,7 +707,8 @@ async fn replace(cluster: &mut Cluster, old: usize, new: usize) -> Result<()> {
     wait_for("the new member to vote", async || {
         match admin.assign(id(new), Role::Voter).await {
             Ok(()) => Ok(Some(())),
-            // Not listed yet, another change is under way, or it has the vote already.
+            // The new member is not listed yet, or it is a voter already, or another change of the
+            // members is in progress.
             Err(DriverError::Sqlite { code: 1 | 5, .. }) => {
                 let members = admin.cluster().await?;
                 let votes = members.iter().any(|m| m.id == id(new) && m.role == Some(0));

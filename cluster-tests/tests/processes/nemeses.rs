@@ -1,9 +1,12 @@
-//! Real processes under each of the thirteen nemeses and a rolling upgrade, for some seconds each.
-//! No acknowledged write is lost, transactions are strictly serializable, replicas are equal, and
-//! writes return. The long form is `cargo run -p cluster-tests -- soak`.
+//! Runs a workload on real processes for some seconds under each nemesis. A nemesis is a kind of
+//! fault that the test injects, such as killing nodes or cutting links. Each run checks that no
+//! acknowledged write is lost, that transactions are strictly serializable, that replicas are
+//! equal, and that writes succeed again after the fault. `cargo run -p cluster-tests -- soak` makes
+//! longer runs.
 //!
-//! To run one: `CHAOS_RUN=bank,pause,3,7,60 cargo test -p cluster-tests --test processes by_hand`.
-//! The parts are workload, nemesis, nodes, seed and seconds.
+//! To choose a single run:
+//! `CHAOS_RUN=bank,pause,3,7,60 cargo test -p cluster-tests --test processes by_hand`.
+//! The values are the workload, the nemesis, the number of nodes, the seed and the seconds.
 
 use std::time::Duration;
 
@@ -43,7 +46,8 @@ runs! {
     all_are_restarted_one_by_one: Register, Upgrade, 3;
 }
 
-/// Clients read from a member that is cut off, and the checker must find the stale reads.
+/// Tests the check of the recorded history. Clients read from a member that is cut off from the
+/// others, and the check must report these reads as stale.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stale_reads_are_found() -> Result<()> {
     let out = tempfile::tempdir()?;
@@ -60,7 +64,7 @@ async fn stale_reads_are_found() -> Result<()> {
     Ok(())
 }
 
-/// Runs the plan from `CHAOS_RUN`, see above.
+/// Runs the plan in the environment variable `CHAOS_RUN`. The top of this file has its format.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn by_hand() -> Result<()> {
     let Ok(chosen) = std::env::var("CHAOS_RUN") else { return Ok(()) };

@@ -55,13 +55,14 @@ async fn statements_with_ids() -> Result<()> {
     let mut other = cluster.raw("statements").await?;
     assert_eq!(once(&mut other, 1, insert).await?, told, "on another connection");
     assert_eq!(counters(&mut other).await?, "12 2 2", "as if it had run here");
-    // Returned rows are stored, too.
+    // The node also stores the rows of RETURNING, so a repeated request gets the same rows.
     let returning = query_sql("UPDATE t SET b = hex(randomblob(8)) RETURNING a, b");
     let rows = once(&mut raw, 2, returning.clone()).await?;
     assert!(matches!(&rows, Said::Rows(rows, _) if rows.len() == 3), "{rows:?}");
     assert_eq!(once(&mut other, 2, returning).await?, rows);
-    // `changes()` makes this statement need the session's own SQLite connection. The temporary
-    // tables make both sessions keep such a connection for the statement after this loop.
+    // A statement that calls `changes()` runs on a SQLite connection of the session's own, not on a
+    // pooled one. The loop then creates a temporary table in each session, so that both sessions
+    // keep their own connections for the statement `last` below.
     let own = exec_sql("INSERT INTO t(a) VALUES(100 + changes())");
     raw.run("UPDATE t SET b = 1 WHERE a = 10").await?;
     for raw in [&mut raw, &mut other] {
@@ -71,11 +72,13 @@ async fn statements_with_ids() -> Result<()> {
     }
     let last = exec_sql("INSERT INTO t(b) VALUES(last_insert_rowid())");
     let told = once(&mut raw, 4, last.clone()).await?;
-    // Past bug: on a session's own connection, the counters were one statement behind.
+    // Past bug: on a session's own connection, `last_insert_rowid()` and `changes()` still had the
+    // values of the statement before.
     assert_eq!(raw.integer("SELECT last_insert_rowid()").await?, 102);
     assert_eq!(once(&mut other, 4, last).await?, told);
     assert_eq!(raw.integer("SELECT b FROM t WHERE a = 102").await?, 101);
-    // A read stores no result under its id. The id does not pass on to the next statement.
+    // A read stores no result under its id, and the next statement does not inherit the id. So only
+    // the ids 1 to 4 are stored.
     assert_eq!(once(&mut raw, 5, query_sql("SELECT count(*) FROM t")).await?.integer(), Some(5));
     raw.run("DELETE FROM t").await?;
     assert_eq!(raw.integer("SELECT count(*) FROM _quire_requests").await?, 4);
@@ -102,7 +105,8 @@ async fn what_cannot_carry_an_id_is_refused_and_not_run() -> Result<()> {
     assert!(said.failure().is_some_and(|(_, text)| text.contains("open transaction")), "{said:?}");
     raw.run("COMMIT").await?;
     assert_eq!(raw.integer("SELECT count(*) FROM t").await?, 0);
-    // The next statement consumes the id, even if it fails.
+    // A statement uses up its id even if the statement fails. So the script after it has no id, and
+    // is not refused.
     once(&mut raw, 1, exec_sql("INSERT INTO nothing VALUES(1)")).await?;
     raw.run("INSERT INTO t VALUES(1); INSERT INTO t VALUES(2)").await?;
     let tables = "SELECT count(*) FROM sqlite_schema WHERE name LIKE '%quire%'";
@@ -110,8 +114,8 @@ async fn what_cannot_carry_an_id_is_refused_and_not_run() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a query that was refused before it ran kept its id for the next request. That request
-/// was refused, or its result was stored under the wrong id.
+/// Past bug: when the node refused a query before running it, the query's id stayed set on the
+/// connection. The next request was then refused, or its result was stored under that id.
 #[tokio::test]
 async fn a_refused_query_does_not_use_its_id() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -166,12 +170,13 @@ async fn transactions_with_ids() -> Result<()> {
         let outcome = format!("row {row}").into();
         let told = Response::AlreadyExecuted { last_insert_id: row, rows_affected: 1, outcome };
         assert_eq!(before, Said::Message(told));
-        // No transaction has begun.
+        // The repeated BEGIN has not opened a transaction.
         let said = other.exec("COMMIT").await?;
         assert!(said.failure().is_some_and(|(_, text)| text.contains("no transaction")));
     }
     assert_eq!(raw.integer("SELECT count(*) FROM t").await?, 2);
-    // An outcome that is too large prevents the commit.
+    // `Request::Outcome` gives the node bytes to store under the transaction's id. If there are too
+    // many bytes, the commit fails.
     once(&mut raw, 9, exec_sql("BEGIN IMMEDIATE")).await?;
     raw.run("INSERT INTO t(a) VALUES(NULL)").await?;
     let outcome = vec![7; quire_base::limits::REQUEST_RESULT_BYTES_MAX].into();
@@ -183,7 +188,8 @@ async fn transactions_with_ids() -> Result<()> {
     Ok(())
 }
 
-/// Several connections send the same id at once. One runs it, the rest wait and get its answer.
+/// Several connections send the same request with the same id at once. The node runs the request
+/// once, and all connections get the same answer.
 #[tokio::test]
 async fn a_repeat_while_the_first_still_runs() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -204,8 +210,10 @@ async fn a_repeat_while_the_first_still_runs() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a request arrived so late that its retry had run and was forgotten already, so it ran
-/// again. Now the node assumes that a request is as old as the last answer on its connection.
+/// Past bug: a request was delayed until the node had executed its retry and had forgotten the id.
+/// So the node executed the request a second time. Now the node assumes that a request may have
+/// been sent right after the previous answer on its connection. If the node has forgotten ids since
+/// that answer, it refuses the request.
 #[tokio::test]
 async fn a_first_sending_that_a_repeat_has_overtaken_is_not_run_again() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -216,7 +224,7 @@ async fn a_first_sending_that_a_repeat_has_overtaken_is_not_run_again() -> Resul
     raw.send(&[again, insert.clone()]).await?;
     ensure!(raw.answer().await? == Said::Message(Response::Empty));
     ensure!(raw.answer().await?.failure().is_none());
-    // Large results, so that the first request is forgotten.
+    // Fills the node's table of requests with large results, so that the node forgets the first id.
     let large = query_sql("INSERT INTO t VALUES(2) RETURNING zeroblob(65000)");
     for number in 0..600_u128 {
         let id = (number << 8 | 2).to_le_bytes();
@@ -250,7 +258,8 @@ async fn the_shell_does_not_show_the_table_of_requests() -> Result<()> {
     Ok(())
 }
 
-/// Connections that lose every `LOSE_EVERY`th answer, after the server has executed the request.
+/// Counters for connections that lose the answer to every `LOSE_EVERY`th request with an id. The
+/// answer is dropped when it arrives from the node.
 #[derive(Default)]
 struct Losing {
     sent: AtomicUsize,
@@ -323,8 +332,9 @@ impl AsyncWrite for LosingStream {
     }
 }
 
-/// Returns the number of leader changes to make. The environment variable for it begins with
-/// `QUIRE_TEST_`, because nodes refuse other unknown `QUIRE_` variables.
+/// Returns the number of leader changes to make. `QUIRE_TEST_MOVES` overrides the number. That name
+/// needs the prefix `QUIRE_TEST_`: the nodes inherit the variable, and refuse to start with any
+/// other unknown `QUIRE_` variable.
 fn moves() -> usize {
     let asked = std::env::var("QUIRE_TEST_MOVES").ok().and_then(|count| count.parse().ok());
     let long = std::env::var_os("QUIRE_LONG").is_some();
@@ -344,7 +354,8 @@ enum Kind {
     Transaction,
 }
 
-/// A request that counts its executions in its own rows.
+/// A request that increments the column `n` of its own rows. So `n` shows how often the request was
+/// executed.
 struct Counted {
     kind: Kind,
     row: i64,
@@ -414,9 +425,10 @@ impl Counted {
     }
 }
 
-/// Runs requests with ids, and repeats every tenth later. Returns the rows of all.
+/// Runs requests with ids, and repeats every tenth request some time after its acknowledgement.
+/// Returns the keys of all rows that the requests wrote.
 async fn count(client: Client, load: Arc<Load>, writer: i64) -> Result<Vec<i64>> {
-    // Short, so that a call to a paused leader is repeated while the pause lasts.
+    // The timeout is short, so that a call to a paused leader is repeated while the pause lasts.
     let database = client.database("once").timeout(Duration::from_secs(2));
     let kind = match writer % 3 {
         0 => Kind::Statement,
@@ -491,9 +503,9 @@ async fn hand_over(cluster: &Cluster, old: usize) -> Result<()> {
     let at = cluster.client()?.at(cluster.address(old))?;
     wait_for("leadership to be handed over", async || {
         match at.transfer(Some(to)).await {
-            // That voter is still behind after a restart.
+            // The voter `to` has not caught up after a restart. The loop tries again.
             Err(DriverError::Sqlite { .. }) => {}
-            // The node no longer leads, so the change has happened already.
+            // The transfer succeeded, or `old` has lost the leadership in another way.
             Ok(()) | Err(DriverError::Member { .. } | DriverError::OutcomeUnknown { .. }) => {}
             Err(error) => return Err(error.into()),
         }

@@ -1,5 +1,5 @@
-//! Runs the tests of our Go driver and of our Python client, which are in `clients/`. They start
-//! their own nodes.
+//! Runs the test suites of our Go driver and of our Python client, which are in `clients/`. Each
+//! suite starts its own nodes.
 
 use std::process::{Command, Stdio};
 
@@ -26,7 +26,7 @@ fn the_go_driver() -> Result<()> {
 #[test]
 fn the_python_client() -> Result<()> {
     let Some(python) = python() else { return Ok(()) };
-    // A relative path of the interpreter begins at the repository's root.
+    // A relative path to the interpreter is relative to the repository's root.
     let is_relative = python.contains('/') && !python.starts_with('/');
     let python = if is_relative { format!("{ROOT}/{python}") } else { python };
     run(Command::new(python).args(["-B", "-m", "unittest"]), "python")

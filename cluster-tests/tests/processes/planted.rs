@@ -1,4 +1,5 @@
-//! Checks the tests with real processes: a test must fail when its nodes have a planted bug.
+//! Checks that the tests with real processes find bugs. Each test here switches on a known bug (see
+//! `quire_base::planted`) in the nodes of another test, which must then fail.
 
 use std::process::Command;
 

@@ -1,6 +1,7 @@
-//! The Python stack of dqlite (asyncio client, DB-API, SQLAlchemy), unmodified, against a cluster.
-//! The program is in `clients/python`. It needs Python 3.13 and the packages, or the tests print
-//! that and skip. `QUIRE_TEST_PYTHON` names the interpreter, else `python3`.
+//! Runs dqlite's unmodified Python packages (asyncio client, DB-API, SQLAlchemy) against a cluster.
+//! The test program is in `cluster-tests/clients/python`. If Python 3.13 or a package is missing,
+//! the tests print a message and are skipped. `QUIRE_TEST_PYTHON` names the interpreter. The
+//! default is `python3`.
 
 use std::process::Stdio;
 

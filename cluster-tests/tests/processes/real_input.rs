@@ -1,5 +1,5 @@
 //! Loads a typical script with `quire sql --file`: a shop of 11 tables and 15,607 rows in 600 KB of
-//! SQL. Then reads it on every member, and checks the files.
+//! SQL. Then reads the data on every member, and checks each member's database files.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -134,7 +134,7 @@ fn row(table: &str, id: usize, n: &mut Numbers) -> String {
         "InvoiceLine" => {
             format!("{id}, {}, {}, {}", 1 + n.below(412), 1 + n.below(3503), 1 + n.below(3))
         }
-        // Each pair once.
+        // PlaylistTrack: each id gives a different pair of playlist and track.
         _ => format!("{}, {}", 1 + (id - 1) / 500, 1 + (id - 1) % 500 * 7),
     }
 }
@@ -174,7 +174,8 @@ fn counts() -> (String, String) {
     (format!("SELECT {}", parts.join(" || ' ' || ")), expected.join(" "))
 }
 
-/// Checks a file with stock SQLite: the library, and the program if it is installed.
+/// Checks a database file with unmodified SQLite: with the library, and with the `sqlite3` program
+/// if that is installed.
 fn check_file(path: &Path) -> Result<()> {
     let (sql, expected) = counts();
     let file = rusqlite::Connection::open(path)?;
@@ -225,7 +226,8 @@ async fn a_script_of_600_kb_loads_and_every_member_has_the_same_ordinary_file() 
     Ok(())
 }
 
-/// After a failed statement, the earlier ones stay, no later one runs, and the error is SQLite's.
+/// When a statement of a script fails, the changes of the earlier statements stay, and no later
+/// statement runs. The command prints SQLite's error.
 #[tokio::test]
 async fn a_script_that_fails_in_the_middle_says_where_and_stops() -> Result<()> {
     let cluster = Cluster::start(3).await?;

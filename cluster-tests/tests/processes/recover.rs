@@ -1,4 +1,5 @@
-//! The quorum is lost permanently. `quire cluster recover` continues with the remaining directory.
+//! The quorum is lost permanently. `quire cluster recover` makes a new cluster from the data
+//! directory of a surviving node.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,7 +16,7 @@ fn recover(arguments: &[&str], dirs: &[&Path]) -> Result<Output> {
     Ok(command.stdin(Stdio::null()).output()?)
 }
 
-/// Asserts exit code 2 and one line with all `parts`.
+/// Asserts that the exit code is 2, and that stderr is one line that contains all `parts`.
 fn refused(output: &Output, parts: &[&str]) -> Result<()> {
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.code() == Some(2), "{output:?}");
@@ -47,7 +48,8 @@ async fn insert(client: &Client, ids: std::ops::Range<i64>) -> Result<()> {
     Ok(())
 }
 
-/// Returns a client without an old connection to a killed node.
+/// Waits for a leader, and returns a new client. An older client may still have a connection to the
+/// killed node.
 async fn after_a_kill(cluster: &Cluster) -> Result<Client> {
     cluster.wait_for_leader().await?;
     cluster.client()
@@ -125,7 +127,7 @@ async fn one_directory_is_left_and_the_cluster_grows_again_from_it() -> Result<(
     cluster.wait_for_leader().await?;
     insert(&client, 110..120).await?;
     equal(&cluster).await?;
-    // The result is an ordinary cluster.
+    // The recovered cluster survives the loss of a node, like any other cluster.
     cluster.kill(1)?;
     insert(&after_a_kill(&cluster).await?, 120..130).await?;
     cluster.restart(1)?;
@@ -156,7 +158,7 @@ async fn of_two_directories_the_newer_one_is_taken() -> Result<()> {
     let client = cluster.client()?;
     ensure!(count(&client).await? == before, "acknowledged rows are lost");
     cluster.restart(3)?;
-    // In a cluster of two members, only one is a voter.
+    // When a cluster grows from one member to two, only one member is a voter.
     wait_for("the new member to be listed", async || {
         let members = cluster.client()?.cluster().await.unwrap_or_default();
         Ok((members.len() == 2).then_some(()))
@@ -167,8 +169,8 @@ async fn of_two_directories_the_newer_one_is_taken() -> Result<()> {
     equal(&cluster).await
 }
 
-/// Past bug: the cluster was recovered from one machine because two seemed lost. Then those two
-/// returned as a quorum of the old cluster, and took writes next to the new one.
+/// Past bug: the cluster was recovered from one node, because the other two nodes seemed lost. Then
+/// those two returned as a quorum of the old cluster, and both clusters accepted writes.
 #[tokio::test(flavor = "multi_thread")]
 async fn old_members_that_come_back_are_told_and_stop() -> Result<()> {
     let (mut cluster, _) = start().await?;

@@ -1,5 +1,6 @@
-//! Requests of the raw protocol: a connection can use only its own database and statements. Also
-//! tests the boundaries between requests.
+//! Sends protocol requests directly, without the client library. A connection can use only its own
+//! database and statements. The tests also cover invalid requests, requests that are sent without
+//! waiting for answers, and changes of leader.
 
 use std::time::Duration;
 
@@ -62,7 +63,7 @@ async fn a_database_id_that_is_not_the_connections_is_refused() -> Result<()> {
         ] {
             assert_eq!(raw.ask(&request).await?.failure(), none(NO_DATABASE), "{request:?}");
         }
-        // No statement runs, so the id does not matter.
+        // Interrupt accepts any database id when no statement is running.
         let interrupt = Request::Interrupt { database: wide };
         assert_eq!(raw.ask(&interrupt).await?, Said::Message(Response::Empty));
     }
@@ -95,7 +96,8 @@ async fn statements_belong_to_their_connection() -> Result<()> {
     Ok(())
 }
 
-/// Each request reports the first missing part, in the order leader, database, statement.
+/// A request needs the leader, an open database, and sometimes a prepared statement. The node
+/// checks them in this order and reports the first that is missing. Finalize needs no leader.
 #[tokio::test]
 async fn without_a_database_each_request_says_so_and_a_follower_says_who_it_is_not() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -120,7 +122,8 @@ async fn without_a_database_each_request_says_so_and_a_follower_says_who_it_is_n
     Ok(())
 }
 
-/// Past bug: one connection could keep 4,096 texts of 16 MB each in the node's memory.
+/// Past bug: one connection could prepare 4,096 statements with 16 MB of SQL each, and the node
+/// kept all that SQL in memory.
 #[tokio::test]
 async fn the_texts_of_prepared_statements_have_a_bound() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -173,7 +176,7 @@ async fn the_tail_of_a_text_is_counted_in_its_bytes() -> Result<()> {
     Ok(())
 }
 
-/// NUL ends a text. Values may have invalid UTF-8, but SQL may not.
+/// A text value may contain invalid UTF-8, but the SQL of a statement must be valid UTF-8.
 #[tokio::test]
 async fn texts_are_bytes_and_statements_are_utf8() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -195,7 +198,8 @@ async fn texts_are_bytes_and_statements_are_utf8() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: an Interrupt after two queries also ended the first, which then got no answer.
+/// Past bug: a client sent two queries and an Interrupt without waiting for answers. The Interrupt
+/// was meant for the second query, but also ended the first, which then got no answer.
 #[tokio::test]
 async fn an_interrupt_means_the_request_right_before_it() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -216,7 +220,8 @@ async fn an_interrupt_means_the_request_right_before_it() -> Result<()> {
     Ok(())
 }
 
-/// dqlite's nodes begin with Connect. Quire refuses it, and the connection remains a client's.
+/// A dqlite node sends Connect to begin Raft traffic with another node. Quire refuses Connect, and
+/// keeps serving the connection as a client connection.
 #[tokio::test]
 async fn connect_is_refused() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -252,8 +257,9 @@ async fn statements_are_gone_when_leadership_was_lost() -> Result<()> {
     Ok(())
 }
 
-/// Leadership was lost after the first statement of a script. Past bug: the answer "not leader"
-/// means that nothing ran. So clients repeated the script, and the first statement ran twice.
+/// The node loses the leadership after the first statement of a script. Past bug: the node answered
+/// "not leader", which means that nothing ran. So clients repeated the script, and the first
+/// statement ran twice.
 #[tokio::test]
 async fn leadership_that_is_lost_within_a_script_leaves_its_outcome_open() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -317,8 +323,9 @@ async fn leadership_that_comes_back_finds_an_empty_connection() -> Result<()> {
     Ok(())
 }
 
-/// go-dqlite asks for the leader and then opens the database. Past bug: after a change of leader in
-/// between, the application got Open's error.
+/// go-dqlite asks which node leads, and then sends Open to that node. Past bug: if the leader
+/// changed in between, Open failed and the application got the error. Now a node accepts Open on a
+/// connection on which it has just named itself as the leader.
 #[tokio::test]
 async fn open_is_answered_where_the_client_was_sent_a_moment_ago() -> Result<()> {
     let cluster = Cluster::start(3).await?;
@@ -337,7 +344,8 @@ async fn open_is_answered_where_the_client_was_sent_a_moment_ago() -> Result<()>
 }
 
 /// Past bug: after its node had stopped, an idle client's next statement found a closed connection.
-/// Go's `database/sql` does not repeat the statement after that error.
+/// Go's `database/sql` does not repeat the statement after that error. Now the node sends "not
+/// leader" before it closes the connection, as the answer to the client's next request.
 #[tokio::test]
 async fn a_node_that_stops_answers_idle_clients_ahead() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -350,7 +358,8 @@ async fn a_node_that_stops_answers_idle_clients_ahead() -> Result<()> {
     Ok(())
 }
 
-/// Every node refuses unknown format numbers. A weight may be any number.
+/// Every node refuses a Cluster or Describe request with an unknown format number. A Weight request
+/// may have any number.
 #[tokio::test]
 async fn formats_that_are_not_known_are_refused_everywhere() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -391,8 +400,9 @@ async fn the_older_handshake_is_served() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: after a loss of leadership before the first rows, the client got SQLite's code 10. So
-/// it did not search for the new leader. A result that has begun may still end normally.
+/// Past bug: if the node lost the leadership before it sent a query's first rows, the client got
+/// SQLite's I/O error (code 10). So the client did not search for the new leader. A query that has
+/// already sent rows may either finish normally or fail with "not leader".
 #[tokio::test]
 async fn rows_in_parts_say_not_leader_when_leadership_is_lost() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -407,13 +417,13 @@ async fn rows_in_parts_say_not_leader_when_leadership_is_lost() -> Result<()> {
     for raw in [&mut early, &mut late] {
         raw.run("BEGIN").await?;
     }
-    // The first rows have arrived, and the rest waits for its client.
+    // `early` reads only its first rows. The node has to wait with the remaining rows.
     early.send(&[query_sql("SELECT a FROM t")]).await?;
     ensure!(matches!(early.response().await?, Response::Rows(_)));
     for id in &followers {
         cluster.pause(*id)?;
     }
-    // No quorum confirms the leadership or new transactions from here on.
+    // Both followers are paused, so the leader can neither commit the write nor confirm the read.
     writer.send(&[exec_sql("INSERT INTO t VALUES(1)")]).await?;
     late.send(&[query_sql("SELECT a FROM t")]).await?;
     cluster.pause(leader)?;
@@ -485,8 +495,8 @@ async fn a_batch_is_a_part_of_the_open_transaction() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a client sent a whole transaction while both followers were paused for 0.65 s. Two of
-/// its four statements failed, and one row of two remained.
+/// Past bug: a client sent all four statements of a transaction at once, while both followers were
+/// paused for 0.65 s. Two statements failed, and only one of the two inserted rows was committed.
 #[tokio::test]
 async fn a_transaction_that_is_sent_ahead_is_kept_whole_or_not_at_all() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -527,8 +537,8 @@ async fn a_transaction_that_is_sent_ahead_is_kept_whole_or_not_at_all() -> Resul
     Ok(())
 }
 
-/// Past bug: statements were prepared on the threads that serve sockets, without a limit. A few
-/// clients of a view that takes long to compile stopped all other clients.
+/// Past bug: statements were prepared on the threads that serve sockets, however long that took. So
+/// a few clients could block all others by querying a view that takes long to compile.
 #[tokio::test]
 async fn a_view_that_takes_long_to_compile_stops_no_other_client() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -552,8 +562,8 @@ async fn a_view_that_takes_long_to_compile_stops_no_other_client() -> Result<()>
     Ok(())
 }
 
-/// Past bug: the node recognised one of its own errors by the text. A trigger with the same text
-/// lost its error code.
+/// Past bug: the node recognised its own error `ROWS_YIELDED` by the message text. When a trigger
+/// raised an error with the same text, the client got the wrong error code.
 #[tokio::test]
 async fn an_error_keeps_its_code_whatever_its_text() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -569,7 +579,7 @@ async fn an_error_keeps_its_code_whatever_its_text() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: each of these statements overflowed the stack, and so ended the leader.
+/// Past bug: each of the two statements below overflowed the stack, which crashed the leader.
 #[tokio::test]
 async fn a_statement_that_is_nested_too_deeply_is_refused() -> Result<()> {
     let cluster = CLUSTER.get().await?;

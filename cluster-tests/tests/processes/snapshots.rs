@@ -1,5 +1,5 @@
-//! A member was away while the log was purged. It gets a snapshot during constant writes, also
-//! after a kill in the middle of the transfer.
+//! A member was down while the log was purged, so it needs a snapshot. The member gets the snapshot
+//! while a client keeps writing, even if the member is killed during the transfer.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -11,7 +11,7 @@ use quire_client::params;
 use quire_client::{Client, DriverError, Options as ClientOptions};
 use tokio::task::JoinHandle;
 
-/// Small bounds, so that a few writes are enough to purge the log.
+/// Returns options with small limits, so that a few writes make the nodes purge their logs.
 fn options() -> Options {
     Options::new(3).set("limits.log_keep_bytes", "2MiB").set("limits.overlay_bytes", "2MiB")
 }
@@ -69,7 +69,8 @@ fn follower(cluster: &Cluster, leader: usize) -> usize {
     cluster.running().into_iter().find(|id| *id != leader).unwrap_or(0)
 }
 
-/// Waits until the leader has purged the first segment, which an absent member needs.
+/// Waits until the leader has purged the first segment of its log. A member that still needs that
+/// segment must then get a snapshot.
 async fn purged(cluster: &Cluster) -> Result<()> {
     let leader = cluster.wait_for_leader().await?;
     let first = cluster.dir(leader).join("log/0000000000000001.seg");
@@ -110,7 +111,8 @@ async fn a_member_that_was_away_while_the_log_was_purged_catches_up() -> Result<
     ensure!(load.end().await? > 0, "nothing was written meanwhile");
     same_digests(&cluster, "shop")?;
     same_digests(&cluster, "other")?;
-    // After the snapshot, the member follows the log, and starts from its own disk.
+    // After the snapshot, the member receives log entries again, and can restart from its own
+    // files.
     fill(&cluster, 1).await?;
     same_digests(&cluster, "shop")?;
     cluster.kill(away)?;
@@ -151,15 +153,16 @@ async fn a_transfer_goes_on_after_a_kill_in_its_middle() -> Result<()> {
     let complete = log.lines().find(|line| line.contains("the snapshot is complete"));
     let found = complete.and_then(|line| line.split("found=").nth(1)).unwrap_or_default();
     let found: String = found.chars().take_while(char::is_ascii_digit).collect();
-    // Pages from before the kill are not sent again.
+    // `found` counts the pages that the member already had. The pages that it received before the
+    // kill are not sent again.
     ensure!(found.parse::<u64>()? >= 512, "{complete:?}");
     same_digests(&cluster, "shop")?;
     same_digests(&cluster, "other")?;
     Ok(())
 }
 
-/// Past bug: a spare was removed while it received its first snapshot. It had applied nothing yet,
-/// so it believed that it was new, and joined again.
+/// Past bug: a spare (a member without a vote) was removed while it received its first snapshot.
+/// The spare had applied nothing yet, so it took itself for a new node, and joined again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_spare_that_is_removed_before_its_first_snapshot_does_not_join_again() -> Result<()> {
     let mut cluster = Cluster::start_with(options()).await?;
@@ -180,7 +183,7 @@ async fn a_spare_that_is_removed_before_its_first_snapshot_does_not_join_again()
     let admin = cluster.client()?;
     wait_for("it to be removed", async || match admin.remove(new as u64).await {
         Ok(()) => Ok(Some(())),
-        // Another change is under way.
+        // Another change of the members is in progress.
         Err(DriverError::Sqlite { code: 5, .. }) => Ok(None),
         Err(error) => Err(error.into()),
     })
@@ -197,13 +200,15 @@ async fn a_spare_that_is_removed_before_its_first_snapshot_does_not_join_again()
     Ok(())
 }
 
-/// Returns the received bytes. File sizes do not help: the files are created at full length.
+/// Returns how many bytes of pages have arrived in `incoming`. File sizes do not show that, because
+/// the files are created at their full length.
 fn received_bytes(incoming: &std::path::Path) -> Option<u64> {
     let mut bytes = 0;
     for entry in std::fs::read_dir(incoming).ok()? {
         let path = entry.ok()?.path();
         if path.extension().is_some_and(|kind| kind == "sum") {
-            // Each received page has a hash of sixteen bytes, not all zero.
+            // A `.sum` file has a hash of sixteen bytes for each page. The hash is all zeros until
+            // the page has arrived.
             let sums = std::fs::read(&path).ok()?;
             let (sums, _) = sums.as_chunks::<16>();
             bytes += sums.iter().filter(|sum| **sum != [0; 16]).count() as u64 * 4096;

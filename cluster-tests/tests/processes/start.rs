@@ -14,8 +14,8 @@ const LARGE_BYTES: usize = 200 << 20;
 
 const ROW_BYTES: usize = 2 << 20;
 
-/// Extra bytes that a node with a large database may read at its start: log segments and page
-/// hashes.
+/// Limit of how many more bytes a node may read at its start with a large database than with a
+/// small one. The extra bytes are log segments and page hashes.
 const MORE_BYTES_MAX: u64 = 64 << 20;
 
 fn bytes_read(pid: u32) -> Result<u64> {
@@ -68,7 +68,7 @@ async fn a_start_replays_the_logs_tail_and_does_not_grow_with_the_database() -> 
     }
     cluster.checkpoint("large").await?;
     let dir = cluster.dir(1).to_owned();
-    // The node purges the log only after its own checkpoint, which needs one more write.
+    // The node purges the log in the background. The test writes once more and waits for the purge.
     database.execute("INSERT INTO t VALUES(zeroblob(2000000))", vec![]).await?;
     wait_for("the log to be purged", async || {
         Ok((bytes_in(&dir.join("log"))? <= 64 << 20).then_some(()))
@@ -99,7 +99,8 @@ async fn a_start_replays_the_logs_tail_and_does_not_grow_with_the_database() -> 
     Ok(())
 }
 
-/// Inserts a number through `leader` or its successor. A repetition changes nothing.
+/// Inserts `number` through the node `leader`. After a failure, stores the current leader in
+/// `leader` and tries again. The SQL is safe to repeat.
 async fn add(cluster: &Cluster, leader: &mut usize, database: &str, number: usize) -> Result<()> {
     let text = format!(
         "CREATE TABLE IF NOT EXISTS t(n PRIMARY KEY); INSERT OR IGNORE INTO t VALUES ({number})"
@@ -121,8 +122,8 @@ fn threads(cluster: &Cluster, id: usize) -> Result<usize> {
     Ok(std::fs::read_dir(format!("/proc/{pid}/task"))?.count())
 }
 
-/// Past bug: with 260 file descriptors, each node ended at the 121st database. It could not apply
-/// the entry that creates the database, and ended again at each start.
+/// Past bug: with a limit of 260 open files, each node exited at the 121st database. The node could
+/// not apply the log entry that creates the database, and so exited again at each start.
 #[tokio::test]
 async fn names_without_end_do_not_end_a_node() -> Result<()> {
     const DATABASES: usize = 150;
@@ -150,7 +151,7 @@ async fn names_without_end_do_not_end_a_node() -> Result<()> {
     })
     .await?;
 
-    // A checkpoint writes all databases to files. They still exist after a restart.
+    // A checkpoint writes all databases to files. All databases must still work after a restart.
     cluster.checkpoint(&name(0)).await?;
     cluster.kill_all()?;
     for id in 1..=3 {
@@ -207,12 +208,12 @@ async fn a_directory_of_an_early_build_opens() -> Result<()> {
     let mut raw = cluster.raw("shop").await?;
     assert_eq!(raw.integer("SELECT count(*) FROM t WHERE word > ''").await?, 5);
     raw.run("INSERT INTO t(word) VALUES('and goes on')").await?;
-    // The node has not forgotten its votes.
+    // The node would log a warning if it had lost its votes in reading the old directory.
     ensure!(!cluster.log(1).contains("WARN"), "{}", cluster.log(1));
     Ok(())
 }
 
-/// Past bug: `quire health` said ok although the addresses belonged to two different clusters.
+/// Past bug: `quire health` said ok although it was given the addresses of two different clusters.
 #[tokio::test]
 async fn two_leaders_are_not_healthy() -> Result<()> {
     let (one, other) = (Cluster::start(1).await?, Cluster::start(1).await?);

@@ -1,4 +1,5 @@
-//! `quire up` starts a cluster, restarts a lost node, stops, and resumes.
+//! `quire up` starts a cluster and restarts a node that has died. It stops the cluster on a signal,
+//! and continues with the same data at its next start.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -49,7 +50,7 @@ impl Up {
 
 impl Drop for Up {
     fn drop(&mut self) {
-        // The nodes end with their parent.
+        // The nodes stop by themselves when their parent, `quire up`, is killed.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -105,7 +106,8 @@ async fn a_cluster_comes_up_loses_a_node_stops_and_is_resumed() -> Result<()> {
         let last = log.rsplit_once("stopping").map_or("", |(_, last)| last);
         assert!(last.contains("the parent process ended"), "node {id}: {log}");
         assert!(!last.contains("no other node became leader"), "node {id}: {log}");
-        // Past bug: a founder that was told last logged that it had lost its data.
+        // Past bug: if node 1, which founds the cluster, was the last node to be told to stop, it
+        // wrongly logged that it had lost its data.
         assert!(!log.contains("its data directory is empty"), "node {id}: {log}");
     }
     assert!(!pids.into_iter().any(runs));
@@ -128,13 +130,13 @@ async fn nodes_do_not_outlive_a_killed_up() -> Result<()> {
     up.signal(Signal::KILL)?;
     wait_for("the nodes to end", async || Ok((!pids.iter().any(|id| runs(*id))).then_some(())))
         .await?;
-    // The remaining files do not stop the next `quire up`.
+    // The files that the killed `quire up` left behind do not prevent the next start.
     let mut next = Up::start(temp.path(), &[])?;
     next.wait_until_printed("leader  127.0.0.1:").await
 }
 
-/// Past bug: the directory of node 1 was lost, but `up` still started it with `--bootstrap`. So it
-/// founded a second cluster at an address of the first.
+/// Past bug: the directory of node 1 was lost, but `up` still started the node with `--bootstrap`.
+/// So node 1 founded a second cluster, while its address still belonged to the first cluster.
 #[tokio::test]
 async fn a_first_node_without_its_data_founds_no_second_cluster() -> Result<()> {
     let temp = tempfile::tempdir()?;

@@ -1,4 +1,7 @@
-//! Rolling upgrades of three real nodes to the next schema, one after the other.
+//! Rolling upgrades: three real nodes are restarted with a newer schema, one node after the other.
+//! A *build* is the schema directory that a node starts with (see `fleet`). An upgraded node
+//! *waits*: it refuses clients until all nodes have its level. The last node to be upgraded
+//! *migrates*: it applies the new schema updates.
 
 mod fleet;
 mod killed;
@@ -66,8 +69,8 @@ async fn three_nodes_are_upgraded_one_at_a_time_while_a_client_writes() -> Resul
 }
 
 /// Follows "Give an existing database a gate" in docs/upgrades.md. Past bug: the gate's own tables
-/// had the same names as the application's tables below. So the gate could not be added to an
-/// existing database.
+/// had the names in `tables` below. So the gate could not be added to a database that already used
+/// one of these names.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_existing_application_gets_a_gate_and_is_upgraded() -> Result<()> {
     let tables = ["tasks", "nodes", "config", "operations"];
@@ -99,7 +102,8 @@ async fn an_existing_application_gets_a_gate_and_is_upgraded() -> Result<()> {
 
 // Tests with an old build.
 
-/// An old build may restart while other nodes wait for it, but not after the migration.
+/// A node may restart with the old build while upgraded nodes wait for it. After the migration, a
+/// node with the old build exits at its start.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_build_gives_up() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -131,8 +135,8 @@ async fn an_old_build_gives_up() -> Result<()> {
     Ok(())
 }
 
-/// With `--when-behind wait`, the node keeps running without clients. It continues after a start
-/// with the new build.
+/// With `--when-behind wait`, a node with an outdated build does not exit, but refuses clients. The
+/// upgrade continues when the node is restarted with the new build.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_build_waits_where_it_is_told_to() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -167,10 +171,10 @@ async fn a_dead_node_blocks_the_upgrade_until_it_is_removed() -> Result<()> {
     fleet.upgrade(3, &new)?;
     fleet.wait_gate(3, &waits_for(2)).await?;
     fleet.upgrade(1, &new)?;
-    // All running nodes are upgraded.
+    // Both running nodes are upgraded, but they still wait for the dead node 2.
     fleet.wait_gate(1, &waits_for(1)).await?;
     fleet.wait_gate(3, &waits_for(1)).await?;
-    // No node accepts clients, but an operator can still use the leader.
+    // No node accepts clients, but the operator's commands still work.
     let other = if fleet.cluster.wait_for_leader().await? == 1 { 3 } else { 1 };
     let handed = fleet.cluster.quire(&["cluster", "transfer", &other.to_string()])?;
     ensure!(handed.status.success(), "{handed:?}");
@@ -186,8 +190,9 @@ async fn a_dead_node_blocks_the_upgrade_until_it_is_removed() -> Result<()> {
 
 // Tests with an update that fails.
 
-/// The last node's update fails. That node ends, nothing changes, and the other two wait. A patch
-/// file repairs the data, and the next start succeeds.
+/// The update fails on node 1, which is upgraded last. Node 1 exits, the database is unchanged, and
+/// the other two nodes wait. The operator puts SQL that repairs the data into the file
+/// `patch.global.sql`, and the next start succeeds.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_update_that_fails_is_repaired_by_a_patch() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -225,7 +230,8 @@ async fn an_update_that_fails_is_repaired_by_a_patch() -> Result<()> {
     assert_eq!(fleet.words().await?, ["one", "none"]);
     ensure!(!patch.exists(), "the patch file is still there");
     fleet.check_migrated(&[2, 3]).await?;
-    // The node does not run the same patch again. It would fail.
+    // If the same patch file appears again, the node removes it without running it. A second run
+    // would fail, because the table `patched` exists.
     std::fs::write(&patch, text)?;
     fleet.upgrade(1, &strict)?;
     fleet.wait_open(&[1]).await?;
@@ -234,8 +240,8 @@ async fn an_update_that_fails_is_repaired_by_a_patch() -> Result<()> {
 }
 
 /// An update fails, and there is no patch. The operator reverts the upgrade, as docs/upgrades.md
-/// describes. Nodes 2 and 3 have published the new level. The operator must reset their rows, or
-/// the old build would count as behind on these nodes.
+/// describes. Nodes 2 and 3 have already written the new level into their rows of `quire_nodes`.
+/// The operator must reset these rows, or the two nodes would refuse the old build as outdated.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_that_cannot_be_finished_is_taken_back() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -270,8 +276,8 @@ async fn an_upgrade_that_cannot_be_finished_is_taken_back() -> Result<()> {
 
 // Tests with builds that do not belong together.
 
-/// One build has more updates, the other has more API extensions. So neither is newer, and the node
-/// that is upgraded second ends.
+/// One build has more updates, and the other has more API extensions. So neither build is newer,
+/// and the node that is upgraded second exits with an error.
 #[tokio::test(flavor = "multi_thread")]
 async fn inconsistent_builds() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -288,7 +294,7 @@ async fn inconsistent_builds() -> Result<()> {
         seen(3, "Blocked", (3, 1)),
     ];
     fleet.wait_seen(&view).await?;
-    // With the right build, the upgrade continues.
+    // The upgrade continues when node 2 gets the same build as node 3.
     fleet.install(2, &only_updates);
     fleet.cluster.restart(2)?;
     fleet.wait_gate(2, &waits_for(1)).await?;
@@ -316,7 +322,8 @@ async fn two_nodes_that_arrive_together_migrate_once() -> Result<()> {
     fleet.check_migrated(&[2, 3]).await
 }
 
-/// In a new cluster the first node creates the schema. The other two join at its level.
+/// In a new cluster the first node creates the schema. The other two nodes join with the same
+/// level, and apply no update.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_cluster_makes_its_schema_once() -> Result<()> {
     let builds = Builds::new()?;
@@ -329,7 +336,8 @@ async fn a_new_cluster_makes_its_schema_once() -> Result<()> {
     fleet.check_migrated(&[2, 3]).await
 }
 
-/// A joining node needs the level of the cluster. With another level it ends and gets no row.
+/// A joining node must have the level of the cluster. A node with another level exits, and gets no
+/// row in `quire_nodes`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_joins_has_the_level_of_the_others() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -354,7 +362,8 @@ async fn a_node_that_joins_has_the_level_of_the_others() -> Result<()> {
     fleet.wait_open(&[id]).await
 }
 
-/// A waiting node accepts no clients, not even for local reads. Operators can use it.
+/// A waiting node accepts no clients, not even for local reads. It still answers requests for
+/// status and administration.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_waits_serves_no_clients() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -381,8 +390,8 @@ async fn a_node_that_waits_serves_no_clients() -> Result<()> {
     Ok(())
 }
 
-/// An operator gives the leadership to a waiting node. That node passes it on to one with an open
-/// gate, and a writing client gets no error.
+/// An operator transfers the leadership to a waiting node. That node passes the leadership on to a
+/// node with an open gate, and a writing client gets no error.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_waits_does_not_keep_the_leadership() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -407,7 +416,8 @@ async fn a_node_that_waits_does_not_keep_the_leadership() -> Result<()> {
     writer.finish(&fleet.database()?).await
 }
 
-/// Returns the updates of the example in docs/upgrades.md. Each begins with its file's name.
+/// Returns the file name and the SQL of each update in the example in docs/upgrades.md. Each SQL
+/// block there begins with a comment that has the file name.
 fn worked_example() -> Result<Vec<(String, String)>> {
     let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/upgrades.md");
     let text = std::fs::read_to_string(document)?;
@@ -419,7 +429,8 @@ fn worked_example() -> Result<Vec<(String, String)>> {
     blocks.map(update).collect()
 }
 
-/// A column gets a new name in two upgrades. In between, programs of both levels can use it.
+/// Renames a column in two upgrades: the first adds the new name, and the second removes the old
+/// name. Between the upgrades, clients can use both names.
 #[tokio::test(flavor = "multi_thread")]
 async fn expand_then_contract() -> Result<()> {
     let example = worked_example()?;
@@ -457,7 +468,8 @@ async fn expand_then_contract() -> Result<()> {
     fleet.check_migrated(&[2, 3, 4, 5]).await
 }
 
-/// Invalid schema directories. The node ends with an error that names the file, and writes nothing.
+/// With an invalid schema directory, the node exits with an error that names the wrong file or
+/// line. The node writes nothing.
 #[tokio::test]
 async fn a_schema_directory_that_is_none() -> Result<()> {
     let builds = Builds::new()?;
@@ -492,8 +504,8 @@ async fn a_schema_directory_that_is_none() -> Result<()> {
     Ok(())
 }
 
-/// The last node is killed several times during its migration, each time a little later. The
-/// migration must take effect exactly once.
+/// The node that is upgraded last is killed several times during its migration, each time a little
+/// later. The migration must take effect exactly once.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_last_node_is_killed_in_the_middle_of_its_migration() -> Result<()> {
     const KILLS: u64 = 8;
@@ -538,8 +550,9 @@ async fn the_last_node_is_killed_in_the_middle_of_its_migration() -> Result<()> 
     fleet.check_migrated(&[2, 3]).await
 }
 
-/// Past bug: with `--advertise`, the leader wrote both addresses of a member into `quire_nodes`. A
-/// node looks for its row by its own address, so it could miss the row.
+/// With `--advertise`, a member has a second address, for clients. Past bug: the leader wrote both
+/// addresses into the member's row of `quire_nodes`. A node searches for its row by its first
+/// address alone, so the node could miss the row.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_row_keeps_its_address_when_clients_get_another_one() -> Result<()> {
     let mut fleet = Fleet::old().await?;

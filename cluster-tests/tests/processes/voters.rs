@@ -1,4 +1,5 @@
-//! Tests of voters: a voter loses its data, a member never catches up, or no successor exists.
+//! Tests of voters: a voter loses its data, a member never catches up, or no member can replace a
+//! voter that stops.
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::copy_dir;
@@ -45,8 +46,9 @@ async fn wait_logged(cluster: &Cluster, id: usize, text: &str) -> Result<()> {
     wait_for(&what, async || Ok(cluster.log(id).contains(text).then_some(()))).await
 }
 
-/// Past bug: a voter lost its data. The members did not let it join, but still counted its vote. So
-/// they elected a member that had been away and lacked an acknowledged write.
+/// Past bug: a voter lost its data. The other members refused its request to join again, but still
+/// counted its vote in elections. With that vote, a member that had been down became leader,
+/// although it lacked an acknowledged write.
 #[tokio::test]
 async fn a_voter_that_lost_its_data_votes_again_when_it_has_caught_up() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(3)).await?;
@@ -70,8 +72,9 @@ async fn a_voter_that_lost_its_data_votes_again_when_it_has_caught_up() -> Resul
     all_vote_again(&cluster, 3).await
 }
 
-/// Past bug: one of four voters lost its data and its vote. The automatic roles prefer an odd
-/// number of voters, so it never voted again. Writes were then on two disks instead of three.
+/// Past bug: one of four voters lost its data, so the leader removed its vote. Automatic role
+/// assignment prefers an odd number of voters, so the node never got its vote back. A write then
+/// needed only two disks instead of three.
 #[tokio::test]
 async fn the_fourth_voter_votes_again_after_it_has_lost_its_data() -> Result<()> {
     let mut cluster = Cluster::start(5).await?;
@@ -86,8 +89,9 @@ async fn the_fourth_voter_votes_again_after_it_has_lost_its_data() -> Result<()>
     cluster.wait_for_roles("VVVV").await
 }
 
-/// An operator deleted everything but `node.toml`, to fetch the data again. Past bug: the node knew
-/// its cluster, so all members accepted it, and it voted a second time.
+/// An operator deleted all files of a voter except `node.toml`, so that the node would fetch the
+/// data again. Past bug: `node.toml` still named the cluster, so all members accepted the node as a
+/// voter. But the node had forgotten its votes and could vote twice in one term.
 #[tokio::test]
 async fn a_voter_of_which_its_name_alone_is_left_is_as_one_that_lost_all() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(3)).await?;
@@ -106,8 +110,8 @@ async fn a_voter_of_which_its_name_alone_is_left_is_as_one_that_lost_all() -> Re
     all_vote_again(&cluster, 3).await
 }
 
-/// A member's directory was restored from an older copy. Past bug: it elected a leader together
-/// with a member that had been down, and 40 acknowledged rows were lost.
+/// A member's directory was restored from an older copy. Past bug: this member and a member that
+/// had been down elected a leader. Both lacked 40 acknowledged rows, so the rows were lost.
 #[tokio::test]
 async fn a_directory_restored_from_a_copy_makes_no_leader() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(3)).await?;
@@ -136,7 +140,7 @@ async fn a_directory_restored_from_a_copy_makes_no_leader() -> Result<()> {
     cluster.restart(2)?;
     cluster.restart(3)?;
     no_leader_but(&cluster, 3, "holds less than other members remember").await?;
-    // The node has stored that it is silent, so another start changes nothing.
+    // Node 3 has stored on disk that it is silent, so it stays silent after a restart.
     cluster.kill(3)?;
     cluster.restart(3)?;
     cluster.restart(1)?;
@@ -145,7 +149,7 @@ async fn a_directory_restored_from_a_copy_makes_no_leader() -> Result<()> {
     all_vote_again(&cluster, 3).await
 }
 
-/// Asserts that node `silent` gives this reason, and that there is no leader.
+/// Waits until node `silent` logs `why`, the reason for its silence. Fails if there is a leader.
 async fn no_leader_but(cluster: &Cluster, silent: usize, why: &str) -> Result<()> {
     wait_for("the node to say why it is silent, or a leader", async || {
         let said = cluster.log(silent).contains(why);
@@ -176,8 +180,9 @@ async fn all_vote_again(cluster: &Cluster, silent: usize) -> Result<()> {
     .await
 }
 
-/// A spare without space for its snapshot answers heartbeats but never catches up. Past bug: its
-/// promotion to voter waited without end, and so did every other change of members.
+/// A member with the role spare has no disk space for a snapshot. So it answers heartbeats but
+/// never catches up. Past bug: its promotion to voter never ended, and blocked every other change
+/// of members.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_never_catches_up_blocks_no_change() -> Result<()> {
     let options = Options::new(1)
@@ -263,15 +268,15 @@ async fn a_silent_stand_by_gets_no_vote() -> Result<()> {
     })
     .await?;
     insert(&patient(&cluster)?, 1).await?;
-    // The resumed stand-by takes the vote of the stopped member.
+    // The resumed stand-by replaces the stopped member as a voter.
     cluster.resume(silent)?;
     let roles: String = (1..=4).map(|of| if of == stopped { '-' } else { 'V' }).collect();
     cluster.wait_for_roles(&roles).await?;
     insert(&patient(&cluster)?, 2).await
 }
 
-/// One of three voters is paused. Removing a running voter would leave two voters, and only one
-/// answers. Then no change could be committed, so the leader refuses the removal.
+/// One of three voters is paused. Removing a running voter would leave two voters, of which only
+/// one answers. Then nothing could be committed, so the leader refuses the removal.
 #[tokio::test]
 async fn a_vote_is_not_taken_where_the_rest_has_no_majority() -> Result<()> {
     let mut cluster = Cluster::start_by_hand(3).await?;
@@ -300,7 +305,7 @@ async fn a_vote_is_not_taken_where_the_rest_has_no_majority() -> Result<()> {
     }
     cluster.wait_for_roles("VVV").await?;
     insert(&client, 1).await?;
-    // The paused member's vote may be removed, and two voters that answer remain.
+    // The leader may remove the paused member's vote, because both remaining voters answer.
     client.assign(id(paused), Role::Spare).await?;
     let roles: String = (1..=3).map(|of| if of == paused { '-' } else { 'V' }).collect();
     cluster.wait_for_roles(&roles).await?;
@@ -336,7 +341,8 @@ async fn one_change_is_made_at_a_time() -> Result<()> {
         }
         anyhow::Ok(told?)
     };
-    // Either request may get SQLITE_BUSY because of the other. `add` is retried while it is busy.
+    // Each of the two requests may get SQLITE_BUSY (5) while the other runs. So `add` is retried
+    // after that error.
     let added = async {
         loop {
             let answer = first.ask(&add).await?;
@@ -347,7 +353,7 @@ async fn one_change_is_made_at_a_time() -> Result<()> {
     };
     let (added, told) = tokio::join!(added, told);
     assert_eq!(told?, (5, "a configuration change is already in progress".to_owned()));
-    // The followers may have elected another leader after the pause.
+    // `add` may have failed, because the followers may have elected a new leader after the pause.
     if added?.failure().is_none() {
         let members = patient(&cluster)?.cluster().await?;
         ensure!(members.iter().any(|member| member.id == 9), "{members:?}");
@@ -355,8 +361,9 @@ async fn one_change_is_made_at_a_time() -> Result<()> {
     Ok(())
 }
 
-/// Two of three founders lose their directories while the third is away. If the two founded a
-/// cluster, it would have a quorum, and clients would write to an empty database.
+/// Three nodes have founded a cluster. Two of them lose their directories while the third is down,
+/// and must wait for the third. Otherwise the two would found a new cluster with a quorum, and
+/// clients would write to an empty database.
 #[tokio::test]
 async fn emptied_founders_wait_for_the_one_that_has_the_data() -> Result<()> {
     let mut cluster = Cluster::start_with(Options { listed: true, ..Options::new(3) }).await?;
@@ -375,7 +382,8 @@ async fn emptied_founders_wait_for_the_one_that_has_the_data() -> Result<()> {
     Ok(())
 }
 
-/// Operators of version 0.1 left `bootstrap` in the first node's configuration.
+/// Operators of version 0.1 left `bootstrap` in the first node's configuration. Such a node would
+/// found a second cluster if it lost its directory, so it logs a warning.
 #[tokio::test]
 async fn a_member_with_bootstrap_is_warned() -> Result<()> {
     let mut cluster = Cluster::start(2).await?;

@@ -1,13 +1,13 @@
 //! Address of a node for members and clients: `host:port`, the path of a Unix socket, or `@name`.
 //!
-//! A member may be listed with two addresses, separated by a space: one for members, then one for
-//! clients.
+//! A member's entry in the list of members may hold two addresses, separated by a space. Other
+//! members connect to the first address, and clients to the second.
 //!
 //! *Invariant*: this module does not resolve host names and does not rewrite addresses.
 
 use std::net::IpAddr;
 
-/// The longest path of a Unix socket (`sun_path` less the NUL).
+/// Longest path of a Unix socket: the size of `sockaddr_un.sun_path` without the final NUL.
 const SOCKET_PATH_BYTES_MAX: usize = 107;
 
 /// The longest address: a host name of the greatest length (255), a colon, a port.
@@ -20,7 +20,7 @@ pub enum Kind<'a> {
     Tcp,
     /// Path of a Unix socket: `/run/q.sock` or `unix:q.sock`.
     Path(&'a str),
-    /// Abstract Unix name: `@name`.
+    /// Unix socket in Linux's abstract namespace, which has no file: `@name`.
     Abstract(&'a str),
 }
 

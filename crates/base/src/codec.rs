@@ -1,7 +1,7 @@
 //! Reads and writes the simple values that all formats share. Numbers are little-endian.
 //!
-//! *Invariant*: no I/O. Any bytes give a value or [`Malformed`], never a panic. A [`Reader`] never
-//! reads or allocates more than its slice holds.
+//! *Invariant*: no I/O. For any input, reading returns a value or [`Malformed`] and never panics. A
+//! [`Reader`] never reads or allocates more than its slice holds.
 
 use std::{fmt, io};
 
@@ -36,7 +36,7 @@ impl From<Malformed> for io::Error {
     }
 }
 
-/// Bytes that can be split without a copy: borrowed, or shared.
+/// Bytes that can be split without a copy: a borrowed slice, or reference-counted `Bytes`.
 pub trait Input: Buf + Clone {
     /// Returns the first `len` bytes, which must exist.
     fn head(&self, len: usize) -> Self;

@@ -1,7 +1,7 @@
 //! Stop signal of one node, shared by all its parts.
 //!
-//! A part that finds a bug or loses a thread ends the node with [`NodeEnd::fail`]. The process
-//! continues: it may be an application that embeds the node.
+//! If a part finds a bug, or one of its threads dies, the part ends the node with
+//! [`NodeEnd::fail`]. The process continues, because it may be an application that embeds the node.
 //!
 //! *Invariant*: a node that has ended stays ended. Only its first failure is reported.
 
@@ -25,7 +25,8 @@ impl Default for NodeEnd {
 }
 
 impl NodeEnd {
-    /// Ends the node after a failure. From then on it publishes, appends and applies nothing.
+    /// Ends the node after a failure. From then on the node publishes no deltas, and neither
+    /// appends nor applies log entries.
     pub fn fail(&self, why: &str) {
         self.stop();
         let first = self.failure.send_if_modified(|failure| {
@@ -71,7 +72,7 @@ impl NodeEnd {
     /// Waits until the node has failed. Returns the reason.
     pub async fn failure(&self) -> String {
         let mut failure = self.failure.subscribe();
-        // `self` keeps the sender, so this does not fail.
+        // `wait_for` fails only if all senders are dropped, and `self` holds a sender.
         let failed = failure.wait_for(Option::is_some).await;
         failed.ok().and_then(|why| why.clone()).unwrap_or_default()
     }

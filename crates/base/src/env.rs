@@ -12,7 +12,7 @@ pub trait Clock: Send + Sync + 'static {
     fn monotonic(&self) -> Duration;
     /// Time since the Unix epoch; may jump.
     fn unix(&self) -> Duration;
-    /// Time that the machine has slept since its start. The monotonic clock does not count it.
+    /// Time that the machine has been suspended since boot. `monotonic` does not count this time.
     fn asleep(&self) -> Duration {
         Duration::ZERO
     }
@@ -23,7 +23,7 @@ pub trait Clock: Send + Sync + 'static {
 pub struct Env {
     pub clock: Arc<dyn Clock>,
     pub random: Arc<dyn Randomness>,
-    /// Threads; none in a simulation.
+    /// Runs work that may block: on other threads, or on the caller's thread in a simulation.
     pub executor: Executor,
 }
 

@@ -1,5 +1,6 @@
-//! Threads for work that may block. In production each [`Lane`] has its own thread. In a simulation
-//! the caller runs the lane, so that a whole node runs on one thread.
+//! Threads for work that may block. A [`Lane`] calls one function, its *handler*, when a caller
+//! *pokes* the lane to signal new work. In production each lane has its own thread. In a simulation
+//! the caller runs the handler, so that a whole node runs on one thread.
 //!
 //! A [`Worker`] is a lane that runs closures and returns their results.
 //!
@@ -26,8 +27,9 @@ pub enum Executor {
 }
 
 impl Executor {
-    /// Starts a lane, which calls `handler` after each poke, one call at a time. The handler must
-    /// empty the queue that it shares with its callers. `name` shows in thread listings.
+    /// Starts a lane, which calls `handler` after a poke, one call at a time. Several pokes may
+    /// lead to one call, so the handler must do all work that its callers have queued. `name` is
+    /// the name of the thread.
     ///
     /// A handler that panics is never called again. With [`Executor::Threads`], [`Lane::poke`] then
     /// returns `false`. In a simulation the panic reaches the caller of `poke`.
@@ -55,7 +57,7 @@ impl Executor {
         Ok(Lane { inner: Arc::new(LaneInner { shared, thread: Mutex::new(thread) }) })
     }
 
-    /// Starts a worker. `name` shows in thread listings.
+    /// Starts a worker. `name` is the name of its thread.
     ///
     /// # Errors
     ///
@@ -74,7 +76,7 @@ impl Executor {
 
     /// Runs `work`, which may block, in the blocking pool of the caller's runtime (see
     /// [`threads`]). `None` when the runtime is shutting down, `work` panicked, or the system
-    /// starts no thread for it.
+    /// cannot start a thread.
     pub async fn blocking<T: Send + 'static>(
         self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -89,8 +91,10 @@ impl Executor {
                     let work = queued.lock().take()?;
                     Some(work())
                 };
-                // Without any thread, tokio panics and keeps `run` queued. But the work may hold a
-                // write slot, and must not run after its caller has given up.
+                // If the pool has no thread and cannot start one, tokio panics but keeps `run`
+                // queued. `work` may hold a write slot, and must not run after this function has
+                // returned `None`. So after such a panic, `work` is taken out of the mutex and
+                // dropped.
                 let spawn = AssertUnwindSafe(|| tokio::task::spawn_blocking(run));
                 let Ok(running) = catch_unwind(spawn) else {
                     tracing::error!("the system starts no more threads: raise its limit of tasks");
@@ -153,8 +157,8 @@ struct LaneInner {
 impl Lane {
     /// Requests another run of the handler. `false` when the lane has ended: then there is no run.
     ///
-    /// In a simulation the handler runs before this returns. If the handler itself calls this, the
-    /// next run follows the present one.
+    /// In a simulation the handler runs before `poke` returns. If the handler itself calls `poke`,
+    /// the next run starts after the current run has ended.
     pub fn poke(&self) -> bool {
         let LaneInner { shared, thread } = &*self.inner;
         let mut state = shared.state.lock();
@@ -216,7 +220,7 @@ type Job = Box<dyn FnOnce() + Send>;
 #[derive(Clone)]
 pub struct Worker {
     lane: Lane,
-    /// Never longer than the number of callers, because each caller waits for its job.
+    /// Queued jobs. The queue needs no limit, because each caller waits for its job.
     jobs: Arc<Mutex<VecDeque<Job>>>,
 }
 
@@ -228,7 +232,7 @@ impl Worker {
     ) -> Option<T> {
         let (sender, receiver) = oneshot::channel();
         self.jobs.lock().push_back(Box::new(move || {
-            // A panic ends this job only. Its caller decides what to do.
+            // A panic ends this job only. `run` then returns `None` to the job's caller.
             if let Ok(done) = catch_unwind(AssertUnwindSafe(work)) {
                 // The caller may have gone away.
                 let _ = sender.send(done);

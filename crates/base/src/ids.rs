@@ -12,7 +12,7 @@ pub enum Role {
     Voter,
     /// Replicates. The first choice for a new voter.
     Standby,
-    /// Replicates. Becomes a voter or stand-by when there are too few of them.
+    /// Replicates. Is promoted when the cluster has too few voters or stand-bys.
     #[default]
     Spare,
 }
@@ -59,7 +59,8 @@ impl MemberInfo {
 /// never changes a new one of the same name.
 pub type DatabaseId = u64;
 
-/// Unique id of a delta. The parent of a database's first delta is [`DeltaId::NONE`].
+/// Unique id of a delta. Each delta also names the delta before it. A database's first delta names
+/// [`DeltaId::NONE`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DeltaId {
     /// Term of the leader that made the delta.

@@ -10,7 +10,7 @@ pub enum ReadLevel {
     /// Newest data, independent of clocks: a quorum confirms the leader after the read arrived.
     #[default]
     Linearizable,
-    /// Newest data while clocks drift within bounds: the leader's lease is valid.
+    /// Newest data, provided that clock drift is bounded: the leader's lease must be valid.
     Lease,
     /// Data that this node has applied, with an optional limit on its age.
     Local,

@@ -1,12 +1,13 @@
-//! Basics that all other crates use: ids, limits, clock, randomness, threads, and the response to
-//! an error ([`Fate`]).
+//! Basics that all other crates use: ids, limits, clock, randomness, threads, and the classes of
+//! errors ([`Fate`]).
 //!
 //! Uses no files or sockets, and knows neither SQLite nor Raft.
 //!
 //! *Invariant*: a node gets its clock, randomness and threads from this crate. Tests and
 //! simulations pass in their own `Env`.
 //!
-//! The feature `node` adds what only a node needs: `Env`, threads, memory of clients.
+//! The feature `node` adds the parts that only a node needs: `Env`, threads, and the memory budget
+//! for clients.
 
 #![warn(unreachable_pub)]
 
@@ -44,7 +45,8 @@ pub use level::{Freshness, ReadLevel};
 #[cfg(feature = "node")]
 pub use memory::Memory;
 
-/// Response to an error. Each layer's error type returns it from `fate()`.
+/// Class of an error, which says what the caller can do. Each layer's error type returns its class
+/// from `fate()`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     /// The same request may succeed here a little later (busy, snapshot too old).

@@ -36,13 +36,14 @@ pub const FRAME_PROGRESS_BYTES: usize = 256 << 10;
 /// Default of `timeouts.frame`.
 pub const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Connections that the system queues for the node. The sysctl net.core.somaxconn may lower it.
+/// Listen backlog: connections that wait to be accepted. `net.core.somaxconn` may lower this limit.
 pub const CONNECTING_MAX: i32 = 4096;
 
 /// Interval at which a node saves what it remembers of the voters' promises.
 pub const PROMISES_EVERY: Duration = Duration::from_secs(10);
 
-/// Statements of one batch. A decoded statement needs up to ten times its bytes in the request.
+/// Most statements in one batch. The count is limited because a decoded statement needs up to ten
+/// times as much memory as its bytes in the request.
 pub const BATCH_STATEMENTS_MAX: u64 = 100_000;
 
 /// Bytes of a connection's requests that do not count against `limits.memory`. So small requests
@@ -62,7 +63,7 @@ pub const REFUSAL_READ_MAX: Duration = Duration::from_secs(5);
 /// and clients without an open database.
 pub const SOCKETS_SPARE: usize = 512;
 
-/// Minimum idle time of a socket that the node may close when file descriptors run out.
+/// When file descriptors run out, the node may close a socket that has been idle for this long.
 pub const SOCKET_SILENCE_MIN: Duration = Duration::from_secs(1);
 
 /// File descriptors reserved for files and members. At most a quarter of the process's limit.
@@ -71,7 +72,8 @@ pub const DESCRIPTORS_RESERVED: u64 = 2 * BASES_OPEN_MAX as u64 + 256;
 /// Interval at which the node logs why connections were closed, with a count for each reason.
 pub const CLOSINGS_LOG_EVERY: Duration = Duration::from_secs(60);
 
-/// Close reasons logged within [`CLOSINGS_LOG_EVERY`]. Further reasons are counted together.
+/// Most reasons for closing connections that are logged separately in each [`CLOSINGS_LOG_EVERY`].
+/// Further reasons are counted together.
 pub const CLOSING_REASONS_MAX: usize = 32;
 
 /// A connection is closed when the other machine acknowledges nothing for this long.
@@ -99,9 +101,10 @@ pub const LOG_SEGMENT_BYTES: u64 = 16 << 20;
 /// Newest log entries that are kept in memory, in bytes.
 pub const LOG_CACHE_BYTES_MAX: usize = 16 << 20;
 
-/// Approximate limit of one read of log entries, which returns at least one entry. The leader sends
-/// these entries to a follower in one request. The lease is renewed only when the whole request has
-/// arrived. On a slow link, a larger request would look like a lost leader.
+/// Approximate limit of one read of log entries. A read always returns at least one entry. The
+/// leader sends the entries of one read to a follower in one request. The follower renews the
+/// leader's lease only when the whole request has arrived. On a slow link, the lease could expire
+/// during a larger request, and the follower would consider the leader lost.
 pub const LOG_READ_BYTES_MAX: usize = 1 << 20;
 
 /// Run-ahead window of a database: transactions that a quorum has not acknowledged yet.
@@ -126,10 +129,11 @@ pub const SQL_THREADS_MAX: usize = 32;
 /// statement that combines them could still overflow the stack.
 pub const SQL_STACK_BYTES_MAX: usize = 2 << 20;
 
-/// Stack of a thread that runs SQL. Most of it is a reserve for recursions that cannot be stopped.
+/// Stack size of a thread that runs SQL. Most of the stack is a reserve for recursions in SQLite
+/// that the node cannot stop at `SQL_STACK_BYTES_MAX`.
 pub const SQL_THREAD_STACK_BYTES: usize = 32 * SQL_STACK_BYTES_MAX;
 
-/// Threads for SQL that large queries may occupy. The rest stays free for writers.
+/// Most SQL threads that queries may occupy at a time. The other threads stay free for writers.
 pub const READING_THREADS_MAX: usize = SQL_THREADS_MAX / 4 * 3;
 
 /// A statement on a thread for SQL counts as long after this time.
@@ -141,7 +145,8 @@ pub const LONG_STATEMENTS_MAX: usize = 20;
 /// Long writes that may run in addition to [`LONG_STATEMENTS_MAX`].
 pub const LONG_WRITES_MORE: usize = 6;
 
-/// Longest time that a long query waits for the end of another long statement.
+/// A long query is interrupted if `LONG_STATEMENTS_MAX` long statements already run. The query then
+/// waits at most this long for one of them to end, and runs again.
 pub const LONG_QUERY_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Requests to change the members that run at the same time. Further ones wait.
@@ -157,8 +162,8 @@ const _: () = assert!(LONG_STATEMENTS_MAX + LONG_WRITES_MORE + SCANS_MAX < SQL_T
 /// threads the next time.
 pub const SOCKETS_HELD_UP_MAX: Duration = Duration::from_millis(20);
 
-/// Threads for checkpoints, copies for members, and reads of old log entries. A long checkpoint
-/// must not block the rest, such as the lookup of a peer's host name.
+/// Threads for checkpoints, copies of databases for other members, reads of old log entries, and
+/// lookups of host names. There are several, so that a long checkpoint does not block other jobs.
 pub const FILES_THREADS_MAX: usize = 4;
 
 /// Longest time that an ending node waits for running work: a step of SQLite, a write to a file.
@@ -178,13 +183,13 @@ pub const IDLE_WRITER_MAX: Duration = Duration::from_secs(3);
 pub const TRANSACTION_MAX: Duration = Duration::from_secs(30);
 
 /// Longest time that a leader waits for a quorum's answer before an append or a read fails. Long
-/// enough for followers with slow disks. After a partition, the followers have a new leader by
-/// then, and clients must go there.
+/// enough for followers with slow disks. A longer wait would not help: followers that are cut off
+/// have elected a new leader by then, and clients must go to that leader.
 pub const QUORUM_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// Longest wait after a statement failed with "not leader". If this node leads again in the same
-/// term by then, it retries the statement. Shorter than the time that a stopping node gives its
-/// clients.
+/// Longest wait for a leader after a statement failed with "not leader", as when the lease expired
+/// briefly. If this node leads again in the same term by then, it retries the statement. Shorter
+/// than `SHUTDOWN_CLOSE_MAX`, so that a stopping node still answers the client.
 pub const LEASE_GAP_WAIT_MAX: Duration = Duration::from_millis(400);
 
 /// A statement that took at most this long on a thread for SQL counts as short. The next time, it
@@ -193,7 +198,9 @@ pub const SHORT_STATEMENT_MAX: Duration = Duration::from_millis(1);
 
 const _: () = assert!(IDLE_WRITER_MAX.as_millis() < BUSY_TIMEOUT.as_millis());
 
-/// Largest remembered result of a request with an id, rows included. Beyond it the request fails.
+/// A database remembers each request that has an id, with its result, to answer a retry without
+/// executing it again. This is the largest such result, rows included. With a larger result the
+/// request fails.
 pub const REQUEST_RESULT_BYTES_MAX: usize = 64 << 10;
 
 /// Bytes that are counted for each remembered request, in addition to the size of its result.
@@ -209,8 +216,8 @@ pub const REQUESTS_KEPT_FOR: Duration = Duration::from_secs(60 * 60);
 /// The newest requests, up to this size, are remembered at any age: several hundred requests.
 pub const REQUESTS_BYTES_MIN: u64 = 1000 * REQUEST_OVERHEAD_BYTES;
 
-/// Greatest difference between the speeds of two clocks: one part in this many. Applies to the age
-/// of request ids; leases have their own margin.
+/// Greatest assumed difference between the speeds of two clocks: 100 means 1/100. The node adds
+/// this fraction to the age that a client reports for a request id. Leases have their own margin.
 pub const CLOCK_DRIFT_PARTS: u32 = 100;
 
 const _: () = assert!(REQUEST_RESULT_BYTES_MAX as u64 * 16 < REQUESTS_BYTES_MAX);
@@ -218,29 +225,33 @@ const _: () = assert!(REQUEST_RESULT_BYTES_MAX as u64 * 16 < REQUESTS_BYTES_MAX)
 /// Bytes of one transaction's pages that stay in memory. Further pages go to a file.
 pub const TRANSACTION_HEAP_BYTES_MAX: usize = 32 << 20;
 
-/// Pages of transactions and page images in memory, over all databases. Further ones go to files.
+/// Bytes of pages in memory, over all databases: the pages of open transactions and of the
+/// overlays. Further pages go to files.
 pub const PAGES_HEAP_BYTES_MAX: usize = 128 << 20;
 
 /// Pages and deltas of large transactions in files, over all databases.
 pub const SPILL_BYTES_MAX: u64 = 16 << 30;
 
-/// Size limit of a database's old page images. Files keep them for readers of versions older than
-/// the base. Such readers are dumps, reports and transfers to members. Beyond this limit, or when
-/// the disk is nearly full, their snapshot is too old and they fail.
+/// Size limit of a database's old page images. When a checkpoint overwrites pages, it keeps the old
+/// images in files for readers of older versions: dumps, long queries and transfers to members.
+/// Beyond this limit, or when the disk is nearly full, the oldest readers fail because their
+/// snapshot is too old.
 pub const PRESERVED_BYTES_MAX: u64 = 4 << 30;
 
-/// Memory for each page of a transaction until the next checkpoint: position, hash and maps.
+/// Memory that tracks each changed page until the next checkpoint: the position of its image, its
+/// hash, and its entries in lookup tables.
 pub const PAGE_BOOKKEEPING_BYTES: usize = 320;
 
-/// Anonymous memory of a node without page images: cache and groups of the log, peers' frames,
-/// SQLite's caches, stacks, and memory that the allocator keeps.
+/// Anonymous memory of a node, without page images and deltas. Covers the log's cache and write
+/// buffers, frames of peers, SQLite's caches, stacks, and memory that the allocator keeps.
 pub const MEMORY_FIXED_BYTES_MAX: u64 = 192 << 20;
 
 /// Limit of a node's anonymous memory, without the clients' memory. `pages` is the number of pages
 /// that the largest running transactions change together.
 ///
-/// The bytes in these pages and the number of databases do not matter. Most pages and deltas are in
-/// files, and only [`PARTS_IN_FLIGHT_MAX`] parts are in memory.
+/// The limit depends neither on the size of these pages nor on the number of databases. Large
+/// transactions keep most of their pages and deltas in files. Only [`PARTS_IN_FLIGHT_MAX`] parts of
+/// their deltas are in memory at a time.
 pub const fn memory_bytes_max(pages: u64) -> u64 {
     let deltas = (RUN_AHEAD_BYTES_MAX * RUN_AHEAD_SHARES) as u64;
     let images = PAGES_HEAP_BYTES_MAX as u64;
@@ -250,17 +261,19 @@ pub const fn memory_bytes_max(pages: u64) -> u64 {
 const _: () = assert!(PART_BYTES_MAX < ENTRY_BYTES_MAX);
 const _: () = assert!(ENTRY_BYTES_MAX < LOG_SEGMENT_BYTES as usize / 2);
 
-/// Largest body of a frame between nodes: one read of the log and its envelope.
+/// Largest body of a frame between nodes. Has room for one read of log entries and the other fields
+/// of an append request.
 pub const PEER_FRAME_BYTES_MAX: usize = 16 << 20;
 
-/// Largest request on the channel for requests between nodes. Small, because nodes outside of the
-/// cluster may use this channel, too.
+/// Largest request on the request channel, the connection for calls between nodes apart from
+/// replication. Small, because nodes outside of the cluster may use this channel, too.
 pub const PEER_REQUEST_BYTES_MAX: usize = 64 << 10;
 
 /// Append requests that a replication stream sends ahead of their answers.
 pub const PEER_APPENDS_IN_FLIGHT_MAX: usize = 64;
 
-/// Bytes of append requests that a replication stream sends ahead. The last one may exceed this.
+/// Bytes of append requests that a replication stream sends ahead of their answers. The last
+/// request may take the total above this limit.
 pub const PEER_APPEND_BYTES_IN_FLIGHT_MAX: usize = 32 << 20;
 
 /// A replication stream takes no further request while this many bytes wait to be written.
@@ -269,15 +282,16 @@ pub const PEER_QUEUE_BYTES_MAX: usize = 1 << 20;
 /// Requests that a connection sends ahead of their answers on the request channel.
 pub const PEER_REQUESTS_IN_FLIGHT_MAX: usize = 1024;
 
-/// Timeout for a connection to a peer, hello included.
+/// Timeout for connecting to a peer, including the handshake.
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A connection is closed when the peer leaves an append unanswered for this long. Longer than an
 /// acceptable fsync, but short enough for a waiting user.
 pub const PEER_SILENCE_MAX: Duration = Duration::from_secs(3);
 
-/// A snapshot transfer fails when one side sends nothing for this long. A busy receiver says that
-/// it is alive. The next attempt continues with the missing pages.
+/// A snapshot transfer fails when one side sends nothing for this long. A busy receiver sends
+/// keepalive messages to prevent that. After a failure, the next transfer sends only the pages that
+/// are still missing.
 pub const SNAPSHOT_SILENCE_MAX: Duration = Duration::from_secs(15);
 
 /// Largest chunk of a snapshot's pages, before compression.
@@ -289,7 +303,8 @@ pub const SNAPSHOT_CHUNKS_IN_FLIGHT_MAX: usize = 8;
 /// Number of pages of a snapshot for which hashes are offered at a time.
 pub const SNAPSHOT_HASHES_MAX: u32 = 4096;
 
-/// Additional log kept during a snapshot transfer. A slower follower gets another snapshot.
+/// Most bytes of log that are kept from purging for a follower that is receiving a snapshot. If the
+/// follower falls further behind, it needs another snapshot.
 pub const LOG_HELD_BYTES_MAX: u64 = 4 << 30;
 
 /// Largest description of a database in a snapshot, without its pages.
@@ -309,9 +324,9 @@ pub const OPEN_WAIT_MAX: Duration = Duration::from_secs(3);
 /// Longest time that a stopping node spends on handing over the leadership.
 pub const HANDOVER_AT_STOP_MAX: Duration = Duration::from_secs(4);
 
-/// Quiet time after which a stopping node closes a client's connection. Until then the node answers
-/// that another node leads. An immediate close could lose a request that has just arrived, and its
-/// client would not know if the request was executed.
+/// Idle time after which a stopping node closes a client's connection. Until then the node answers
+/// requests with "not leader". An immediate close could lose a request that has just arrived, and
+/// its client would not know if the request was executed.
 pub const SHUTDOWN_QUIET: Duration = Duration::from_millis(50);
 
 /// Time within which a stopping node closes all connections.
@@ -335,17 +350,19 @@ pub const PROPOSALS_OPEN_MAX: usize = 4096;
 /// Size up to which small deltas are collected in one log entry.
 pub const ENTRY_GATHERED_BYTES: usize = ENTRY_BYTES_MAX / 16;
 
-/// Timeout of a request for part of a copy, during a repair. Then another member is asked.
+/// Timeout of a request for part of another member's copy of a database, during a repair. After the
+/// timeout, the node asks a different member.
 pub const REPAIR_ANSWER_MAX: Duration = Duration::from_secs(10);
 
 /// Longest time that a leader with a damaged copy waits for a successor. Without a successor the
 /// node stays the leader.
 pub const HANDOVER_OF_DAMAGED_MAX: Duration = Duration::from_secs(3);
 
-/// A database view that another member reads for its repair is dropped after this idle time.
+/// To repair its copy, another member reads a *view*: this node's database at a fixed version. The
+/// node drops a view that is not read for this long.
 pub const REPAIR_VIEW_IDLE_MAX: Duration = Duration::from_secs(30);
 
-/// Database views that are open at a time for the repairs of other members.
+/// Most views (see `REPAIR_VIEW_IDLE_MAX`) that a node keeps open for repairs of other members.
 pub const REPAIR_VIEWS_MAX: usize = 8;
 
 /// Prepared statements that a SQLite connection keeps for reuse.
@@ -364,7 +381,7 @@ pub const BASES_OPEN_MAX: usize = 512;
 /// With this many open databases, the node closes the SQLite connections of the unused ones.
 pub const IDLE_DATABASES_MAX: usize = 128;
 
-/// Idle SQLite connections of each kind that a database keeps.
+/// Idle SQLite connections that a database keeps in each of its connection pools.
 pub const IDLE_CONNECTIONS_MAX: usize = 8;
 
 /// Page cache of a pooled reader, and of a session's own connection.
@@ -373,8 +390,8 @@ pub const CACHE_KIB: u32 = 2 << 10;
 /// Page cache of the connection that writes, one for each database.
 pub const WRITER_CACHE_KIB: u32 = 16 << 10;
 
-/// Longest time between two checkpoints while there are changes. So a busy node frees the memory
-/// and files of an earlier peak.
+/// Longest time between two checkpoints while there are changes. So even a node that is never idle
+/// frees the memory and files that an earlier burst of writes took.
 pub const CHECKPOINT_EVERY: Duration = Duration::from_secs(60);
 
 /// A checkpoint starts when the page images in files reach this size, over all databases.
@@ -409,7 +426,8 @@ pub const JOURNAL_HEAP_BYTES_MAX: usize = 2 << 20;
 /// After a failed snapshot transfer, the sender gets this time to read the receiver's error.
 pub const SNAPSHOT_FAILURE_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// After a snapshot, the log is kept this long for the follower to continue with it.
+/// After a snapshot transfer, the leader keeps the log entries that follow the snapshot for this
+/// long, so that the follower can receive them.
 pub const LOG_HELD_AFTER_TRANSFER_MAX: Duration = Duration::from_secs(15);
 
 /// Longest time that a future voter may make no progress in catching up. Then the promotion fails.

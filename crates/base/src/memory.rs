@@ -12,7 +12,8 @@ const ACCOUNT_SHARE: u64 = 2;
 /// Part of the budget that SQLite's page cache of one connection may take (1/16).
 const CACHE_SHARE: u64 = 16;
 
-/// Part of the budget that arriving requests leave for running statements (1/4).
+/// Part of the budget that requests may not take while they are being received (1/4). This part
+/// stays free for running statements.
 const SPARE_SHARE: u64 = 4;
 
 /// Part of the budget above which an account counts as large (1/16).
@@ -21,7 +22,7 @@ const LARGE_SHARE: u64 = 16;
 /// Part of the budget that large accounts leave for the small ones (1/8).
 const OTHERS_SHARE: u64 = 8;
 
-/// Part of the budget that SQLite connections without a client may keep (1/4).
+/// Part of the budget that idle SQLite connections in the pools may keep (1/4).
 const IDLE_SHARE: u64 = 4;
 
 #[derive(Debug)]

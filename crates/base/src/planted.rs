@@ -1,16 +1,17 @@
 //! Known bugs that a test can put back, one at a time, to check that the tests find them.
 //!
-//! Each [`Bug`] breaks one rule of the engine. The code asks [`planted`], which is constant `false`
-//! without the feature `planted`. So no released program contains these bugs. A process has at most
-//! one bug, from its start to its end. [`plant`] chooses the bug. If [`planted`] is called first,
-//! the variable `QUIRE_PLANTED_BUG` chooses.
+//! Each [`Bug`] breaks one rule of the engine. The code that keeps the rule calls [`planted`], and
+//! breaks the rule if the result is `true`. Without the feature `planted` the result is always
+//! `false`, so no released program contains these bugs. A process has at most one bug, from its
+//! start to its end. [`plant`] chooses the bug. If [`planted`] is called before `plant`, the
+//! environment variable `QUIRE_PLANTED_BUG` chooses the bug.
 //!
-//! *Invariant*: without the feature nothing here is reachable. The node's configuration never
-//! plants a bug.
+//! *Invariant*: without the feature no bug can be planted. The node's configuration never plants a
+//! bug.
 
 macro_rules! bugs {
     ($($(#[doc = $rule:literal])+ $bug:ident = $name:literal,)+) => {
-        /// Known bug. Its comment states the rule that it breaks.
+        /// Known bug. The comment on each variant states the rule that the bug breaks.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Bug {
             $($(#[doc = $rule])+ $bug,)+
@@ -28,18 +29,19 @@ bugs! {
     AckBeforeSync = "ack-before-sync",
     /// A vote is durable before the node reports it.
     VoteNotSynced = "vote-not-synced",
-    /// A vote is reported only after the entries that were given to the log before it.
+    /// The log reports a vote as durable only after all entries that were queued before the vote.
     VoteBeforeEntries = "vote-before-entries",
     /// After a failed sync nothing is reported durable.
     SyncErrorIgnored = "sync-error-ignored",
-    /// At start, the log copies its last group into a new segment. The copy is synced before the
-    /// segment's header is written.
+    /// At start, the log copies its last group of records into a new segment. The copy is synced
+    /// before the segment's header is written.
     LastGroupUnsynced = "last-group-unsynced",
-    /// A bad record that is followed by a valid one is damage, not the torn end of the log.
+    /// A bad record that is followed by a valid record counts as damage, not as a last write that a
+    /// crash has interrupted.
     DamageAsTornTail = "damage-as-torn-tail",
 
     // Files and checkpoints.
-    /// After a power cut, a replaced file has its new content.
+    /// A file that was replaced by a rename still has its new content after a power cut.
     RenameNotSynced = "rename-not-synced",
     /// A log entry is purged only if the checkpoint record on the disk covers it.
     PurgePastRecord = "purge-past-record",
@@ -51,15 +53,15 @@ bugs! {
     CheckpointFileUnsynced = "checkpoint-file-unsynced",
     /// Only applied versions reach the base file.
     FoldOfHead = "fold-of-head",
-    /// A reader of an older version sees it unchanged while a checkpoint overwrites pages.
+    /// A reader of an older version keeps seeing that version while a checkpoint overwrites pages.
     FoldOverReaders = "fold-over-readers",
     /// The base file serves a page only when the page matches its hash.
     PageHashIgnored = "page-hash-ignored",
 
     // Copies from other members.
-    /// A receiver reuses its own page only when the page has the offered hash.
+    /// A snapshot's receiver reuses a local page only if it has the hash that the sender offered.
     SnapshotMixed = "snapshot-mixed",
-    /// A repaired copy serves only after it has caught up with the node's other databases.
+    /// A repaired copy is used only after it has applied the log as far as the rest of the node.
     RepairedTooEarly = "repaired-too-early",
 
     // Apply, rewind.
@@ -68,7 +70,7 @@ bugs! {
     /// A pending version becomes applied only if its delta id and digest match the committed delta.
     /// Pending versions are dropped when another term begins. The bug breaks both rules.
     AppliedByVersion = "applied-by-version",
-    /// No image of a dropped version is left.
+    /// A rewind removes all page images of the versions that it drops.
     SpeculationKept = "speculation-kept",
     /// A connection that has seen a dropped version is never used again.
     ConnectionReused = "connection-reused",
@@ -86,13 +88,13 @@ bugs! {
     AnswerBeforeDebt = "answer-before-debt",
     /// A reader begins on the applied version, never on the head.
     HeadServed = "head-served",
-    /// A request with an id is executed once. The same transaction writes the row with the id.
+    /// A request with an id is executed only once, because its transaction also stores the id.
     RequestForgotten = "request-forgotten",
     /// A voter is removed or demoted only while a majority of the remaining voters answers.
     MajorityUnchecked = "majority-unchecked",
 
     // The schema gate.
-    /// A node's gate opens only when every node's row has the same level as this node.
+    /// A node's gate opens only when every row of `quire_nodes` has this node's level.
     GateAlone = "gate-alone",
 }
 

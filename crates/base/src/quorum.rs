@@ -1,7 +1,7 @@
 //! Sentence that explains why there is no leader: which members answer, why the rest does not, and
 //! how many votes are missing. Nodes and clients use the same sentence.
 //!
-//! *Invariant*: equal situations give equal sentences, because the text contains no time.
+//! *Invariant*: the sentence contains no timestamp, so the same situation gives the same sentence.
 
 /// Result of the last contact with a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,8 +20,9 @@ fn plural<'a>(count: usize, one: &'a str, more: &'a str) -> &'a str {
     if count == 1 { one } else { more }
 }
 
-/// Builds the sentence. When `known` is true, `members` are the voters. When the membership is
-/// unknown, `members` are the addresses that were tried, and no votes are counted.
+/// Builds the sentence that explains why there is no leader. If the membership is `known`,
+/// `members` are the voters. Otherwise `members` are the addresses that were tried, and the
+/// sentence says nothing about votes.
 pub fn no_leader(members: &[(String, Reachability)], known: bool) -> String {
     let answering = members.iter().filter(|(_, voice)| *voice == Reachability::Answers);
     let answering: Vec<&str> = answering.map(|(address, _)| address.as_str()).collect();

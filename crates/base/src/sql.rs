@@ -3,7 +3,8 @@
 //!
 //! The rules are those of SQLite's `sqlite3_complete`. SQLite itself reports syntax errors.
 //!
-//! *Invariant*: only comments, blanks and extra semicolons are outside of the pieces.
+//! *Invariant*: splitting gives one `Piece` for each statement. It drops only comments, blanks and
+//! extra semicolons.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Piece<'a> {
@@ -13,7 +14,7 @@ pub struct Piece<'a> {
     pub line: usize,
     /// Position in the whole text, in bytes.
     pub start: usize,
-    /// True when the semicolon is there.
+    /// True when the statement ends with a semicolon.
     pub complete: bool,
 }
 
@@ -66,7 +67,7 @@ fn is_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'$' || !byte.is_ascii()
 }
 
-/// Position of the reader within a statement.
+/// State of the splitter within a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Start,
@@ -79,7 +80,7 @@ enum State {
     Trigger,
     /// After a semicolon within CREATE TRIGGER.
     TriggerSemicolon,
-    /// After that semicolon and END: the next semicolon ends the statement.
+    /// After `; END` within CREATE TRIGGER: the next semicolon ends the statement.
     TriggerEnd,
 }
 
@@ -116,8 +117,8 @@ pub fn is_blank(text: &str) -> bool {
     skip_blank(text).is_empty()
 }
 
-/// Length in bytes of the statement in `text`, semicolon included, when a quick check proves that
-/// it is the only one. Otherwise `None`; then [`pieces`] gives the answer.
+/// Length in bytes of the statement in `text`, semicolon included, if a quick check proves that
+/// `text` has no second statement. Otherwise `None`: the caller must then split with [`pieces`].
 pub fn single_bytes(text: &str) -> Option<usize> {
     match text.split_once(';') {
         None => Some(text.len()),
@@ -293,7 +294,8 @@ const LASTING_PRAGMAS: &[&str] = &[
 pub fn leaves_state(statement: &str) -> bool {
     match Verb::of(statement) {
         Verb::Attach => true,
-        // Names may be in quotes, so these two arms look at the text and not only at its words.
+        // Names may be in quotes, and `words` skips quoted names. So the arms for PRAGMA and CREATE
+        // search the raw text.
         Verb::Pragma => skip_blank(statement).split_once(['=', '(']).is_some_and(|(name, _)| {
             let name = name.to_ascii_lowercase();
             LASTING_PRAGMAS.iter().any(|lasting| name.contains(lasting))
@@ -326,7 +328,8 @@ pub enum Control {
     Begin,
     /// SAVEPOINT: begins a transaction when none is open.
     Savepoint,
-    /// RELEASE or ROLLBACK TO. Only RELEASE may end the transaction that a savepoint began.
+    /// RELEASE or ROLLBACK TO. RELEASE may end a transaction that began with SAVEPOINT. ROLLBACK TO
+    /// never ends a transaction.
     Release,
     /// COMMIT or END.
     Commit,
@@ -334,7 +337,7 @@ pub enum Control {
     Rollback,
 }
 
-/// Effect of a statement on the transaction; `None` if the statement does not control it.
+/// Effect of a statement on the transaction. `None` if it is not a transaction control statement.
 pub fn control(statement: &str) -> Option<Control> {
     Some(match Verb::of(statement) {
         Verb::Begin => Control::Begin,
@@ -361,7 +364,7 @@ pub fn savepoint(statement: &str) -> Option<String> {
     name.map(|name| name.trim_matches(quotes).to_ascii_lowercase())
 }
 
-/// Largest number of a parameter in SQLite.
+/// Largest parameter number that SQLite allows: the NNN in `?NNN`.
 pub const PARAMETERS_MAX: usize = 32_766;
 
 /// Number of parameters of a statement: the highest number in [`parameter_list`].
@@ -483,7 +486,7 @@ mod tests {
         assert_eq!(single_bytes("SELECT 1 ;; -- done"), Some(10));
         assert_eq!(single_bytes("SELECT 1 -- done"), Some(16));
         assert_eq!(single_bytes("SELECT 'a';"), Some(11));
-        // Past bug: these texts were cut at a semicolon that looked like the end.
+        // Past bug: these texts were cut at a semicolon inside quotes or inside a comment.
         for sql in ["SELECT 'Stop; -- now'", "SELECT \"a; -- b\"", "SELECT 1 -- a;\n", "SELECT [;"]
         {
             assert_eq!(single_bytes(sql), None, "{sql}");
@@ -513,7 +516,8 @@ mod tests {
         let explained = format!("EXPLAIN QUERY PLAN {trigger}");
         assert_eq!(cut(&explained), [(explained.as_str(), 1, true)]);
         assert!(!is_complete("CREATE TRIGGER t AFTER INSERT ON a BEGIN DELETE FROM b;"));
-        // A table with such a name is no trigger.
+        // `trigger_log` only begins with the word TRIGGER, so the first semicolon ends the
+        // statement.
         assert_eq!(cut("CREATE TABLE trigger_log(a); SELECT 1;").len(), 2);
         assert_eq!(cut("BEGIN; SELECT 1; END; SELECT 2;").len(), 4);
     }

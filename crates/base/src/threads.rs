@@ -1,5 +1,5 @@
 //! Threads of a node in production: a runtime with one thread for consensus, and a runtime for
-//! clients. The log and apply have their own lanes.
+//! clients. Writing the log and applying deltas each have a lane outside these runtimes.
 //!
 //! | group | threads | runs |
 //! |---|---|---|
@@ -8,8 +8,8 @@
 //! | clients | one for each core, plus one reserve | client sockets, sessions, short statements |
 //! | SQL | up to 32, blocking pool of clients | all other statements |
 //!
-//! [`Executor::blocking`](super::Executor::blocking) uses the pool of its caller's runtime. The
-//! threads of both pools have a lower priority.
+//! [`Executor::blocking`](super::Executor::blocking) uses the blocking pool of its caller's
+//! runtime. The threads of both blocking pools have a lower priority than the other threads.
 //!
 //! Consensus must never wait for SQLite or a file, because the node would lose its leadership.
 //! SQLite, the real disk and the sockets of clients with an open database call [`note_blocking`].
@@ -45,7 +45,7 @@ const NICENESS: i32 = 5;
 
 static BLOCKED: AtomicU64 = AtomicU64::new(0);
 
-/// Number of ending nodes in this process that still release files and ports.
+/// Number of nodes in this process that are shutting down and may still hold files and ports.
 static ENDING: AtomicUsize = AtomicUsize::new(0);
 
 /// Number of times that a consensus thread of this process called [`note_blocking`].
@@ -74,8 +74,8 @@ fn note_blocked() {
     }
 }
 
-/// Lowers the priority of this thread. So consensus, sockets and short statements run at once, even
-/// when many long statements share two cores.
+/// Lowers the priority of this thread, which is about to do long work. The threads for consensus,
+/// sockets and short statements then get a core at once, even when many long statements run.
 pub(crate) fn lower_priority() {
     if !HAS_LOW_PRIORITY.replace(true) {
         // When the system refuses, all threads have the same priority.
@@ -83,8 +83,9 @@ pub(crate) fn lower_priority() {
     }
 }
 
-/// Asks the kernel not to preempt another thread when this client thread next wakes up. A program
-/// on the same core can then send many requests in a row, and this thread reads them together.
+/// Makes this thread of the clients' runtime use Linux's `SCHED_BATCH` during its next sleep. When
+/// a request wakes the thread, the thread then does not preempt a client program on the same core.
+/// That program can send many requests in a row, and this thread reads them together.
 pub fn expect_requests() {
     EXPECTS_REQUESTS.set(true);
 }
@@ -101,7 +102,7 @@ fn before_sleep() {
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 fn set_batch_policy(is_batch: bool) {
     use scheduler::{Policy, get_self_policy, set_self_policy};
-    // The library panics on a policy that it does not know.
+    // `get_self_policy` panics on a policy that the crate `scheduler` does not know.
     static IS_DEFAULT: std::sync::LazyLock<bool> = std::sync::LazyLock::new(|| {
         matches!(std::panic::catch_unwind(get_self_policy), Ok(Ok(Policy::Other)))
     });
@@ -148,7 +149,7 @@ impl Drop for Ending {
 /// Closure that runs when no task of the node is left.
 type LastWork = Box<dyn FnOnce() + Send>;
 
-/// Runtimes of one node. Dropping this ends them without waiting.
+/// Runtimes of one node. Dropping `Threads` starts their shutdown and does not wait for it.
 pub struct Threads {
     consensus: Handle,
     clients: Handle,
@@ -167,9 +168,11 @@ impl Threads {
         let (left, ended) = oneshot::channel();
         let name = "quire-consensus".to_owned();
         let thread = std::thread::Builder::new().name(name).spawn(move || {
-            // Dropped last, also after a panic.
+            // Dropped last, also after a panic. The drop tells `Threads::end` that this thread is
+            // done.
             let _left = left;
-            // tokio panics when the system cannot start a thread. Then `ready` is dropped.
+            // tokio panics when the system cannot start a thread. The panic drops `ready`, so
+            // `start` returns an error.
             let runtimes = consensus_runtime().and_then(|one| Ok((one, clients_runtime()?)));
             match runtimes {
                 Ok((consensus, clients)) => {
@@ -214,11 +217,12 @@ impl Threads {
         }
     }
 
-    /// Starts the end of the runtimes, which then run `last`. Does not wait.
+    /// Starts the shutdown of the runtimes and does not wait. `last` runs after the shutdown.
     pub fn begin_end(&mut self, last: impl FnOnce() + Send + 'static) {
         let Some(end) = self.end.take() else { return };
         let ending = Ending::begin();
-        // Fails only when the thread has panicked. Then the closure is dropped here.
+        // Fails only when the consensus thread has panicked. Then `last` is dropped without
+        // running.
         let _ = end.send(Box::new(move || {
             last();
             drop(ending);
@@ -260,7 +264,8 @@ fn clients_runtime() -> io::Result<Runtime> {
         .build()?;
     pipe.serve(reader, clients.handle())?;
     // Adding a timer that expires before all others costs a system call and wakes a thread. This
-    // short timer always expires before the long timers of requests, which avoids that cost.
+    // task keeps a short timer running at all times. So the long timeout of a request is never the
+    // first timer to expire, and adding it is cheap.
     clients.spawn(async {
         loop {
             tokio::time::sleep(TICK).await;
@@ -269,16 +274,18 @@ fn clients_runtime() -> io::Result<Runtime> {
     Ok(clients)
 }
 
-/// Longest time that client sockets wait while their thread runs a long step.
+/// Interval at which [`relieve`] checks for threads that are busy for long.
 const RELIEF: Duration = Duration::from_millis(20);
 
-/// Time after which the reserve thread is blocked again, unless it is still needed.
+/// Time after which [`rest`] blocks the reserve thread again, unless the thread is still needed.
 const REST_AFTER: Duration = Duration::from_secs(10);
 
-/// Wakes another thread of the clients' runtime when a thread is busy for long. One thread waits
-/// for all sockets and also runs the work that arrives. During a long step of SQLite, another
-/// thread must wait for the sockets. When only one thread is free, the [reserve](rest) is woken
-/// too.
+/// Wakes a sleeping thread of the clients' runtime when another thread is busy for long.
+///
+/// In tokio, one thread waits for all sockets and then runs the work that arrives. If that work is
+/// a long step of SQLite, no thread watches the sockets. Spawning an empty task wakes a sleeping
+/// thread, which takes over the sockets. When at most one thread is free, the [reserve](rest) is
+/// woken too.
 async fn relieve(clients: Handle, resting: SyncSender<()>) -> Infallible {
     let threads = clients.metrics();
     let mut seen = vec![0; threads.num_workers()];
@@ -298,17 +305,17 @@ async fn relieve(clients: Handle, resting: SyncSender<()>) -> Infallible {
             clients.spawn(async {});
         }
         if count + 1 >= busy.len() {
-            // A full channel means that the reserve is already woken.
+            // A full channel means that a request to wake the reserve thread is already waiting.
             let _ = resting.try_send(());
         }
         busy_before = busy;
     }
 }
 
-/// Blocks the reserve, one thread of the clients' runtime, until it is needed. Otherwise more
-/// threads than cores would be active, and short reads would lose a tenth of their speed.
+/// Blocks one thread of the clients' runtime, the *reserve*, until [`relieve`] wakes it. Otherwise
+/// more threads than cores would be active, and short reads would lose a tenth of their speed.
 async fn rest(woken: Receiver<()>) {
-    // An error means that the node ends.
+    // `recv` blocks the thread, and fails when the node shuts down. Each `await` frees the thread.
     while woken.recv().is_ok() {
         tokio::time::sleep(REST_AFTER).await;
         while woken.try_recv().is_ok() {
@@ -328,7 +335,8 @@ fn run(consensus: Runtime, clients: Runtime, end_requested: oneshot::Receiver<La
             never = relieve(clients.handle().clone(), resting) => match never {},
         }
     });
-    // Tasks that are dropped here may close files.
+    // The shutdown drops tasks on this thread, and they may close files. `note_blocking` must not
+    // report that as a bug.
     IS_CONSENSUS.set(false);
     let began = Instant::now();
     clients.shutdown_timeout(limits::THREADS_END_MAX);

@@ -1,8 +1,8 @@
 //! Wakes tasks of one runtime from another thread, with one system call for all ready tasks.
 //!
-//! This saves work: when another thread wakes a task, tokio wakes one thread for it, and that
-//! thread wakes a second one. A task woken by a socket does not cause this. So a pipe wakes the
-//! tasks that wait for consensus.
+//! When a thread outside the runtime wakes a task, tokio wakes one worker thread, and that worker
+//! wakes a second worker. When a socket or a pipe wakes the task, tokio wakes no second worker. So
+//! client tasks that wait for the consensus thread are woken through a pipe, which is cheaper.
 //!
 //! *Invariant*: every ready task is woken.
 
@@ -52,7 +52,8 @@ impl Wake for PipeWaker {
 }
 
 impl WakePipe {
-    /// Creates a pipe, with the reading end for [`WakePipe::serve`].
+    /// Creates a pipe. Also returns its reading end, which the caller passes to
+    /// [`WakePipe::serve`].
     pub fn new() -> io::Result<(Arc<WakePipe>, PipeReader)> {
         let (reader, writer) = io::pipe()?;
         let pipe = WakePipe { writer, _reader: reader.try_clone()?, due: Mutex::default() };
@@ -78,7 +79,8 @@ impl WakePipe {
     }
 }
 
-/// Waits for `future`, which another thread completes. Cheaper than `await` when there is a pipe.
+/// Waits for `future`, which another thread completes. Uses the [`WakePipe`] that is assigned to
+/// the current thread. On a thread without a pipe, this is a plain `await`.
 pub async fn woken_by_pipe<F: Future>(future: F) -> F::Output {
     let Some(pipe) = PIPE.with_borrow(Clone::clone) else { return future.await };
     let mut future = std::pin::pin!(future);

@@ -26,8 +26,9 @@ pub trait Dial: Send + Sync {
     /// Connects to an address. The caller limits the time.
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>>;
 
-    /// Returns true when connections work only in the runtime of the client's callers, as a
-    /// simulated network does. Then the client starts no thread.
+    /// Returns true when connections work only in the tokio runtime from which the client is
+    /// called, as with a simulated network. The client then runs its background tasks in that
+    /// runtime, and not on a thread of its own.
     fn needs_callers_runtime(&self) -> bool {
         false
     }
@@ -59,7 +60,7 @@ impl Dial for PlainDial {
     }
 }
 
-/// Refuses a malformed address, so that a typing error shows at once.
+/// Refuses a malformed address, so that a typo is reported before any attempt to connect.
 pub(super) fn check(address: &str) -> Result<(), DriverError> {
     check_listen(address).map_err(DriverError::Invalid)
 }

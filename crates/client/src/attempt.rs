@@ -1,4 +1,4 @@
-//! The rule of retries: decides from a failure if the call may be sent again.
+//! Decides from a failure whether the client may send the call again.
 //!
 //! *Invariant*: the functions are pure. A write that may have been executed is never `Again`.
 
@@ -11,7 +11,7 @@ pub(super) enum Effect {
     Read,
     /// One statement that may write.
     Write,
-    /// Several statements. Even "not leader" may come after some of them were executed.
+    /// Several statements. The server may answer "not leader" after it has executed some of them.
     Script,
 }
 
@@ -41,7 +41,7 @@ pub(super) enum AttemptError {
     Fail(DriverError),
 }
 
-/// Decides if a call is retried or fails after a Failure answer.
+/// Decides if a call is retried or fails after the server answered with `Response::Failure`.
 pub(super) fn classify_failure(effect: Effect, code: u64, message: &Text) -> AttemptError {
     let text = message.to_string();
     let lost = |cause: String| AttemptError::Fail(DriverError::OutcomeUnknown { cause });

@@ -1,12 +1,13 @@
 //! The client's own thread for shared tasks: the search for the leader, interrupts of statements.
 //!
-//! A caller's runtime may end or stop at any moment. With a `static` client in `cargo test`, each
-//! test has its own runtime. So shared tasks must not depend on a caller's runtime.
+//! The tokio runtime of a caller may end, or stop running tasks, at any moment. For example, tests
+//! may share a `static` client while each test has its own runtime. So shared tasks must not depend
+//! on a caller's runtime.
 //!
-//! Calls stay on their caller's runtime. On this thread each answer would cost another context
-//! switch, which adds 10 to 20 us to a small read.
+//! The calls themselves run on their caller's runtime. If they ran on the client's thread, each
+//! answer would cost another context switch, which adds 10 to 20 us to a small read.
 //!
-//! *Invariant*: the thread starts with its first task, and ends after the client and its tasks.
+//! *Invariant*: the thread starts when it is first needed, and ends when [`Background`] is dropped.
 
 use std::io;
 
@@ -33,7 +34,7 @@ pub(super) struct Background {
 
 struct Thread {
     runtime: Handle,
-    /// Dropping it ends the thread.
+    /// Dropping this sender ends the thread.
     _end: oneshot::Sender<()>,
 }
 

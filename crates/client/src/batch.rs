@@ -1,6 +1,7 @@
 //! Runs several statements as one transaction, in one request.
 //!
-//! *Invariant*: a batch is kept as a whole or not at all. So it is retried like a single write.
+//! *Invariant*: a batch is committed as a whole or not at all. So it is retried like a single
+//! write.
 
 use super::attempt::Effect;
 use super::database::Database;
@@ -27,7 +28,8 @@ impl<S: AsRef<str>, P: IntoParams> From<(S, P)> for BatchStatement {
 
 impl BatchStatement {
     /// Sets the number of rows that the statement must change. With any other number, the whole
-    /// batch fails with code 1102 and is rolled back. Old servers do not support this check.
+    /// batch fails with code 1102 and is rolled back. A server without Quire's Batch request, such
+    /// as dqlite, does not support this check.
     pub fn must_change(mut self, rows: u64) -> BatchStatement {
         if let Ok(statement) = &mut self.0 {
             statement.changes = Some(rows);
@@ -36,7 +38,8 @@ impl BatchStatement {
     }
 }
 
-/// Refuses a text that is not one plain statement, or does not fit its parameters.
+/// Refuses a text unless it is one complete statement with `given` parameters. Also refuses a
+/// statement that begins or ends a transaction.
 fn check(number: usize, statement: &str, given: usize) -> Result<(), DriverError> {
     let mut pieces = sql::pieces(statement);
     let (Some(piece), None) = (pieces.next(), pieces.next()) else {
@@ -51,7 +54,8 @@ fn check(number: usize, statement: &str, given: usize) -> Result<(), DriverError
     } else if wanted != given {
         format!("has {wanted} parameters, not {given}")
     } else if !sql::is_complete(&format!("{}\n;", piece.text)) {
-        // The next statements would become part of the open quote or comment.
+        // For a server without the Batch request, the client joins all statements into one text.
+        // The following statements would then become part of the open quote or comment.
         "has a quote or comment that has no end".to_owned()
     } else {
         return Ok(());
@@ -67,7 +71,8 @@ pub(super) fn check_all(
     let mut before = None;
     for (number, statement) in (1..).zip(&statements) {
         let now = Some((&statement.sql, statement.params.len()));
-        // Most batches repeat one text, which is checked once.
+        // Most batches repeat one statement. Skip the check if the text and the number of
+        // parameters are those of the previous statement.
         if now != before {
             let text = statement.sql.as_str().unwrap_or_default();
             check(number, text, statement.params.len())?;
@@ -77,7 +82,7 @@ pub(super) fn check_all(
     Ok(statements)
 }
 
-/// Makes the request of a batch. The database id of a connection is always 0.
+/// Makes the request of a batch. A connection opens only one database, and its id is always 0.
 pub(super) fn op(statements: Vec<wire::BatchItem>) -> Op {
     Op::Batch(Request::Batch { database: 0, statements })
 }
@@ -102,9 +107,9 @@ impl Database {
     ///
     /// # Errors
     ///
-    /// [`DriverError::Invalid`]: a text is not one statement, controls transactions, or does not
-    /// fit its parameters. Nothing was sent. [`DriverError::Sqlite`]: a statement failed. Nothing
-    /// was kept.
+    /// [`DriverError::Invalid`]: a text is not one statement, begins or ends a transaction, or has
+    /// the wrong number of parameters. Nothing was sent. [`DriverError::Sqlite`]: a statement
+    /// failed, and the whole batch was rolled back.
     pub async fn batch(
         &self,
         statements: impl IntoIterator<Item = impl Into<BatchStatement>>,

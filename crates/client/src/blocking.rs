@@ -11,7 +11,7 @@
 //! # Ok(()) }
 //! ```
 //!
-//! *Invariant*: nothing here may be called from async code: tokio panics then.
+//! *Invariant*: async code must not run statements through this module, because tokio would panic.
 
 use serde::de::DeserializeOwned;
 use tokio::runtime::Handle;
@@ -47,7 +47,7 @@ macro_rules! blocking_methods {
             $self.query(sql, params)?.one()
         }
 
-        /// Runs one statement and returns its only row, if there is one. Several are an error.
+        /// Runs one statement and returns its only row, or `None`. Several rows are an error.
         pub fn query_optional(
             $self: $receiver,
             sql: &str,
@@ -80,7 +80,7 @@ impl Database {
         Database::new(super::Database::connect(text)?)
     }
 
-    /// Makes a handle from an async one, with its settings.
+    /// Makes a blocking handle from an async handle, and keeps its settings.
     ///
     /// # Errors
     ///
@@ -120,7 +120,7 @@ impl Database {
     }
 }
 
-/// The transaction of a closure.
+/// The transaction that [`Database::transaction`] passes to its closure.
 #[derive(Debug)]
 pub struct Transaction {
     inner: super::Transaction,

@@ -63,7 +63,8 @@ impl<'a> Call<'a> {
         Call { once, version_min: version_min.max(self.version_min), ..self }
     }
 
-    /// Classifies an attempt that sent nothing. An earlier attempt may still have been executed.
+    /// Classifies the failure of an attempt that sent nothing. If an earlier attempt with the same
+    /// id may have been executed, a final error becomes `OutcomeUnknown`.
     fn classify_unsent(&self, failure: AttemptError) -> AttemptError {
         match failure {
             AttemptError::Fail(error) if self.once.is_some_and(RequestId::may_be_executed) => {
@@ -100,7 +101,8 @@ fn classify_attempt_fault(
 }
 
 pub(super) enum CallAnswer {
-    /// The first message. After a message of rows, more may follow on the connection.
+    /// The connection and the first message of the answer. If that message holds rows, more
+    /// messages may follow on the connection.
     First(Lent, Response),
     Rows(Rows),
 }
@@ -164,7 +166,7 @@ impl Inner {
         }
         let mut backoff = Backoff::new(&self.options);
         let mut broken = false;
-        // The leader's message, if the leader refuses all clients.
+        // The leader's error message, if the last attempt found the schema gate closed.
         let mut shut = None;
         loop {
             let (address, follower) = match &self.target {
@@ -185,7 +187,8 @@ impl Inner {
             tracing::debug!(%address, %outcome, "not executed");
             let leaders = match &self.target {
                 Target::Leader(leaders) => leaders,
-                // An idle connection may have broken unnoticed, so one retry is allowed.
+                // The connection may have broken unnoticed while it was idle in the pool. So a call
+                // to one member is retried once.
                 Target::Member(_) if matches!(outcome, Outcome::Broke(_)) && !broken => {
                     broken = true;
                     continue;
@@ -212,7 +215,7 @@ impl Inner {
         }
     }
 
-    /// Makes the next call search for the leader after an unknown outcome.
+    /// Forgets the leader if `error` is `OutcomeUnknown`, so that the next call searches again.
     pub(super) fn forget_leader_if_unknown(&self, address: &Arc<str>, error: &DriverError) {
         if let (Target::Leader(leaders), DriverError::OutcomeUnknown { cause }) =
             (&self.target, error)
@@ -236,9 +239,10 @@ impl Inner {
             Ok(Exchanged::First(response)) => Ok(CallAnswer::First(lent, response)),
             Ok(Exchanged::Rows(rows)) => Ok(CallAnswer::Rows(rows)),
             Err(failure) => {
-                // After these failures the server may have lost the connection's open database. So
-                // `give_up` closes the connection, unless a late statement can still be
-                // interrupted.
+                // After an unknown outcome or a failure that is retried, the server may have closed
+                // this connection's database. So the connection must not be reused, and `give_up`
+                // closes it. Exception: if the statement only timed out, the pool tries to
+                // interrupt it and keep the connection.
                 let unknown =
                     matches!(failure, AttemptError::Fail(DriverError::OutcomeUnknown { .. }));
                 if unknown || matches!(failure, AttemptError::Again(_)) {

@@ -1,8 +1,9 @@
 //! Transactions as closures. `Ok` commits. `Err` rolls back, and so does dropping the future. If
 //! the caller allows it, a closure runs again after a temporary failure.
 //!
-//! A closure owns its [`Transaction`], so its future borrows nothing from this module and can be
-//! spawned. When the closure drops the transaction, this module gets it back and ends it.
+//! A closure receives its [`Transaction`] by value, so its future borrows nothing from this module
+//! and can be spawned. When the closure drops the `Transaction`, the drop hands the open
+//! transaction back to this module, which then commits or rolls back.
 //!
 //! *Invariant*: a closure runs again only if its transaction was not committed. It never runs
 //! again after [`DriverError::OutcomeUnknown`].
@@ -20,9 +21,9 @@ use super::transaction::{Begin, ClosureTransaction, Transaction};
 pub struct TransactionOptions {
     /// Time at which the transaction takes its locks.
     pub begin: Begin,
-    /// Maximum number of further runs of the closure. The closure runs again after SQLITE_BUSY and
-    /// SQLITE_BUSY_SNAPSHOT, and when the leader is lost before the commit. Its effects outside of
-    /// the database are then repeated, too. The default is 0.
+    /// Maximum number of retries of the closure; the default is 0. The closure runs again after
+    /// SQLITE_BUSY and SQLITE_BUSY_SNAPSHOT, and when the leader is lost before the commit. A retry
+    /// also repeats what the closure does outside the database.
     pub retries_max: u32,
 }
 

@@ -1,11 +1,12 @@
-//! One connection to one server. It sends a request and reads its answer. After a failure it knows
-//! if the request may have been executed ([`Fault`]).
+//! One connection to one server. It sends a request and reads the answer. After a failure, a
+//! [`Fault`] tells the caller whether the request may have been executed.
 //!
 //! A connection remembers its state on the server: the open database, the read level, the prepared
 //! statements. So the pool can lend a connection that already fits a call.
 //!
-//! *Invariant*: each request adds a pending answer, and the last message of an answer removes it.
-//! While an answer is pending, only an Interrupt is sent, and no other caller gets the connection.
+//! *Invariant*: an answer is *pending* from the sending of its request until its last message is
+//! read. While an answer is pending, only an Interrupt request may be sent, and no other caller
+//! gets the connection.
 
 use std::collections::VecDeque;
 use std::pin::{Pin, pin};
@@ -33,7 +34,7 @@ use crate::wire::{
 };
 use quire_base::{Freshness, limits};
 
-/// A server's answer to Hello.
+/// A server's answer to the Hello request, which asks for Quire's extension of the dqlite protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Extension {
     NotAsked,
@@ -61,7 +62,7 @@ pub(super) struct Connection {
     /// True when the last request is a statement and was sent completely. An Interrupt request can
     /// then stop that statement.
     interruptible: bool,
-    /// True when an answer missed its deadline. It may still come.
+    /// True when an answer missed its deadline. The answer may still come.
     answer_overdue: bool,
     in_transaction: bool,
     /// True when the member may serve reads without being the leader. Sent as a flag of Hello.
@@ -72,7 +73,8 @@ pub(super) struct Connection {
     /// Prepared statements, least recently used first.
     statements: VecDeque<Prepared>,
     last_answer_at: Instant,
-    /// Timer for the next answer. Resetting it is cheap; a new timer would wake the runtime.
+    /// Timer for the deadline of the next answer. It is reused, because resetting a timer is cheap
+    /// and adding a new timer would wake the runtime.
     timer: Pin<Box<Sleep>>,
     polling: Polling,
     _open: OpenMark,
@@ -80,9 +82,12 @@ pub(super) struct Connection {
 
 const STATEMENTS_MAX: usize = 64;
 
-/// A request may be delayed on its way, so the server adds the time since its last answer to the
-/// age of a request id. After a pause longer than this, the client first sends a small request.
-/// Otherwise a new id could seem too old.
+/// Maximum age of the last answer on a connection when the client sends a request id.
+///
+/// The server refuses a request id that is too old. It cannot know how long a request was delayed
+/// in the network. So it adds the time since its last answer on this connection to the id's age.
+/// After a long pause, even a new id could seem too old. The client then first sends a Leader
+/// request, only to get a recent answer.
 const ID_AFTER_ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// Decodes a message. The second value says if more messages of the same answer follow.
@@ -197,7 +202,8 @@ impl Connection {
         self.stream.read(&mut buffer).now_or_never().is_none()
     }
 
-    /// Sends a request and reads the first message of its answer. Only answers with rows have more.
+    /// Sends a request and reads the first message of its answer. Only an answer with rows can have
+    /// further messages.
     pub(super) async fn request(
         &mut self,
         request: &Request,
@@ -252,9 +258,10 @@ impl Connection {
             Ok(Err(error)) => return Err(Fault::Lost(error.to_string())),
             Err(_) => return Err(Fault::Lost("the server takes no bytes".to_owned())),
         }
-        // Only statements can be interrupted. The answer to another request may be Empty, which
-        // looks like the answer to Interrupt. The answer to Prepare must be read, because it names
-        // a statement that the server keeps.
+        // Only requests that run statements count as interruptible. `interrupt` discards answers
+        // until it reads Empty, the answer to Interrupt. Other requests may be answered with Empty
+        // too, which would end that loop too early. And the answer to Prepare must not be
+        // discarded: it has the id of a statement that the server keeps.
         self.interruptible = matches!(
             requests.last(),
             Some(
@@ -268,7 +275,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Returns true when the server knows this version of Quire's requests. 0 is always known.
+    /// Returns true when the server supports `version` of Quire's protocol extension. Version 0 is
+    /// the plain dqlite protocol, which every server supports.
     pub(super) fn supports_version(&self, version: u64) -> bool {
         version == 0 || matches!(self.extension, Extension::Present(known) if known >= version)
     }
@@ -299,7 +307,8 @@ impl Connection {
             Err(fault) => Err(fault),
         };
         self.last_answer_at = Instant::now();
-        // After a malformed answer nothing can be read. After a timeout the answer may still come.
+        // After a read error or a malformed answer, the connection is unusable, even for an
+        // Interrupt. After a timeout the statement can still be interrupted.
         self.interruptible &= decoded.is_ok() || self.answer_overdue;
         let (response, end) = decoded?;
         if end == End::Done {
@@ -350,7 +359,8 @@ impl Connection {
         for _ in 0..before_statement {
             self.response(deadline).await?;
         }
-        // Reads until Empty, which can only be the answer to the Interrupt. No rows follow it.
+        // Discard the statement's answer. A statement is never answered with Empty, so Empty is the
+        // answer to the Interrupt, and the last message.
         while self.response(deadline).await? != Response::Empty {}
         self.pending_answers = 0;
         self.answer_overdue = false;
@@ -365,7 +375,8 @@ impl Connection {
         level: Freshness,
         deadline: Instant,
     ) -> Result<Option<Response>, Fault> {
-        // Hello is always needed: without it, a server cuts the texts in rows at their first NUL.
+        // Send Hello even if the call needs no extension. Without Hello, the server would cut each
+        // text value in a row at its first NUL.
         if self.extension == Extension::NotAsked {
             self.extension = match self.request(&self.hello(), deadline).await? {
                 Response::HelloOk { version, .. } => Extension::Present(version),
@@ -374,7 +385,7 @@ impl Connection {
             };
         }
         if level != self.level && matches!(self.extension, Extension::Present(_)) {
-            // For the server, 0 means no limit on the age.
+            // The server reads `max_staleness_ms` = 0 as "no limit", so a limit is at least 1 ms.
             let millis = |max: Duration| u64::try_from(max.as_millis()).unwrap_or(u64::MAX).max(1);
             let max_staleness_ms = level.staleness_max.map_or(0, millis);
             let request = Request::ReadLevel { level: level.level.code(), max_staleness_ms };

@@ -1,15 +1,15 @@
 //! Handles on a database: statements as text, and prepared statements.
 //!
-//! Each call borrows a connection from the pool. So the state of a connection (transactions,
-//! temporary tables, pragmas) does not survive a call. For such state use
+//! Each call borrows a connection from the pool. So the next call cannot rely on the state of that
+//! connection (transactions, temporary tables, pragmas). For such state use
 //! [`Database::transaction`], [`Database::begin`] or [`Database::session`].
 //!
 //! A handle holds settings: read level, members that serve reads, time limit. It is cheap to clone,
 //! so a clone can have settings for a single call.
 //!
-//! *Invariant*: a statement that begins or ends a transaction is refused here. A script (a text of
-//! several statements) may contain BEGIN or COMMIT. The client then closes the connection after the
-//! script.
+//! *Invariant*: a single statement that begins or ends a transaction is refused here. A script (a
+//! text of several statements) may contain BEGIN or COMMIT. Such a script could leave a transaction
+//! open, so the client closes the connection afterwards.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,7 +57,7 @@ debug_fields!(Database { name, level, from, timeout });
 /// Properties of an SQL text, found without running it.
 pub(super) struct Shape {
     pub(super) effect: Effect,
-    /// True when one of its statements begins or ends a transaction.
+    /// True when a statement of the text begins or ends a transaction.
     pub(super) controls: bool,
 }
 
@@ -161,8 +161,8 @@ impl Database {
         RowStream::new(Source::Own(lent), &first, call.effect, self.timeout)
     }
 
-    /// Runs any number of statements without parameters. If one fails, the effects of those before
-    /// it stay, unless the text has its own BEGIN and COMMIT.
+    /// Runs any number of statements without parameters. If a statement fails, the changes of the
+    /// earlier statements stay, unless the text wraps them in BEGIN and COMMIT.
     pub async fn execute_batch(&self, sql: &str) -> Result<ExecResult, DriverError> {
         self.execute(sql, ()).await
     }
@@ -199,7 +199,7 @@ pub(super) fn refuse_control() -> DriverError {
     DriverError::Invalid(text.to_owned())
 }
 
-/// A prepared statement. Each connection prepares it once, at its first use there.
+/// A prepared statement. Each connection of the pool prepares the statement when it first runs it.
 #[derive(Clone, Debug)]
 pub struct Statement {
     database: Database,

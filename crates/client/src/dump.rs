@@ -1,8 +1,10 @@
 //! Downloads a database as one stream, which may be larger than memory.
 //!
-//! A dump takes long, so it has a connection outside the pool. Any dqlite server can answer it.
+//! A dump takes long, so it uses its own connection outside the pool. Dumps work with dqlite
+//! servers too.
 //!
-//! *Invariant*: [`Dump::piece`] returns exactly [`Dump::bytes`] bytes before `None`, or an error.
+//! *Invariant*: [`Dump::piece`] returns `None` only after its pieces add up to [`Dump::bytes`]
+//! bytes. If the download ends early, it returns an error.
 
 use std::time::Duration;
 
@@ -33,7 +35,7 @@ pub struct Dump {
     stream: Box<dyn Stream>,
     decoder: FilesDecoder,
     bytes: u64,
-    /// Time limit for the next bytes.
+    /// Time limit of each read from `stream`.
     read_timeout: Duration,
 }
 
@@ -135,7 +137,8 @@ impl Dump {
         }
     }
 
-    /// Checks that nothing follows the empty WAL file.
+    /// Checks that the answer ends here. A dump has two files: the database, then an empty WAL
+    /// file.
     async fn end(&mut self) -> Result<Option<Bytes>, DriverError> {
         match self.next().await? {
             FilesPiece::End => Ok(None),

@@ -1,9 +1,10 @@
-//! Errors of the client, sorted by what the caller can do about them ([`DriverError::fate`]).
+//! Errors of the client. [`DriverError::fate`] says what the caller can do about each error.
 //!
-//! *Invariant*: after an error, nothing of the statement was kept, except in these cases:
-//! - [`DriverError::OutcomeUnknown`]: it may have been executed.
-//! - [`DriverError::Row`], [`DriverError::NotOneRow`], [`DriverError::ResultTooLarge`]: it ran.
-//! - In a text of several statements, those before the failed one may be kept.
+//! *Invariant*: after an error, the statement has changed nothing, except in these cases:
+//! - [`DriverError::OutcomeUnknown`]: the statement may have been executed.
+//! - [`DriverError::Row`], [`DriverError::NotOneRow`], [`DriverError::ResultTooLarge`]: the
+//!   statement was executed, and only its result was refused.
+//! - In a text of several statements, the statements before the failed one may be committed.
 //! - A statement with `OR FAIL` keeps the rows that it changed before its error.
 
 use std::fmt;
@@ -13,7 +14,7 @@ use crate::wire::code;
 use quire_base::Fate;
 use quire_base::quorum::Reachability;
 
-/// Result of one address in a search for the leader.
+/// Result of asking one address, in a search for the leader or in a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attempt {
     /// The address that was asked.
@@ -39,7 +40,7 @@ pub enum Outcome {
     KnowsNoLeader,
     /// The node refused a request with "not leader".
     NotLeader,
-    /// The node lets no clients in, because its schema gate is closed. Holds its message.
+    /// The node refuses clients, because its schema gate is closed. Holds the node's error message.
     ClientsRefused(String),
 }
 
@@ -48,7 +49,7 @@ impl fmt::Display for Outcome {
         match self {
             Outcome::Refused => f.write_str("refused the connection"),
             Outcome::Unreachable(reason) => write!(f, "cannot be reached ({reason})"),
-            // The time left for this attempt was less than a millisecond.
+            // The attempt had less than a millisecond left, and "in 0 s" would confuse the user.
             Outcome::TimedOut(within) if within.as_millis() == 0 => {
                 f.write_str("did not answer in time")
             }
@@ -68,8 +69,8 @@ impl fmt::Display for Outcome {
 }
 
 impl Outcome {
-    /// Returns the server's reachability, for counting votes. A refused request counts as an
-    /// answer, a refused connection does not.
+    /// Returns whether the server answered, so that an error can say how many voters are reachable.
+    /// A refused request counts as an answer, a refused connection does not.
     pub(super) fn voice(&self) -> Reachability {
         match self {
             Outcome::NamedLeader(_)
@@ -103,7 +104,7 @@ pub enum DriverError {
     Sqlite {
         /// SQLite's extended code, or one of [`code`].
         code: u64,
-        /// The text of SQLite or the server.
+        /// The error message from SQLite or from the server.
         message: String,
     },
     /// The statement was sent, and it is unknown if it was executed.
@@ -118,14 +119,15 @@ pub enum DriverError {
         /// The reason.
         cause: String,
     },
-    /// The call is bound to one member, which cannot serve it. Nothing was executed. A call is
-    /// bound by [`super::Client::at`], or by a session that must keep its connection.
+    /// The call had to go to one specific member, and that member cannot serve it. Nothing was
+    /// executed. Such calls come from a client made by [`super::Client::at`], or from a session
+    /// that must keep its connection.
     #[error("{attempt}")]
     Member {
-        /// The member and its result.
+        /// The member's address, and why the call failed there.
         attempt: Attempt,
     },
-    /// A stream of rows ended early. The rows before the error are right, the rest is missing.
+    /// A stream of rows or a dump ended early. The data before the error is valid but incomplete.
     #[error("the rows broke off: {cause}")]
     StreamBroken {
         /// The reason.
@@ -159,7 +161,7 @@ pub enum DriverError {
         /// Number of rows that the statement returned.
         rows: usize,
     },
-    /// The result is larger than a collected result may be.
+    /// The rows exceed the size limit for a result that is collected in memory.
     #[error("the result has more than {bytes_max} bytes; read it as a stream")]
     ResultTooLarge {
         /// The limit, from [`super::Options`].
@@ -201,7 +203,7 @@ impl DriverError {
         }
     }
 
-    /// Returns true when another writer was active: SQLITE_BUSY and its extended codes.
+    /// Returns true for SQLITE_BUSY and its extended codes, which usually mean a concurrent writer.
     pub fn is_busy(&self) -> bool {
         matches!(self, DriverError::Sqlite { code, .. } if code & 0xFF == code::BUSY)
     }

@@ -1,13 +1,14 @@
-//! Finds the leader. A search asks all members: voters first, then stand-bys, then spares. If a
-//! node names a leader, the search asks that address, too. The search repeats with growing pauses
-//! until a node says that it leads.
+//! Finds the leader. A search asks all members: voters first, then stand-bys, then spares.
+//! Stand-bys and spares do not vote; a stand-by is the first to become a voter. If a node names a
+//! leader, the search asks that address, too. The search repeats with growing pauses until a node
+//! says that it leads.
 //!
 //! All callers share one search, and each waits until its own deadline. The search ends when it
 //! finds a leader, or after [`Options::call_timeout`](super::Options).
 //!
-//! The leader is then asked for the members, and again after each
-//! [`Options::refresh_every`](super::Options). The client saves the list in its `ServerStore`. So
-//! the client finds the cluster even when all members are replaced, one by one.
+//! After a search, the client asks the leader for the list of members. This *refresh* repeats after
+//! each [`Options::refresh_every`](super::Options). The client saves the list in its `ServerStore`.
+//! So the client finds the cluster even when all members are replaced, one by one.
 //!
 //! *Invariant*: at most one search and one refresh run per client. A search asks at most
 //! [`PROBES_MAX`] addresses at a time.
@@ -94,7 +95,7 @@ impl Backoff {
     }
 }
 
-/// Marks the running refresh. Dropping it clears the mark, also when its runtime ends.
+/// Guard that clears `Leaders::refreshing` on drop, even if the refresh task is dropped unfinished.
 struct Refreshing(Arc<Leaders>);
 
 impl Drop for Refreshing {
@@ -114,8 +115,8 @@ enum Probe {
 /// Servers that answered and do not lead. They may know why there is no leader.
 type NonLeaders = Vec<(Arc<str>, Box<Connection>)>;
 
-/// An address to ask, and a flag. If the flag is true and this server names another leader, that
-/// leader is asked in the same round.
+/// An address to ask, and whether to follow a redirect. If the flag is true and this server names
+/// another node as the leader, that node is asked in the same round.
 type Question = (String, bool);
 
 impl Leaders {
@@ -157,8 +158,9 @@ impl Leaders {
         }
     }
 
-    /// Clears this search, so that the next caller starts a new one. A search clears itself, but
-    /// it cannot if its runtime ended first.
+    /// Removes the finished `search` from the state, so that the next caller starts a new search.
+    /// The search task normally does this itself, but not if its runtime shut down before the task
+    /// ended.
     fn forget(&self, search: &Search) {
         let mut state = self.state.lock();
         if state.search.as_ref().is_some_and(|current| current.ptr_eq(search)) {
@@ -195,7 +197,8 @@ impl Leaders {
         }
         let mut state = self.state.lock();
         if !state.members.is_confirmed() && state.current.is_none() {
-            // This read does not wait for the search. The search finds the members for later reads.
+            // The list of members has not come from a server yet. Start a search, which gets that
+            // list for later reads. This read does not wait for the search.
             state.search.get_or_insert_with(|| self.clone().start());
         }
         let picked = state.members.next(spares, Instant::now())?;
@@ -302,7 +305,8 @@ impl Leaders {
                     if follow && asked.insert(named.clone()) {
                         queue.push_front((named.clone(), false));
                     }
-                    // A second redirect is not followed. The next round asks `named` directly.
+                    // Remember `named` for the next round. If `follow` is false, only that round
+                    // asks it.
                     self.state.lock().members.hint(&named);
                     (Outcome::NamedLeader(named), Some(connection))
                 }
@@ -318,7 +322,8 @@ impl Leaders {
         }
     }
 
-    /// Asks each server in `bystanders` why there is no leader. Old servers refuse this request.
+    /// Asks each server in `bystanders` why there is no leader, for the client's error message. A
+    /// dqlite server refuses this Status request.
     async fn ask_why(&self, bystanders: NonLeaders, deadline: Instant) {
         let answered = deadline.min(Instant::now() + self.options.probe_timeout);
         let ask = |(address, mut connection): (Arc<str>, Box<Connection>)| async move {
@@ -361,9 +366,10 @@ impl Leaders {
         }
     }
 
-    /// Checks a node that says that it leads. If the node refused a call before, asks for its
-    /// status, because it may have lost its quorum without noticing. An old server does not know
-    /// the Status request, and counts as the leader.
+    /// Checks a node that says that it leads. If the node's last answer was "not leader" or "no
+    /// leader", it may have lost its quorum and still name itself. So this asks for its status, and
+    /// rejects the node if the status gives a reason why there is no leader. A dqlite server does
+    /// not know the Status request, and counts as the leader.
     async fn verify(
         &self,
         address: &Arc<str>,
@@ -383,7 +389,7 @@ impl Leaders {
         }
     }
 
-    /// Starts a refresh of the members if the last one is old enough.
+    /// Starts a refresh of the members if the last refresh is at least `refresh_every` old.
     fn refresh_in_time(self: &Arc<Self>, leader: &Arc<str>) {
         {
             let mut state = self.state.lock();

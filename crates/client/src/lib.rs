@@ -23,26 +23,27 @@
 //! | `connection` | one connection: a request and its answer |
 //! | [`store`] | the saved list of servers: memory, a YAML file, an SQLite table |
 //! | `members` | the known servers, and the reason why none of them leads |
-//! | `leader` | the search for the leader, shared by all callers; refreshes the list |
+//! | `leader` | the search for the leader, shared by all callers; updates the list of members |
 //! | `pool` | lends connections; interrupts abandoned statements |
 //! | `op`, `call` | a request, and a call with its retries |
-//! | `attempt` | the rule of what may be repeated |
-//! | `polling` | short waits within a transaction, without sleeping |
+//! | `attempt` | decides which failed calls may be retried |
+//! | `polling` | busy-waits briefly for an answer within a transaction |
 //! | `options` | settings of a client |
-//! | `spread` | reads served by other members |
+//! | `spread` | reads served by members other than the leader |
 //! | `database`, `batch` | databases, statements, and batches of statements |
-//! | `session`, `transaction`, `closure` | transactions by hand, with savepoints, as closures |
+//! | `session`, `transaction`, `closure` | sessions, transactions and savepoints, closures |
 //! | `once`, `request_id` | writes and transactions that are executed once |
 //! | `params`, `statements` | parameters, and the methods that run statements |
 //! | `rows`, `typed` | results, and rows as Rust types |
-//! | `dump` | copies a whole database out |
+//! | `dump` | downloads a whole database |
 //! | `blocking` | the client for programs that are not async (feature `blocking`) |
 //! | `metrics` | counters of a client; also for the crate `metrics` (feature `metrics`) |
-//! | [`sql`] | splits a text into statements; knows which ones only read; fingerprints |
+//! | [`sql`] | splits SQL into statements, detects read-only ones, and hashes them for tracing |
 //!
 //! The client speaks the dqlite protocol and works with a dqlite server, too. The Hello request
-//! asks for extensions: read levels, reads on a follower, digests. An old server refuses Hello and
-//! works without the extensions.
+//! asks for Quire's extensions: read levels, reads on a follower, digests. A dqlite server, also
+//! called an *old server* in this crate, refuses Hello. The client then does without the
+//! extensions.
 //!
 //! *Invariant*: every wait has a deadline, and every queue has a limit.
 
@@ -141,8 +142,9 @@ use op::Op;
 use pool::Pool;
 use quire_base::Freshness;
 
-/// A client of a cluster: the leader answers. A client of one member ([`Client::at`]) asks only
-/// that node. Clones share its connections. Several tokio runtimes may use it, in turn or at once.
+/// A client of a cluster, which sends its calls to the leader. A client made by [`Client::at`]
+/// sends them to one member instead. Clones of a client share its connections. Several tokio
+/// runtimes may use one client, even at the same time.
 #[derive(Clone)]
 pub struct Client {
     inner: Arc<Inner>,
@@ -222,7 +224,8 @@ impl Client {
     /// Closes the client and all its clones. New calls fail with [`DriverError::Closed`]. Waits up
     /// to `within` for running calls. Returns true when all of them ended.
     ///
-    /// Dropping all clones closes idle connections at once, and lent ones after their call.
+    /// Dropping all clones also closes the connections: idle connections at once, the others when
+    /// their call ends.
     pub async fn close(&self, within: Duration) -> bool {
         if let Target::Leader(leaders) = &self.inner.target {
             leaders.close();
@@ -240,7 +243,8 @@ impl Client {
         Database::new(self.clone(), name, self.inner.options.call_timeout)
     }
 
-    /// Returns the leader, as the answering node names it.
+    /// Returns the id and the address of the leader, according to the node that answers the
+    /// request.
     pub async fn leader(&self) -> Result<Leader, DriverError> {
         match self.request(Request::Leader).await? {
             Response::Node { id, address } => Ok(Leader { id, address: address.to_string() }),
@@ -261,7 +265,7 @@ impl Client {
         self.leader().await.map(drop)
     }
 
-    /// Adds a member as a spare. Its node need not run yet.
+    /// Adds a member as a spare, which does not vote. The new node does not have to be running yet.
     pub async fn add(&self, id: u64, address: &str) -> Result<(), DriverError> {
         self.request(Request::Add { id, address: address.into() }).await.map(drop)
     }
@@ -277,9 +281,10 @@ impl Client {
         self.request(Request::Remove { id }).await.map(drop)
     }
 
-    /// Removes the member `old` and makes `new` a voter in its place. `None` takes the best member
-    /// that does not vote yet. The new voter catches up first, so the number of copies of a write
-    /// never drops. With `None`, the error is `SQLITE_BUSY` until such a member is ready.
+    /// Removes the member `old` and makes `new` a voter in its place. The new voter catches up
+    /// first, so the number of copies of a write never drops. If `new` is `None`, the leader
+    /// chooses among the members that do not vote. The call then fails with `SQLITE_BUSY` if none
+    /// of them is ready.
     pub async fn replace(&self, old: u64, new: Option<u64>) -> Result<(), DriverError> {
         self.request(Request::Replace { old, new: new.unwrap_or(0) }).await.map(drop)
     }
@@ -299,12 +304,14 @@ impl Client {
         }
     }
 
-    /// Sets the weight of the answering node until it stops.
+    /// Sets the [`Description::weight`] of the answering node. The value is lost when that node
+    /// stops.
     pub async fn set_weight(&self, weight: u64) -> Result<(), DriverError> {
         self.request(Request::Weight { weight }).await.map(drop)
     }
 
-    /// Returns the digest of a database on the answering node. `deep` reads the pages themselves.
+    /// Returns the digest of a database on the answering node. With `deep`, the node reads and
+    /// checks the pages, and does not rely on their stored hashes.
     pub async fn digest(&self, database: &str, deep: bool) -> Result<Digest, DriverError> {
         let flags = if deep { crate::wire::request::DIGEST_DEEP } else { 0 };
         match self.request(Request::Digest { database: database.into(), flags }).await? {
@@ -335,7 +342,8 @@ impl Client {
         }
     }
 
-    /// Returns the answering node's view of the schema gate and of all nodes.
+    /// Returns the state of the schema gate and the level of each node, as the answering node sees
+    /// them.
     ///
     /// # Errors
     ///
@@ -347,7 +355,8 @@ impl Client {
         }
     }
 
-    /// Returns the answering node's client sessions. Those that block most clients come first.
+    /// Returns the answering node's client sessions. Sessions that block the most clients come
+    /// first.
     pub async fn sessions(&self) -> Result<Sessions, DriverError> {
         match self.request(Request::Sessions).await? {
             Response::SessionsOk(reply) => Ok(reply),
@@ -355,7 +364,8 @@ impl Client {
         }
     }
 
-    /// Ends the current work of a session. Returns a constant that says what ended, such as
+    /// Ends the statement or the transaction of a session, or closes its connection if it has
+    /// neither. Returns a constant that says what ended, such as
     /// [`crate::wire::sessions::ENDED_TRANSACTION`].
     ///
     /// # Errors
@@ -368,8 +378,9 @@ impl Client {
         }
     }
 
-    /// Sends a request that needs no open database, for administration. Requests that only read are
-    /// repeated like reads, all other requests like writes.
+    /// Sends an administrative request, which needs no open database. A request that is safe to
+    /// repeat is retried when its answer is lost. Any other request is retried only if it was not
+    /// executed.
     pub async fn request(&self, request: Request) -> Result<Response, DriverError> {
         let effect = match &request {
             Request::Leader

@@ -1,12 +1,14 @@
-//! The servers that a client knows, in the order of asking, and the last result of each.
+//! The servers that a client knows, in the order in which a search for the leader asks them. Also
+//! keeps the last result of asking each server.
 //!
 //! Addresses come from the client's saved list (the *store*), from the leader's list of members,
-//! and from nodes that name a leader. The leader's list replaces the saved one. The client also
-//! keeps its initial list, and asks these addresses when no known member leads. That list may hold
-//! a DNS name that always resolves to current members.
+//! and from nodes that name a leader. The leader's list replaces the saved list. The client also
+//! keeps the first list that it read from the store, and asks those addresses when no known member
+//! leads. They are worth asking, because one may be a DNS name that always resolves to current
+//! members.
 //!
-//! *Invariant*: at most [`SERVERS_MAX`] known servers, as many initial addresses, and [`HINTS_MAX`]
-//! addresses that nodes named.
+//! *Invariant*: the client keeps at most [`SERVERS_MAX`] known servers, at most that many addresses
+//! of the first list, and at most [`HINTS_MAX`] addresses that nodes named.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -32,7 +34,7 @@ pub(super) struct Members {
     stored: Vec<Server>,
     /// The current members: voters first, then stand-bys, then spares.
     known: Vec<Server>,
-    /// True when the list of members came from a server.
+    /// True when `known` came from a leader, directly or through the store, and not from the user.
     confirmed: bool,
     /// The first list from the store.
     first: Vec<String>,
@@ -42,9 +44,9 @@ pub(super) struct Members {
     attempts: Vec<Attempt>,
     /// Reports of nodes that know no leader, by address.
     status_reports: Vec<(String, Status)>,
-    /// Members that failed a read, with the end of their pause.
+    /// Members on which a read failed, each with the time until which it gets no reads.
     avoided: HashMap<String, Instant>,
-    /// Index of the member that served the last read.
+    /// Index in `known` of the member that was picked for the last read.
     turn: usize,
 }
 
@@ -58,7 +60,7 @@ fn ordered(servers: Vec<Server>) -> Vec<Server> {
 }
 
 impl Members {
-    /// Takes the store's list if the store has changed.
+    /// Replaces the known members with `servers`, the store's list, if that list has changed.
     pub(super) fn load(&mut self, servers: Vec<Server>) {
         let servers = ordered(servers);
         if servers == self.stored {
@@ -72,7 +74,7 @@ impl Members {
         self.stored = servers;
     }
 
-    /// Takes the leader's list of members. Returns the list if the store must be updated.
+    /// Replaces the known members with the leader's list. Returns that list if the store needs it.
     pub(super) fn confirm(&mut self, nodes: &[NodeInfo]) -> Option<Vec<Server>> {
         let server = |node: &NodeInfo| {
             let role = node.role.and_then(Role::from_code).unwrap_or(Role::Voter);
@@ -95,7 +97,8 @@ impl Members {
         self.stored = servers;
     }
 
-    /// Returns the addresses to ask first, and those to ask if none of the first leads.
+    /// Returns two lists of addresses for a search. The second is asked only if the first has no
+    /// leader.
     pub(super) fn candidates(&self) -> [Vec<String>; 2] {
         let mut known: Vec<String> =
             self.known.iter().map(|server| server.address.clone()).collect();
@@ -143,7 +146,7 @@ impl Members {
         }
     }
 
-    /// Forgets all reports, and the failure of the address that leads now.
+    /// Notes that `address` leads. Clears all status reports, and the last failure of `address`.
     pub(super) fn note_leader(&mut self, address: &str) {
         self.status_reports.clear();
         self.attempts.retain(|attempt| attempt.address != address);
@@ -174,7 +177,8 @@ impl Members {
         let asked: Vec<(String, Reachability)> = addresses.into_iter().map(asked).collect();
         let mut why = quorum::no_leader(&asked, known);
         let answering = asked.iter().filter(|(_, voice)| *voice == Reachability::Answers).count();
-        // If enough voters answer, the client cannot see the cause. So it adds the nodes' reports.
+        // If too few voters answer, `why` already gives the cause. If a majority answers, or the
+        // voters are unknown, the client cannot tell the cause. Then add the nodes' own reasons.
         let enough = !known || answering >= quorum::votes_needed(asked.len());
         for (address, status) in self.status_reports.iter().filter(|_| enough) {
             if let Some(said) = status.why.as_str().filter(|said| !said.is_empty()) {

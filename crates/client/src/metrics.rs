@@ -31,7 +31,8 @@ macro_rules! counters {
         #[non_exhaustive]
         pub struct Metrics {
             $($(#[$doc])* pub $name: u64,)*
-            /// Connections that are open now: lent ones, idle ones, and those of a search.
+            /// Connections that are open now: in use by a call, idle in the pool, or in use to find
+            /// the leader or the members.
             pub connections_open: u64,
             /// Connections that are idle in the pool now.
             pub connections_idle: u64,
@@ -68,11 +69,11 @@ counters! {
     pool_refusals,
     /// Connections dialled.
     dials,
-    /// Abandoned statements that were interrupted at the server.
+    /// Statements that the client tried to interrupt, because the caller stopped waiting for them.
     cancels,
     /// Reads that went to a member picked by [`ReadFrom::Any`](super::ReadFrom).
     spread_reads,
-    /// Reads of `spread_reads` that failed on the picked member and were retried.
+    /// Reads counted in `spread_reads` that failed on the picked member and were retried.
     spread_fallbacks,
     /// Calls that ended with [`OutcomeUnknown`](super::DriverError::OutcomeUnknown).
     outcomes_unknown,
@@ -82,7 +83,7 @@ counters! {
 
 #[derive(Debug)]
 pub(super) struct Count {
-    /// Name for the crate `metrics`.
+    /// Name under which the counter is reported to the crate `metrics`.
     #[cfg_attr(not(feature = "metrics"), expect(dead_code, reason = "only that crate needs it"))]
     name: &'static str,
     value: AtomicU64,

@@ -3,7 +3,7 @@
 //!
 //! *Invariant*: a call with an id fails with [`DriverError::OutcomeUnknown`] only at its deadline,
 //! when the server has forgotten the id, or when a retry cannot be sent. The call is never sent to
-//! a server that does not know ids.
+//! a server that does not support request ids.
 
 use std::time::Duration;
 
@@ -27,7 +27,8 @@ use quire_base::Fate;
 pub enum BeginOnce {
     /// The transaction has begun. [`Transaction::commit_with`] ends it.
     Begun(Transaction),
-    /// The transaction was committed before. Holds the outcome that was saved with it.
+    /// A transaction with this id was committed before. Holds the bytes that were passed to its
+    /// `commit_with`.
     AlreadyCommitted(Vec<u8>),
 }
 
@@ -52,13 +53,14 @@ impl Database {
         (asked && carries()).then(|| self.client().request_id())
     }
 
-    /// Runs one statement once per id. A repeat returns the result of the first call.
+    /// Runs one statement once per id. A later call with the same id returns the first call's
+    /// result.
     ///
     /// # Errors
     ///
-    /// After an error of SQLite nothing was kept (except by `OR FAIL`). Another call runs the
-    /// statement again. [`DriverError::OutcomeUnknown`] at the deadline: call again with the same
-    /// id.
+    /// After an error of SQLite the statement has changed nothing, unless it has `OR FAIL`. Another
+    /// call with the same id then runs the statement again. After [`DriverError::OutcomeUnknown`]
+    /// at the deadline, call again with the same id.
     pub async fn execute_once(
         &self,
         id: &RequestId,
@@ -93,11 +95,12 @@ impl Database {
         Transaction::begin_once(self.session(), begin, id).await
     }
 
-    /// Runs a closure in a transaction that is committed once per id. The server keeps the
-    /// closure's result, and a repeat returns it without running the closure.
+    /// Runs a closure in a transaction that is committed once per id. The server stores the
+    /// closure's result. A later call with the same id returns that result without running the
+    /// closure.
     ///
-    /// The transaction takes the write lock at once. If the transaction is lost, the closure runs
-    /// again.
+    /// The transaction takes the write lock at once. If the connection or the leader is lost before
+    /// the commit, the closure runs again.
     ///
     /// # Errors
     ///
@@ -123,7 +126,8 @@ impl Database {
                     transaction
                 }
                 Ok(BeginOnce::AlreadyCommitted(outcome)) => return Ok(outcome),
-                // An earlier COMMIT may have been executed.
+                // If an earlier COMMIT had an unknown outcome, `doubt` holds that error. Return it,
+                // because the transaction may be committed.
                 Err(error) => return Err(doubt.unwrap_or(error).into()),
             };
             let (transaction, owner) = transaction.lend();

@@ -1,7 +1,8 @@
 //! Requests in a form that is independent of any connection, and the code that sends them.
 //!
-//! An old server does not know batches. It gets one text instead: BEGIN, the statements, COMMIT. If
-//! a statement fails there, the client closes the connection, and the server rolls back.
+//! A batch is a list of statements that run as one transaction. An old server does not know the
+//! Batch request, so it gets one SQL text: BEGIN, the statements, COMMIT. If a statement of that
+//! text fails, the client closes the connection, and the server rolls back.
 //!
 //! *Invariant*: nothing is retried here.
 
@@ -46,8 +47,8 @@ impl Op {
         }
     }
 
-    /// Makes the tracing span of a call. It has the operation, the database and a fingerprint of
-    /// the statement, but never its text or parameters.
+    /// Makes the tracing span of a call. The span has the operation, the database and a fingerprint
+    /// (a hash) of the statement, but never the SQL text or the parameters.
     pub(super) fn span(&self, database: Option<&str>, effect: Effect) -> tracing::Span {
         let span = tracing::debug_span!(
             "quire.call",
@@ -67,7 +68,7 @@ impl Op {
         span
     }
 
-    /// Refuses requests that every server refuses.
+    /// Refuses a request that cannot be sent: its SQL has a NUL, or it is too large for a message.
     pub(super) fn check(&self) -> Result<(), DriverError> {
         // A NUL ends a text on the wire, so the server would run only a part of the statement.
         if self.sql().is_some_and(|sql| sql.contains('\0')) {
@@ -100,8 +101,9 @@ impl Op {
         deadline: Instant,
     ) -> Result<Response, Fault> {
         let database = u64::from(connection.database_id());
-        // A request that may have run already is sent again as text. The server then looks up the
-        // request id first. Preparing could fail, for example for a DROP TABLE that has run.
+        // If an earlier attempt may have run, a prepared statement is sent as SQL text. The server
+        // looks up the request id before it parses that text. Preparing the statement again could
+        // fail: after a DROP TABLE has run, the table is gone.
         let as_text = once.is_some_and(Sending::is_in_doubt);
         let request = match self {
             Op::Plain(request) => return connection.request(request, deadline).await,
@@ -122,7 +124,7 @@ impl Op {
                 let prepared = match connection.prepare(sql, deadline).await {
                     Ok(Ok(prepared)) => prepared,
                     Ok(Err(response)) => return Ok(response),
-                    // Preparing executes nothing.
+                    // Preparing executes nothing, so the statement itself counts as not sent.
                     Err(fault) => return Err(Fault::NotSent(fault.cause().to_owned())),
                 };
                 let (database, statement) = (connection.database_id(), prepared.id);
@@ -156,7 +158,8 @@ fn join(statements: &[wire::BatchItem]) -> (String, Params) {
     for statement in statements {
         for piece in sql::pieces(statement.sql.as_str().unwrap_or_default()) {
             text.push_str(piece.text);
-            // The line break ends a `--` comment before the semicolon.
+            // A statement without a semicolon gets one on a new line, because the statement may end
+            // in a `--` comment.
             text.push_str(if piece.complete { "\n" } else { "\n;\n" });
         }
     }
@@ -180,7 +183,7 @@ async fn perform_batch(
         connection.set_in_transaction(true);
         let request = Request::ExecSql { database, sql: text.into(), params };
         let response = connection.request(&request, deadline).await?;
-        // On success COMMIT ran, too.
+        // The text ends with COMMIT, so the transaction can be open only after a failure.
         connection.set_in_transaction(!matches!(response, Response::Result { .. }));
         return Ok(response);
     }
@@ -198,7 +201,8 @@ async fn perform_batch(
     }
 }
 
-/// Reads the last row of a message as the result of one statement.
+/// Converts the last row of a message to a `Response::Result`. The answer to a batch has one row
+/// for each statement: the last inserted row id and the number of changed rows.
 fn last_row(body: &[u8]) -> Result<Response, WireError> {
     let mut rows = RowsDecoder::new(body)?;
     let (mut last, mut row) = ((0, 0), Vec::new());

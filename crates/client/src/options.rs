@@ -13,7 +13,7 @@ pub struct Options {
     pub call_timeout: Duration,
     /// Time limit for connecting to one address.
     pub dial_timeout: Duration,
-    /// Time limit for one connected address to name the leader.
+    /// Time limit for a connected server to answer who the leader is.
     pub probe_timeout: Duration,
     /// Maximum number of connections.
     pub connections_max: usize,
@@ -21,19 +21,20 @@ pub struct Options {
     pub waiters_max: usize,
     /// Time limit for an interrupted statement to end. After this time its connection is closed.
     pub cancel_timeout: Duration,
-    /// Age of the list of members at which the client asks the leader for a new one.
+    /// Interval at which the client asks the leader for the current list of members.
     pub refresh_every: Duration,
     /// Members that serve reads. `Database::read_from` overrides this.
     pub read_from: ReadFrom,
-    /// Maximum size of a collected result in bytes. A stream has no limit.
+    /// Maximum size in bytes of a result that is returned whole. `query_stream` has no limit.
     pub result_bytes_max: usize,
     /// The connector to servers: plain sockets, or for example TLS.
     pub dial: Arc<dyn Dial>,
     /// Gives a `RequestId` to each batch of a `Database`, and to each single statement that changes
     /// rows or the schema, except in `query_stream`. Such a write is retried when its answer is
-    /// lost. Off by default: an id costs a row in a table, and old servers do not support ids.
+    /// lost. Off by default: the server stores a table row for each id, and old servers do not
+    /// support ids.
     pub request_ids: bool,
-    /// Source of jitter and ids.
+    /// Source of random numbers, for request ids and for the pauses between retries.
     pub random: Arc<dyn Randomness>,
 }
 
@@ -75,7 +76,7 @@ pub enum ReadFrom {
     /// Only the leader.
     #[default]
     Leader,
-    /// All members in turn. Linearizable reads go to voters and stand-bys, local ones also to
-    /// spares. Lease reads and all writes go to the leader.
+    /// All members in turn. Linearizable reads go to members with the role voter or stand-by. Local
+    /// reads also go to members with the role spare. Lease reads and all writes go to the leader.
     Any,
 }

@@ -13,8 +13,8 @@
 //! | `serde_json::Value` (feature `serde_json`) | TEXT with its JSON |
 //!
 //! The types of `chrono` and `uuid` can be read from rows without a serde attribute. A field of the
-//! type `OffsetDateTime` needs `#[serde(with = "time::serde::rfc3339")]`, and one with JSON needs
-//! `#[serde(deserialize_with = "quire_client::from_json")]`.
+//! type `OffsetDateTime` needs `#[serde(with = "time::serde::rfc3339")]`, and a field that is
+//! stored as JSON needs `#[serde(deserialize_with = "quire_client::from_json")]`.
 //!
 //! *Invariant*: no conversion loses data.
 
@@ -58,8 +58,8 @@ macro_rules! params {
     };
 }
 
-/// Builds parameters by name: `named_params! { ":id": 1, ":name": "tea" }`. Each name begins with
-/// the prefix that it has in the statement.
+/// Builds parameters by name: `named_params! { ":id": 1, ":name": "tea" }`. Write each name as in
+/// the statement, with its `:`, `@` or `$`.
 #[macro_export]
 macro_rules! named_params {
     ($($name:literal : $value:expr),* $(,)?) => {
@@ -88,7 +88,8 @@ impl IntoParams for NamedParams {
     fn into_params(self, sql: &str) -> Result<Vec<Value>, DriverError> {
         let invalid = |text: String| Err(DriverError::Invalid(text));
         let (mut values, mut names) = (Vec::new(), Vec::new());
-        // Each statement of a text takes its own parameters.
+        // Parameter numbers start again in each statement of the text. So the values of a statement
+        // follow those of the previous statement.
         for piece in sql::pieces(sql) {
             let start = values.len();
             for (name, number) in sql::parameter_list(piece.text) {
@@ -218,7 +219,8 @@ from! { uuid::Uuid: |value| Value::from(value.into_bytes()); }
 #[cfg(feature = "serde_json")]
 from! { serde_json::Value: |value| Value::from(value.to_string()); }
 
-/// Reads a field from TEXT with JSON: `#[serde(deserialize_with = "quire_client::from_json")]`.
+/// Parses a field from the JSON in a TEXT column:
+/// `#[serde(deserialize_with = "quire_client::from_json")]`.
 #[cfg(feature = "serde_json")]
 pub fn from_json<'de, D, T>(from: D) -> Result<T, D::Error>
 where

@@ -1,10 +1,11 @@
 //! Waits for the next message of an open transaction without putting the thread to sleep.
 //!
 //! All other writers wait while a transaction's statements go back and forth. On a fast connection,
-//! waking a thread takes longer than the statement. So client and node poll for a moment first.
+//! waking a thread takes longer than the statement. So client and node first poll: for a moment
+//! they check the socket in a loop.
 //!
-//! Polling blocks the thread. A yield to tokio would wake other threads, which is as slow as
-//! sleeping.
+//! The loop blocks the thread and does not yield to tokio. A yield would wake other threads, which
+//! is as slow as sleeping.
 //!
 //! *Invariant*: at most one thread of a process polls. After a slow answer a connection polls less
 //! often.
@@ -24,37 +25,39 @@ use super::wire::FrameDecoder;
 /// Longest time of polling for one message.
 const POLL_MAX: Duration = Duration::from_micros(150);
 
-/// Largest number of waits between two attempts to poll.
+/// Largest number of waits for a message that skip polling, after polling has timed out.
 const SKIPS_MAX: u32 = 256;
 
-/// Largest number of reads in a row that bypass tokio. After them, the other tasks of the thread
-/// get their turn.
+/// Largest number of reads in a row that bypass tokio and use the socket directly. The next read
+/// goes through tokio, so that the other tasks of the thread can run.
 const READS_MAX: u32 = 3;
 
-/// Largest size of a read that bypasses tokio. The rest of a longer message is read as usual.
+/// Largest size of a read that bypasses tokio. The rest of a longer message is read through tokio.
 const READ_BYTES_MAX: usize = 1024;
 
-/// Permit to poll. There is none with one core, where polling would only delay the other side.
+/// The process's only permit to poll. A machine with one core has no permit: there, polling would
+/// take the core from a sender on the same machine.
 static POLLER: LazyLock<Semaphore> = LazyLock::new(|| {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     Semaphore::new(usize::from(cores > 1))
 });
 
-/// Polling state of one connection: the waits to skip after a failed attempt.
+/// Polling state of one connection. After polling has timed out, the next waits for a message skip
+/// polling.
 #[derive(Debug, Default)]
 pub struct Polling {
     /// Number of waits that still skip polling.
     skips: u32,
-    /// Waits to skip after the next attempt, if that fails.
+    /// Value that `skips` gets when polling times out the next time.
     penalty: u32,
-    /// Reads that have bypassed tokio since the last usual one.
+    /// Number of reads in a row that have bypassed tokio.
     reads: u32,
 }
 
 impl Polling {
     /// Waits a moment for bytes from `stream`. Returns true if bytes were added to `decoder`.
-    /// Otherwise the caller reads as usual; that read also detects a broken connection. Only plain
-    /// sockets are polled.
+    /// Otherwise the caller reads through tokio; that read also detects a broken connection. Only
+    /// plain sockets are polled.
     pub fn poll(&mut self, stream: &dyn Stream, decoder: &mut FrameDecoder) -> bool {
         let Some(socket) = socket_of(stream) else { return false };
         let is_empty = |result: &io::Result<usize>| {
@@ -93,7 +96,7 @@ impl Polling {
                 self.penalty /= 2;
                 return;
             }
-            // The other side may need this core.
+            // The sender may run on this machine and need this core.
             std::thread::yield_now();
         }
     }

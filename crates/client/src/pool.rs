@@ -1,9 +1,10 @@
 //! A bounded pool of connections. A connection never changes its database. The pool lends the idle
-//! connection that fits best: first by database and read level, then by database. Next comes a
-//! connection without a database. If none fits and the pool is full, the oldest idle connection
-//! closes to make room.
+//! connection that fits best: one with the wanted database and read level, else one with the wanted
+//! database, else one that has not opened a database yet. If none fits and the pool is full, the
+//! oldest idle connection closes to make room.
 //!
-//! A connection belongs to the runtime that dialled it. Only callers of that runtime can borrow it.
+//! A connection belongs to the tokio runtime that opened it. Only callers in that runtime can
+//! borrow the connection.
 //!
 //! Callers wait in the order of arrival. [`Options::waiters_max`](super::Options) limits their
 //! number.
@@ -11,8 +12,9 @@
 //! If a caller abandons a statement, the pool interrupts it and reads its answer. The connection is
 //! closed if that takes longer than [`Options::cancel_timeout`](super::Options).
 //!
-//! *Invariant*: idle, lent and interrupted connections together never exceed the limit. Only a
-//! connection without pending answers comes back ([`Connection::is_reusable`]).
+//! *Invariant*: idle, lent and interrupted connections together never exceed
+//! `Options::connections_max`. A connection returns to the pool only when all its answers have been
+//! read ([`Connection::is_reusable`]).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -146,7 +148,8 @@ impl Pool {
                 return Some(connection);
             }
         }
-        // The caller dials a new connection, so one idle connection may have to close.
+        // No idle connection fits, so the caller will open a new one. Close the oldest idle
+        // connections to stay within `connections_max`.
         while idle.len() > self.permits.available_permits() {
             idle.pop_front();
         }
@@ -166,7 +169,8 @@ impl Pool {
         self.closed.load(Ordering::Acquire)
     }
 
-    /// Closes idle connections and waits for lent ones. Returns true when all came back in time.
+    /// Closes the pool and its idle connections, and waits for the lent connections. Returns true
+    /// if they all came back before `deadline`.
     pub(super) async fn close(&self, deadline: Instant) -> bool {
         self.closed.store(true, Ordering::Release);
         self.idle.lock().clear();
@@ -189,7 +193,8 @@ impl Pool {
             return;
         }
         let mut idle = self.idle.lock();
-        // Checked under the lock, because `close` sets the flag before it empties the list.
+        // `close` sets `closed` and then empties `idle`. Checking `closed` under the lock ensures
+        // that no connection is added after that.
         if !self.is_closed() {
             idle.push_back(connection);
         }
@@ -236,7 +241,8 @@ impl Lent {
 
 impl Drop for Lent {
     fn drop(&mut self) {
-        // Each path releases the permit last, so no other caller takes this place too early.
+        // The permit is released only after the connection is back in the pool or closed. Otherwise
+        // another caller could open a connection above the limit.
         let Some(mut connection) = self.connection.take() else { return };
         if !connection.is_interruptible() {
             return self.pool.give_back(connection);

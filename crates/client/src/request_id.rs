@@ -1,6 +1,7 @@
 //! Id of a write, with the count of its attempts that may have been executed.
 //!
-//! *Invariant*: an attempt counts as executed until the client knows that it was not.
+//! *Invariant*: an attempt that was sent counts as possibly executed until the client knows that it
+//! was not.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,8 +16,8 @@ use crate::wire::{Text, code};
 
 /// Identifies one write or one transaction over all its attempts. Clones are the same id.
 ///
-/// The age of an id is the time since its first use. The server refuses an id that is so old that
-/// the server may have forgotten it.
+/// The age of an id is the time since its first use. The server remembers ids for a limited time,
+/// and refuses an id that it may have forgotten already.
 #[derive(Clone, Debug)]
 pub struct RequestId {
     bytes: [u8; 16],
@@ -72,7 +73,8 @@ impl<'a> Sending<'a> {
         self.id.may_be_executed()
     }
 
-    /// Notes that the attempt is being sent. Returns the id's age in milliseconds, 0 for a new one.
+    /// Notes that the attempt is being sent. Returns the id's age in milliseconds, which is 0 for
+    /// the first use of a new id.
     pub(super) fn note_sent(&self) -> u64 {
         let mut sent = self.id.sent.lock();
         if !self.in_doubt.swap(true, Ordering::Relaxed) {
@@ -101,8 +103,9 @@ impl<'a> Sending<'a> {
         if number == code::REQUEST_FORGOTTEN {
             return AttemptError::Fail(DriverError::OutcomeUnknown { cause: message.to_string() });
         }
-        // The server can return the errors in `early` before it looks up the id. So they say
-        // nothing about earlier attempts.
+        // The server can return the errors in `early` before it looks up the id. So such an error
+        // does not tell if an earlier attempt was executed. If one may have been, the call is
+        // retried.
         const FULL: u64 = 13;
         let early = [code::BUSY, code::NOMEM, FULL, code::INTERRUPT, code::CORRUPT, code::IOERR];
         if !code::is_outcome_unknown(number) {

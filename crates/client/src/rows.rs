@@ -28,9 +28,9 @@ pub struct Rows {
 /// Result of a statement that returns no rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ExecResult {
-    /// The last row id that the connection inserted.
+    /// Row id of the last row that was inserted on the connection.
     pub last_insert_id: i64,
-    /// Number of rows that the last changing statement changed.
+    /// Number of rows that the last INSERT, UPDATE or DELETE changed.
     pub rows_affected: u64,
 }
 
@@ -49,7 +49,7 @@ impl ExecResult {
 pub(super) struct Collector {
     columns: Arc<[String]>,
     rows: Vec<Row>,
-    /// Number of all rows so far.
+    /// Number of rows decoded so far, including rows that were already taken out of `rows`.
     count: usize,
     bytes: usize,
     bytes_max: usize,
@@ -218,7 +218,8 @@ impl<'a> RowStream<'a> {
             Ok(connection) => connection.response(deadline).await,
             Err(fault) => Err(fault),
         };
-        // `done` is set only after the answer. So a caller that drops this future can call again.
+        // `done` is set only after the wait above, so a caller that drops this future can call
+        // again. `done` stays true after an error, which ends the stream.
         self.done = true;
         match answer {
             Ok(Response::Rows(body)) => {

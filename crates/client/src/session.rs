@@ -1,11 +1,12 @@
-//! Runs statements in order, as one client. A [`Session`] takes BEGIN and COMMIT like any
+//! Runs statements in order, as one client. A [`Session`] accepts BEGIN and COMMIT like any other
 //! statement. A [`Transaction`](super::Transaction) is built on a session.
 //!
 //! While a transaction is open, the session keeps its connection. Otherwise it borrows one from the
 //! pool for each statement. Nothing is retried within a transaction. If its connection is lost
 //! before COMMIT was sent, the transaction was rolled back ([`DriverError::TransactionLost`]). A
-//! COMMIT without an answer is [`DriverError::OutcomeUnknown`]. So is a connection that is lost
-//! after a statement of the transaction has failed.
+//! COMMIT without an answer is [`DriverError::OutcomeUnknown`]. The error is the same if the
+//! connection is lost after a statement of the transaction has failed. SQLite may have ended the
+//! transaction at that failure, so a later statement may have been committed on its own.
 //!
 //! Some statements leave state in their connection, such as a PRAGMA or a temporary table
 //! ([`sql::leaves_state`]). The session then keeps that connection too. If the connection is lost,
@@ -44,7 +45,7 @@ enum OpenTransaction {
 }
 
 impl OpenTransaction {
-    /// Returns the state after the statements of a text, if all succeed.
+    /// Returns the transaction that is open after all statements of `sql` have succeeded.
     fn after(&self, sql: &str) -> OpenTransaction {
         let mut begun = self.clone();
         for piece in sql::pieces(sql) {
@@ -69,7 +70,8 @@ impl OpenTransaction {
     }
 }
 
-/// Returns the state after RELEASE or ROLLBACK TO.
+/// Returns the transaction that is open after `sql`, which is a RELEASE or a ROLLBACK TO. `open`
+/// lists the savepoints before that statement.
 fn released(mut open: Vec<String>, sql: &str) -> OpenTransaction {
     let name = sql::savepoint(sql);
     // ROLLBACK TO keeps the savepoint itself.
@@ -160,8 +162,9 @@ impl Session {
         (self.begun, self.open) = (OpenTransaction::No, None);
     }
 
-    /// Lets statements run again after the connection was lost with its PRAGMAs and temporary
-    /// tables. Returns true if that had happened.
+    /// Lets statements run again after the session has lost its connection, and with it its PRAGMAs
+    /// and temporary tables. Returns true if there was such a loss. Does nothing during a
+    /// transaction.
     pub fn accept_lost_state(&mut self) -> bool {
         let is_lost = self.has_state && self.open.is_none() && !self.in_transaction();
         self.has_state &= !is_lost;
@@ -225,13 +228,15 @@ impl Session {
 
     /// Runs SQL that controls a transaction or leaves state, while the session has no connection.
     async fn begin(&mut self, sql: &str, op: &Op) -> Result<Response, DriverError> {
-        // BEGIN or a setting changes no data, so it can be repeated like a read.
+        // A single statement such as BEGIN or PRAGMA changes no data, so it can be retried like a
+        // read. A CREATE still counts as a write.
         let effect = match Shape::of(sql).effect {
             Effect::Write if sql::Verb::of(sql) != sql::Verb::Create => Effect::Read,
             effect => effect,
         };
-        // Set before the call: a script may leave state and then fail. That state is lost with the
-        // connection, so later statements must be refused.
+        // A script (several statements in one text) may leave state and then fail. The session then
+        // has no connection, and the state is lost. So `has_state` is set before the call, which
+        // makes the session refuse later statements after such a failure.
         self.has_state = effect == Effect::Script && leaves_state(sql);
         let call = self.database.call(effect, true);
         let result = self.database.client().inner.run(call, op).await;
@@ -241,7 +246,8 @@ impl Session {
         Ok(response)
     }
 
-    /// If a script failed after its BEGIN, the caller still has to end the transaction.
+    /// Records that `sql` failed while no transaction was open. If `sql` may have begun a
+    /// transaction, that transaction counts as begun, and the caller has to end it.
     fn note_failed_begin(&mut self, sql: &str, error: &DriverError) {
         let Shape { effect, controls } = Shape::of(sql);
         self.begun = match error {
@@ -286,7 +292,8 @@ impl Session {
         Err(error)
     }
 
-    /// Begins a transaction with an id. Returns its saved outcome if it was committed before.
+    /// Begins a transaction with a request id. If a transaction with this id was committed before,
+    /// begins nothing and returns the bytes that `set_outcome` saved then.
     pub(super) async fn begin_once(
         &mut self,
         sql: &str,
@@ -307,7 +314,8 @@ impl Session {
         Ok(before)
     }
 
-    /// Saves the outcome that a repeat of the open transaction returns.
+    /// Saves `outcome` on the server with the open transaction. After the commit, `begin_once` with
+    /// the same request id returns these bytes.
     pub(super) async fn set_outcome(&mut self, outcome: &[u8]) -> Result<(), DriverError> {
         let Some(lent) = self.open.take() else { return Ok(()) };
         let outcome = outcome.to_vec().into();
@@ -370,14 +378,15 @@ impl Session {
         };
         let alone = Shape::of(sql).effect != Effect::Script;
         match classify_failure(Effect::Write, code, &message) {
-            // The server refused the text. In a script, a COMMIT may have run before the refusal.
+            // The server can no longer run this transaction, for example because it does not lead.
+            // If `sql` has several statements, a COMMIT among them may have run first.
             AttemptError::Again(_) => {
                 Err(self.lose(self.certain && (alone || !commits()), message.to_string()))
             }
             AttemptError::Fail(DriverError::OutcomeUnknown { cause }) => {
                 Err(self.lose(self.certain && !commits(), cause))
             }
-            // The server had rolled the transaction back before.
+            // The server had already rolled the transaction back when this request arrived.
             AttemptError::Fail(DriverError::Sqlite {
                 code: code::TRANSACTION_ENDED | code::ABORT_ROLLBACK,
                 message,
@@ -388,7 +397,8 @@ impl Session {
                     // A ROLLBACK failed: SQLite may have ended the transaction already. Dropping
                     // `lent` closes the connection.
                 } else if ends && alone {
-                    // A dqlite server keeps the transaction open after a failed COMMIT.
+                    // The COMMIT failed. A dqlite server then keeps the transaction open, so the
+                    // session rolls it back.
                     let rollback = Op::Exec("ROLLBACK".into(), Params::default());
                     if self.exchange(&mut lent, &rollback).await.is_ok() {
                         self.keep(lent, OpenTransaction::No);
@@ -396,7 +406,9 @@ impl Session {
                 } else if alone || (after == before && !commits()) {
                     self.keep(lent, before);
                 } else {
-                    // A script that begins or ends a transaction may have stopped at any statement.
+                    // `sql` has several statements, and one of them controls the transaction. The
+                    // session cannot tell which of them ran. So it drops the connection, and the
+                    // transaction counts as lost.
                     self.begun = before;
                     self.cause = error.to_string();
                 }
@@ -415,7 +427,8 @@ impl Session {
         op.perform(connection, None, deadline).await
     }
 
-    /// Keeps a connection with an open transaction or with state. Returns any other to the pool.
+    /// Sets `self.begun`. Keeps the connection if it has an open transaction or state, and
+    /// otherwise returns it to the pool.
     fn keep(&mut self, mut lent: Lent, begun: OpenTransaction) {
         self.begun = begun;
         let open = self.in_transaction() || self.has_state;
@@ -434,7 +447,9 @@ impl Session {
         }
     }
 
-    /// Handles statements after the transaction was lost: they can only end it.
+    /// Handles `sql` after the transaction was lost, without sending anything. ROLLBACK ends the
+    /// transaction and succeeds. COMMIT, or RELEASE of the savepoint that began the transaction,
+    /// ends it and fails. Other statements are refused.
     fn end_lost(&mut self, sql: &str) -> Result<ExecResult, DriverError> {
         let mut controls = sql::pieces(sql).map(|piece| sql::control(piece.text));
         let only_controls = controls.clone().all(|control| control.is_some());

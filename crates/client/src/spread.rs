@@ -18,13 +18,13 @@ use super::options::ReadFrom;
 use crate::wire::code;
 use quire_base::ReadLevel;
 
-/// Number of members to ask before the leader.
+/// Number of members that a read tries before it goes to the leader.
 const TRIES: usize = 2;
 
-/// Time limit for one of these members, if the call has more time left.
+/// Time limit of a read on one member other than the leader. The call's deadline applies, too.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Returns true for an error of this member alone, so that another member may succeed.
+/// Returns true if the error concerns only the member that sent it. Another member may succeed.
 fn is_local(error: &DriverError) -> bool {
     // CORRUPT: a damaged copy. CANTOPEN: too many clients, or no such database yet.
     matches!(error, DriverError::Sqlite { code: code::CORRUPT | code::CANTOPEN, .. })

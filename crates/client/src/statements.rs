@@ -2,12 +2,14 @@
 //! `Statement`. Each type has `run_execute`, `run_query` and `run_stream`, which take encoded
 //! parameters.
 
-/// Defines the methods. The arguments are `self` and its type, the parameter `sql` if there is one,
-/// the statement's text, and the lifetime of a stream.
+/// Defines the methods. The arguments are: `self` and its type; `(sql)` if the methods take an SQL
+/// text, else `()`; an expression that gives the SQL text; the lifetime of the returned
+/// `RowStream`.
 macro_rules! statement_methods {
     ($self:ident: $receiver:ty, ($($sql:ident)?), $text:expr, $stream:lifetime) => {
-        /// Runs the statement and returns what it changed. A text may hold several statements. They
-        /// take their parameters from the list in turn, and the result is that of the last one.
+        /// Runs the statement and returns the number of changed rows and the last inserted row id.
+        /// The SQL text may hold several statements. Each takes the next values from `params`, and
+        /// the result is that of the last statement.
         pub async fn execute(
             $self: $receiver,
             $($sql: &str,)?
@@ -55,7 +57,7 @@ macro_rules! statement_methods {
         }
 
         /// Runs one statement and converts each row to a `T`. A struct takes columns by name, a
-        /// tuple by position. A single value takes the only column. See
+        /// tuple by position. For a plain type such as `i64`, the row must have one column. See
         /// [`Row::to`](crate::Row::to).
         ///
         /// # Errors

@@ -6,7 +6,8 @@
 //! | `YamlStore` | a file such as go-dqlite's `cluster.yaml` (feature `yaml`) |
 //! | `SqliteStore` | a table `servers` of an SQLite file, as in go-dqlite (feature `sqlite`) |
 //!
-//! The client reads the store at each search, and updates it when the leader's list differs.
+//! The client reads the store whenever it searches for the leader. The client writes the store when
+//! the leader's list of members differs from the stored list.
 //!
 //! *Invariant*: a store is replaced as a whole. A crash leaves the old list or the new one.
 
@@ -74,7 +75,7 @@ impl Server {
     }
 }
 
-/// A place for the list of servers. Several tasks may call it at the same time.
+/// Storage for the list of servers. Several tasks may call its methods at the same time.
 pub trait ServerStore: Send + Sync + 'static {
     /// Returns the known servers in any order. The list may be empty.
     ///
@@ -83,7 +84,7 @@ pub trait ServerStore: Send + Sync + 'static {
     /// The store cannot be read. The client continues with the servers that it knows.
     fn get(&self) -> BoxFuture<'_, io::Result<Vec<Server>>>;
 
-    /// Replaces the whole list. A durable store syncs it.
+    /// Replaces the whole list. A store on disk syncs the list before it returns.
     ///
     /// # Errors
     ///

@@ -51,21 +51,22 @@ impl Begin {
 
 /// State of a transaction that was passed to a closure.
 pub(super) enum ClosureTransaction {
-    /// The closure owns it.
+    /// The closure still owns the transaction.
     Out,
     /// The closure dropped its handle. The transaction is still open, and can be committed.
     Back(Transaction),
-    /// The closure ended it.
+    /// The closure committed the transaction or rolled it back.
     Ended,
 }
 
 /// A transaction. Dropping it rolls it back, except in the closure of [`Database::transaction`] and
-/// its variants. There the closure's result decides.
+/// its variants. There `Ok` from the closure commits, and `Err` rolls back.
 pub struct Transaction {
     session: Session,
     /// Number of open savepoints.
     depth: usize,
-    /// Outermost dropped savepoint. The transaction undoes it before its next statement.
+    /// Depth of the outermost savepoint that was dropped and is not undone yet. The transaction
+    /// undoes that savepoint before its next statement.
     undo: Option<usize>,
     /// True when the last recorded error allows a retry of the whole transaction.
     worth_repeating: bool,
@@ -99,7 +100,8 @@ impl Transaction {
     }
 
     /// Exempts the transaction from the server's limits `timeouts.transaction` and
-    /// `timeouts.idle_writer`. Then it can block other writers for any time. For migrations.
+    /// `timeouts.idle_writer`. The transaction can then block other writers without a time limit.
+    /// This is meant for schema migrations.
     pub async fn exempt(&mut self) -> Result<(), DriverError> {
         self.session.exempt().await
     }
@@ -127,7 +129,8 @@ impl Transaction {
         Transaction { session, depth: 0, undo: None, worth_repeating: false, owner: None }
     }
 
-    /// Returns the transaction and a shared cell. Dropping the transaction moves it into the cell.
+    /// Prepares the transaction for a closure, and returns it with a shared cell. Dropping the
+    /// transaction moves it into the cell.
     pub(super) fn lend(mut self) -> (Transaction, Arc<Mutex<ClosureTransaction>>) {
         let owner = Arc::new(Mutex::new(ClosureTransaction::Out));
         self.owner = Some(owner.clone());
@@ -203,7 +206,8 @@ impl Transaction {
     ///
     /// # Errors
     ///
-    /// [`DriverError::OutcomeUnknown`]: it may be committed. Any other error: it is not.
+    /// [`DriverError::OutcomeUnknown`]: the transaction may have been committed. After any other
+    /// error it was not committed.
     pub async fn commit(mut self) -> Result<(), DriverError> {
         self.note_ended();
         self.end().await
@@ -213,12 +217,14 @@ impl Transaction {
         self.control("COMMIT").await
     }
 
-    /// Commits a transaction that has an id ([`super::Database::begin_once`]). A repeat with this
-    /// id returns `outcome`, which must be less than 64 KiB.
+    /// Commits a transaction that has a request id ([`super::Database::begin_once`]), and saves
+    /// `outcome` with it. A later `begin_once` with the same id returns these bytes. `outcome` must
+    /// be smaller than 64 KiB.
     ///
     /// # Errors
     ///
-    /// [`DriverError::OutcomeUnknown`]: begin again with the same id. Any other: not committed.
+    /// [`DriverError::OutcomeUnknown`]: the transaction may have been committed; begin again with
+    /// the same id to find out. After any other error it was not committed.
     pub async fn commit_with(mut self, outcome: &[u8]) -> Result<(), DriverError> {
         self.note_ended();
         self.end_with(outcome).await
@@ -243,7 +249,8 @@ impl Transaction {
         Ok(())
     }
 
-    /// Refuses BEGIN, COMMIT and a full ROLLBACK. Refuses everything once the transaction is lost.
+    /// Checks that `sql` may run, and undoes a dropped savepoint. Refuses BEGIN, COMMIT and
+    /// ROLLBACK without TO. Refuses all statements after the transaction was lost.
     async fn ready(&mut self, sql: &str) -> Result<(), DriverError> {
         let ends = |piece: sql::Piece<'_>| {
             matches!(
@@ -270,7 +277,8 @@ impl Transaction {
         let Some(depth) = self.undo else { return Ok(()) };
         self.alive()?;
         self.session.execute(&undo(depth), ()).await?;
-        // Cleared only after success. If this future is dropped, the next call does it again.
+        // `undo` is cleared only after success. So after a failure or a dropped future, no
+        // statement can run with the savepoint's changes still in place.
         self.undo = None;
         Ok(())
     }

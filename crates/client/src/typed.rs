@@ -1,15 +1,15 @@
 //! Converts rows to Rust types through serde. A struct takes columns by name, a tuple by position.
-//! A single value takes the only column of its row.
+//! A type with a single value, such as `i64`, needs a row with exactly one column.
 //!
 //! | SQLite | Rust |
 //! |---|---|
 //! | NULL | `Option`, `()` |
 //! | INTEGER | integers (checked), floats, `bool` from 0 and 1 |
 //! | REAL | floats |
-//! | TEXT | `String`, enums without fields by name, bytes |
+//! | TEXT | `String`, `&[u8]`, an enum variant without fields (the text is the variant's name) |
 //! | BLOB | `Vec<u8>` and other byte buffers |
 //! | BOOLEAN column | `bool`, integers |
-//! | date column | as dqlite sends it: text, or seconds since 1970 |
+//! | date column | `String` if the value is text; integers if it is seconds since 1970 |
 //!
 //! *Invariant*: only a conversion to a float can lose precision. No error text contains a value,
 //! unless the `Deserialize` code of the target type puts it there.
@@ -29,12 +29,12 @@ use super::error::DriverError;
 use super::rows::Rows;
 use crate::wire::Value;
 
-/// One row of a result. It is also a list of its values: `row[0]`.
+/// One row of a result. A row dereferences to the list of its values, so `row[0]` works.
 #[derive(Clone, Debug)]
 pub struct Row {
     columns: Arc<[String]>,
     values: Vec<Value>,
-    /// Number of the row, from 1.
+    /// Position of the row in its result, counted from 1. Error messages show this number.
     number: usize,
 }
 
@@ -61,18 +61,18 @@ impl AsRef<[Value]> for Row {
     }
 }
 
-/// A row equals every list of the same values.
+/// Compares only the values. Column names and the row's number are ignored.
 impl<R: AsRef<[Value]>> PartialEq<R> for Row {
     fn eq(&self, other: &R) -> bool {
         self.values == other.as_ref()
     }
 }
 
-/// A column, named by its position from 0 or by its name.
+/// Selects a column of a row, by position (counted from 0) or by name.
 pub trait Column: Copy {
-    /// Returns its position among `columns`.
+    /// Returns the position of this column in `columns`; `None` if there is no such column.
     fn position(self, columns: &[String]) -> Option<usize>;
-    /// Returns its name for error messages.
+    /// Returns the column's position or name as text, for error messages.
     fn describe(self) -> String;
 }
 
@@ -127,7 +127,8 @@ impl Row {
             .map_err(|mismatch| self.error(mismatch.in_column(name, value)))
     }
 
-    /// Returns the whole row as a `T`: a struct by names, a tuple by positions, or the only column.
+    /// Converts the whole row to a `T`. A struct takes the columns by name, a tuple by position. A
+    /// type with a single value needs a row with exactly one column.
     ///
     /// # Errors
     ///
@@ -189,7 +190,7 @@ impl Rows {
         self.iter().map(Row::to).collect()
     }
 
-    /// Converts all rows with a function. Returns its first error, if any.
+    /// Converts each row with the function `row`. Stops at the first error and returns that error.
     pub fn map<T>(
         &self,
         row: impl FnMut(&Row) -> Result<T, DriverError>,
@@ -245,7 +246,7 @@ impl de::Error for Mismatch {
         Mismatch::new(text.to_string())
     }
 
-    // Replaces serde's default messages, because they would show the value.
+    // The next three methods replace serde's default messages, which would show the column's value.
     fn invalid_type(_: Unexpected<'_>, expected: &dyn Expected) -> Mismatch {
         Mismatch::new(format!("expected {expected}"))
     }
@@ -335,7 +336,7 @@ impl<'r> Deserializer<'r> for ValueDe<'r> {
         }
     }
 
-    /// A BLOB can become a list of bytes.
+    /// Presents a BLOB as a sequence of bytes, so that it converts to `Vec<u8>`.
     fn deserialize_seq<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
         match self.0 {
             Value::Blob(bytes) => visitor.visit_seq(SeqDeserializer::new(bytes.iter().copied())),
@@ -632,7 +633,8 @@ mod tests {
         );
     }
 
-    /// An application passes these types as parameters and reads them back from the same columns.
+    /// Values of `chrono`, `serde_json`, `time` and `uuid` are unchanged after a conversion to
+    /// parameters and back from a row.
     #[cfg(all(feature = "chrono", feature = "serde_json", feature = "time", feature = "uuid"))]
     #[test]
     fn types_of_other_crates_come_back_as_they_were() {

@@ -1,4 +1,5 @@
-//! Values of clients and SQLite: owned ([`Value`]), or borrowed for speed ([`ValueRef`]).
+//! SQL values in parameters and rows: owned ([`Value`]), or borrowed to avoid a copy
+//! ([`ValueRef`]).
 //!
 //! *Invariant*: a text may hold bytes that are not UTF-8, because SQLite allows them.
 
@@ -6,8 +7,8 @@ use std::fmt;
 
 use bytes::Bytes;
 
-/// Text, usually UTF-8. Only a text inside a value may contain a NUL. On the wire every other text
-/// ends at its first NUL.
+/// Text, usually UTF-8. The protocol can carry a NUL only inside a [`Value`]. Any other text,
+/// such as SQL or a name, is cut at its first NUL when it is sent.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Text(Bytes);
 
@@ -70,21 +71,22 @@ impl From<Bytes> for Text {
     }
 }
 
-/// Owned value. The codes are those of the wire protocol.
+/// Owned SQL value. The code of each variant is the number that marks its type on the wire.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     /// Code 1.
     Integer(i64),
     /// Code 2.
     Float(f64),
-    /// Code 3, or 12 when it contains a NUL.
+    /// Code 3, or 12 when the text contains a NUL.
     Text(Text),
     /// Code 4.
     Blob(Bytes),
     /// Code 5.
     Null,
     /// Code 9: seconds since 1970, from an integer in a column declared DATETIME, DATE or
-    /// TIMESTAMP. Occurs only in rows. A parameter is sent as [`Value::Integer`].
+    /// TIMESTAMP. The code occurs only in rows. As a parameter, this variant is sent like
+    /// [`Value::Integer`].
     UnixTime(i64),
     /// Code 10: text from a column declared DATETIME, DATE or TIMESTAMP.
     Iso8601(Text),

@@ -1,7 +1,8 @@
 //! Closes large removed files on a thread of their own.
 //!
-//! The file system frees a removed file in its last `close`. For the purged segments of a large
-//! transaction that takes seconds, and the log must not wait for it.
+//! The file system frees the blocks of a removed file during the last `close` of that file. After a
+//! large transaction, closing the removed files of the Raft log can take seconds. The thread that
+//! writes the log must not wait that long.
 //!
 //! *Invariant*: on a disk with little free space, a file is closed at once.
 
@@ -11,19 +12,20 @@ use std::os::unix::fs::MetadataExt as _;
 
 use parking_lot::Mutex;
 
-/// Smaller files are closed at once.
+/// Minimum size of a file for the closing thread. A smaller file is closed at once.
 const LARGE_BYTES_MIN: u64 = 8 << 20;
 
-/// With less free space a file is closed at once: the caller may need its space for the next step.
+/// Minimum free space on the disk for using the closing thread. With less, a removed file is closed
+/// at once, because the caller's next write may need the space of that file.
 const FREE_BYTES_MIN: u64 = 1 << 30;
 
-/// Limit of waiting files. Further ones are closed at once.
+/// Limit of the files that wait for the closing thread. Further files are closed at once.
 const WAITING_MAX: usize = 1024;
 
-/// Files that wait for the thread. `None` while there is no thread.
+/// Files that wait for the closing thread. `None` while that thread is not running.
 static WAITING: Mutex<Option<Vec<File>>> = Mutex::new(None);
 
-/// A file that may stay open for a moment after it is dropped.
+/// Open file. If it is large and was removed, dropping it hands it to the closing thread.
 pub(crate) struct OpenFile(Option<File>);
 
 impl From<File> for OpenFile {
@@ -78,8 +80,8 @@ mod tests {
 
     use super::*;
 
-    /// The test uses a lock to see if a file is still open. Each round waits until the closing
-    /// thread has ended.
+    /// The test locks the file. Closing the file releases the lock, so a second handle can tell
+    /// when the file is closed. Each iteration also waits until the closing thread has ended.
     #[test]
     fn a_removed_file_is_closed_soon_and_any_other_at_once() {
         let dir = tempfile::tempdir().unwrap();

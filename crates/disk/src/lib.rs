@@ -1,9 +1,11 @@
 //! Access to a node's files. A [`Disk`] is rooted at the node's data directory. Tests can replace
 //! the disk, and so cause power cuts, damage and full disks at each call.
 //!
-//! Paths are relative to the data directory. A client's text enters a path only as a checked
-//! database name. A power cut keeps the bytes that [`DiskFile::sync`] covered, and the names that
-//! [`Disk::sync_dir`] covered.
+//! Paths are relative to the data directory. The only part of a path that comes from a client is a
+//! database name, which is validated first.
+//!
+//! The content of a file is sure to survive a power cut only after [`DiskFile::sync`]. A created,
+//! renamed or removed name is sure to survive only after [`Disk::sync_dir`].
 //!
 //! *Invariant*: the store opens, renames and removes its files only through a [`Disk`].
 
@@ -49,7 +51,7 @@ pub trait Disk: Send + Sync + 'static {
     /// Makes the names in a directory durable. "" is the data directory itself.
     fn sync_dir(&self, dir: &str) -> io::Result<()>;
 
-    /// Bytes that fit on the disk before it is full.
+    /// Returns the free space of the disk in bytes.
     fn available_bytes(&self) -> io::Result<u64>;
 
     /// Number of files that may be open at a time.
@@ -57,11 +59,12 @@ pub trait Disk: Send + Sync + 'static {
         usize::MAX
     }
 
-    /// Limits the sum of all file sizes, like a full disk. `None` removes the limit.
+    /// Limits the sum of all file sizes. A write beyond the limit fails as on a full disk. `None`
+    /// removes the limit.
     fn set_budget(&self, bytes_max: Option<u64>);
 }
 
-/// Open file. Each call names its position, so that threads can share a file.
+/// Open file. Each read and write takes an offset, so that threads can share a file.
 pub trait DiskFile: Send + Sync + 'static {
     /// Reads into `buf` from `offset`. Returns the number of bytes read. Only the end of the file
     /// causes a short read.
@@ -86,9 +89,12 @@ pub trait DiskFile: Send + Sync + 'static {
     /// file grows; new bytes read as zeros.
     fn allocate(&self, len: u64) -> io::Result<()>;
 
-    /// Takes SQLite's own lock bytes for a checkpoint. So a stock SQLite on the live file cannot
-    /// write and sees no torn page. `Reserved` is held all the time, `Exclusive` while pages are
-    /// copied. Never waits: `WouldBlock` when another process holds the bytes.
+    /// Locks or unlocks the bytes of a database file that SQLite uses for its own file locks. So
+    /// another program that opens the file with SQLite cannot write, and sees no half-written page.
+    ///
+    /// The store holds `Reserved` while the file is open, and `Exclusive` while a checkpoint copies
+    /// pages into the file. Never waits: fails with `WouldBlock` when another process holds a
+    /// conflicting lock.
     fn sqlite_lock(&self, level: SqliteLock) -> io::Result<()>;
 }
 

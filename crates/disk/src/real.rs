@@ -3,8 +3,10 @@
 //! One process owns a data directory at a time. The [`RealDisk`] holds an exclusive lock on the
 //! file `lock` in its root until it is dropped.
 //!
-//! SQLite's lock bytes are taken as open-file-description locks. They conflict with the POSIX locks
-//! of a stock SQLite. They survive when another descriptor of the same file is closed.
+//! SQLite locks a database file by locking certain bytes of it, the *lock bytes*. This module locks
+//! the same bytes with Linux's open-file-description locks. These locks conflict with the POSIX
+//! locks of other programs that use SQLite. Unlike POSIX locks, they are not released when this
+//! process closes another descriptor of the same file.
 //!
 //! The setting `limits.disk_budget` limits the bytes in the directory. A call that would exceed the
 //! budget fails with `StorageFull`, as on a full disk.
@@ -38,7 +40,7 @@ const UNLIMITED: u64 = u64::MAX;
 
 pub struct RealDisk {
     root: PathBuf,
-    /// Held for its lock only. `None` when several processes may use the directory.
+    /// The file `lock`, kept open to hold the directory's lock. `None` after `open_shared`.
     _lock: Option<File>,
     budget: Arc<Budget>,
     temp_count: AtomicU64,
@@ -83,7 +85,8 @@ impl RealDisk {
         Ok(Arc::new(disk))
     }
 
-    /// Opens a directory that is not a node's. Takes no lock and keeps the files in `tmp`.
+    /// Opens a directory that several processes may use. Unlike `open`, takes no lock and does not
+    /// empty the subdirectory `tmp`.
     pub fn open_shared(root: &Path) -> io::Result<Arc<RealDisk>> {
         create_root(root)?;
         Ok(Arc::new(RealDisk::at_root(root, None)))
@@ -111,7 +114,7 @@ impl RealDisk {
         &self.root
     }
 
-    /// Removes files that an earlier process created and did not unlink before it ended.
+    /// Removes the temporary files that an earlier process left in `tmp`.
     fn empty_tmp(&self) -> io::Result<()> {
         for name in self.list("tmp")? {
             std::fs::remove_file(self.root.join("tmp").join(name))?;
@@ -175,7 +178,7 @@ impl Disk for RealDisk {
         for entry in entries {
             let entry = entry?;
             if entry.file_type()?.is_file() {
-                // The node never creates names that are not UTF-8.
+                // Skips a name that is not UTF-8: the node cannot have created that file.
                 names.extend(entry.file_name().into_string().ok());
             }
         }
@@ -207,18 +210,21 @@ impl Disk for RealDisk {
     }
 }
 
-/// Number of unsynced bytes at which a write also syncs the file. One sync of a whole checkpoint
-/// would occupy the disk for seconds, and the log's syncs would wait for it.
+/// Number of unsynced bytes at which a write also syncs the file. Without this limit, a checkpoint
+/// would sync all its pages at once. That would occupy the disk for seconds and delay the syncs of
+/// the Raft log.
 const UNSYNCED_BYTES_MAX: u64 = 8 << 20;
 
-/// Size up to which a temporary file is not synced. Writes beyond this size count towards
-/// `UNSYNCED_BYTES_MAX`. Otherwise the kernel would write gigabytes of the file at once.
+/// Size of the first part of a temporary file, in which writes never cause a sync. Writes beyond
+/// this part count towards `UNSYNCED_BYTES_MAX`. Without any syncs, the kernel would collect
+/// gigabytes of a large temporary file and then write them all at once.
 const TEMP_CACHED_BYTES: u64 = 128 << 20;
 
 struct RealFile {
     file: OpenFile,
     budget: Arc<Budget>,
-    /// Offset from which writes count in `unsynced_bytes`.
+    /// Only writes at or after this offset count in `unsynced_bytes`. The offset is
+    /// `TEMP_CACHED_BYTES` for a temporary file, else 0.
     synced_from: u64,
     unsynced_bytes: AtomicU64,
 }
@@ -281,8 +287,10 @@ impl DiskFile for RealFile {
                 self.lock_bytes(libc::F_UNLCK, SHARED_FIRST, SHARED_BYTES)
             }
             SqliteLock::Exclusive => {
-                // PENDING before SHARED: it keeps out new readers while the old ones finish.
-                // If locking the SHARED bytes fails, PENDING stays held until the level is lowered.
+                // Locks the PENDING byte before the SHARED bytes. PENDING keeps new readers out
+                // while current readers finish. If a reader still holds the SHARED bytes, this call
+                // fails. PENDING then stays locked until the caller asks for `Reserved` or
+                // `Unlocked`.
                 self.lock_bytes(libc::F_WRLCK, RESERVED_BYTE, 1)?;
                 self.lock_bytes(libc::F_WRLCK, PENDING_BYTE, 1)?;
                 self.lock_bytes(libc::F_WRLCK, SHARED_FIRST, SHARED_BYTES)
@@ -305,7 +313,7 @@ impl RealFile {
             Err(nix::errno::Errno::EACCES | nix::errno::Errno::EAGAIN) => {
                 let mut holder = lock;
                 let asked = fcntl(&*self.file, FcntlArg::F_OFD_GETLK(&mut holder));
-                // The id of a process in another container is unknown here.
+                // The kernel gives no process id if the lock's holder runs in another container.
                 let who = match asked {
                     Ok(_) if holder.l_pid > 0 => format!("process {}", holder.l_pid),
                     _ => "another process".to_owned(),
@@ -325,7 +333,7 @@ fn allocate(file: &File, len: u64) -> io::Result<()> {
     match retry_on_intr(|| rustix::fs::fallocate(file, FallocateFlags::empty(), 0, len)) {
         Ok(()) => Ok(()),
         Err(rustix::io::Errno::OPNOTSUPP) => {
-            // This file system has no `fallocate`: write the zeros.
+            // This file system has no `fallocate`, so the space is reserved by writing zeros.
             let zeros = vec![0; 64 << 10];
             let mut at = file.metadata()?.len();
             while at < len {
@@ -381,7 +389,7 @@ fn tree_bytes(dir: &Path) -> io::Result<u64> {
         match entry.metadata() {
             Ok(meta) if meta.is_dir() => sum += tree_bytes(&entry.path())?,
             Ok(meta) => sum += meta.len(),
-            // The file was removed meanwhile.
+            // The file was removed after the directory was listed.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(error),
         }

@@ -1,4 +1,6 @@
-//! Free space of a disk beyond a reserve. One task measures it periodically; many tasks read it.
+//! Free space of a disk beyond the *reserve*. The reserve is the space that the node needs for the
+//! next files of its Raft log and for its next checkpoint. One task measures the free space
+//! periodically; many tasks read the result.
 //!
 //! *Invariant*: reading the value costs no system call.
 
@@ -17,10 +19,11 @@ impl Default for Room {
 }
 
 impl Room {
-    /// Value before the first measurement.
+    /// Value of `beyond_bytes` before the first measurement.
     pub const UNKNOWN: u64 = u64::MAX - 1;
 
-    /// Stores a measurement. `needed_bytes` is the part of the reserve that must stay free.
+    /// Stores a measurement of the free space, `available_bytes`. `needed_bytes` is the threshold
+    /// of `is_reserve_low`, which returns true when less than this is free.
     pub fn set(&self, available_bytes: u64, reserve_bytes: u64, needed_bytes: u64) {
         self.spent.store(available_bytes < needed_bytes, Ordering::Relaxed);
         let beyond = available_bytes.saturating_sub(reserve_bytes).min(Room::UNKNOWN);
@@ -32,7 +35,7 @@ impl Room {
         self.beyond_bytes.load(Ordering::Relaxed)
     }
 
-    /// True when the reserve is nearly used up. The log may then lack space for its next segment.
+    /// True when the reserve is nearly used up. The Raft log may then lack space for its next file.
     pub fn is_reserve_low(&self) -> bool {
         self.spent.load(Ordering::Relaxed)
     }

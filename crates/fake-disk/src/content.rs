@@ -1,5 +1,5 @@
-//! Bytes of a file in memory. Copies share blocks until one of them writes, so that copying a whole
-//! disk is cheap. A block that has only ever held zeros is not stored.
+//! Bytes of a file in memory, stored in blocks. Clones share each block until a clone writes to it,
+//! so that copying a whole disk is cheap. A block that has only ever held zeros is not stored.
 //!
 //! *Invariant*: bytes beyond `len` are zeros in every block.
 
@@ -100,7 +100,8 @@ mod tests {
     use super::Content;
 
     proptest! {
-        /// The content behaves as a `Vec<u8>`, and so does each copy.
+        /// A `Content` behaves like a `Vec<u8>`, and later changes do not affect its earlier
+        /// clones.
         #[test]
         fn it_is_bytes(
             calls in prop::collection::vec((0..20_000_usize, 0..9_000_usize, any::<u8>()), 1..20)

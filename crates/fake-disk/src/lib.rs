@@ -1,16 +1,17 @@
 //! Disk in memory that can lose power, fail, fill up and be damaged. All of this is reproducible.
 //!
-//! The disk keeps two contents: the one that readers see, and the durable one. Writes become
-//! durable by `sync` of the file, names by `sync_dir` of their directory. [`FakeDisk::after_cut`]
-//! returns the disk that a power cut after the n-th mutating call leaves:
+//! The disk keeps two contents: the visible content, which reads return, and the durable content.
+//! Writes become durable by `sync` of the file, names by `sync_dir` of their directory. A *mutating
+//! call* is any call that changes or syncs a file or directory. [`FakeDisk::after_cut`] returns the
+//! disk as it would be after a power cut that follows the n-th mutating call:
 //!
 //! - Synced data is always there.
-//! - Each unsynced write is lost, kept, or torn into sectors of 512 bytes.
-//! - Each directory keeps the first few of its unsynced changes.
-//! - After a failed sync, later syncs do not cover its writes, as on Linux.
+//! - Each unsynced write is lost, kept, or torn: only some of its 512-byte sectors are written.
+//! - Each directory keeps its unsynced changes up to some point, and loses the later changes.
+//! - Writes that were unsynced when a sync failed stay unsynced after later syncs, as on Linux.
 //!
-//! Every mutating call is recorded, except on a disk from [`FakeDisk::unrecorded`]. So a test runs
-//! a workload once and cuts the power at every call. Clones share one disk.
+//! Every mutating call is recorded, except on a disk from [`FakeDisk::unrecorded`]. So a test can
+//! run a workload once, and then simulate a power cut after each call. Clones share one disk.
 //!
 //! *Invariant*: no threads, no clock, and no randomness except the given seeds. The same calls in
 //! the same order give the same disk.
@@ -28,8 +29,9 @@ use parking_lot::{Condvar, Mutex};
 use self::state::{InodeId, Op, State};
 use quire_disk::{Disk, DiskFile, SqliteLock};
 
-/// Number of recorded calls between two saved states. A cut replays at most this many, unless
-/// a test has damaged a file: that drops the saved states.
+/// Number of recorded calls between two saved states (`Inner::marks`). `after_cut` replays the
+/// calls since the nearest saved state. Damaging a file (as `flip` does) drops all saved states,
+/// and `after_cut` then replays from the first call.
 const CALLS_BETWEEN_MARKS: usize = 64;
 
 /// Effect of a power cut on unsynced changes.
@@ -55,8 +57,8 @@ impl Cut {
 /// Error of a failing call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// EIO. A failed write writes its first half. After a failed sync, no later sync covers the
-    /// writes that were unsynced.
+    /// EIO. A failed write still writes the first half of its data. After a failed sync, the file's
+    /// unsynced writes stay unsynced, even if a later sync succeeds.
     Io,
     /// ENOSPC. Nothing is written. A failed sync has the same effect as with `Io`.
     Full,
@@ -76,7 +78,8 @@ struct Inner {
     state: State,
     initial: State,
     history: Option<Vec<Op>>,
-    /// Saved states at regular points of `history`, so that a cut need not replay all calls.
+    /// Copies of `state`, one after every `CALLS_BETWEEN_MARKS` calls of `history`. With them
+    /// `after_cut` need not replay all calls.
     marks: Vec<State>,
     /// Value of `count` at each call of `history`.
     ticks: Vec<u64>,
@@ -151,7 +154,8 @@ impl FakeDisk {
         FakeDisk { shared: Arc::new(Shared { inner: Mutex::new(inner), released: Condvar::new() }) }
     }
 
-    /// Number of mutating calls so far: the `n` of [`FakeDisk::after_cut`] and of the faults.
+    /// Returns the number of mutating calls so far. The argument `n` of [`FakeDisk::after_cut`],
+    /// `fail_call` and `fail_from` refers to this count.
     pub fn calls(&self) -> u64 {
         self.shared.inner.lock().calls
     }
@@ -233,7 +237,8 @@ impl FakeDisk {
         Ok(())
     }
 
-    /// Blocks `sync` until [`FakeDisk::release_syncs`]. Deadlocks with `Executor::Inline`.
+    /// Blocks `sync` until [`FakeDisk::release_syncs`]. Do not use this with `Executor::Inline`:
+    /// the test's own thread would run the sync and block.
     pub fn hold_syncs(&self) {
         self.shared.inner.lock().hold_syncs = true;
     }
@@ -273,8 +278,9 @@ impl FakeDisk {
         self.damage(path, &|bytes| bytes.truncate(usize::try_from(len).unwrap_or(usize::MAX)))
     }
 
-    /// Overwrites a part of a file with up to `len` bytes from position `start` of the file `from`
-    /// on the disk `of`. Simulates a block from another place or an earlier time.
+    /// Simulates a disk that returns a block from a wrong position, or an outdated block. Reads up
+    /// to `len` bytes at `start` of the file `from` on the disk `of`. Overwrites the file `path` on
+    /// this disk with these bytes, at `offset`.
     pub fn misdirect(
         &self,
         (path, offset): (&str, u64),
@@ -317,8 +323,8 @@ impl FakeDisk {
         self.shared.inner.lock().foreign_locks.insert(path.to_owned(), level);
     }
 
-    /// Counts, runs and records a mutating call. With a planned fault the call fails, and may have
-    /// a partial effect.
+    /// Counts, runs and records a mutating call. If `fail_call` or `fail_from` has chosen this
+    /// call, the call fails and may have a partial effect.
     fn call(&self, op: Op) -> io::Result<Option<InodeId>> {
         let mut inner = self.shared.inner.lock();
         if matches!(op, Op::Sync { .. }) {
@@ -337,7 +343,8 @@ impl FakeDisk {
             return Err(fault.error());
         }
         if let Err(error) = inner.check(&op) {
-            // A refused call counts too, so that the record and the call numbers match.
+            // The refused call has a number too. Records a placeholder, so that the index in
+            // `history` stays equal to the call's number.
             inner.record(Op::Nothing);
             return Err(error);
         }

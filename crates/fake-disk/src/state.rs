@@ -17,7 +17,8 @@ const SECTOR_BYTES: u64 = 512;
 /// Number of a file, independent of its names.
 pub(super) type InodeId = u64;
 
-/// Mutating call, or the partial effect of a failed one.
+/// Call that changes or syncs a file or directory, or the partial effect of such a call that
+/// failed.
 #[derive(Clone, Debug)]
 pub(super) enum Op {
     Create { path: String },
@@ -48,10 +49,11 @@ impl fmt::Display for Op {
 #[derive(Clone)]
 struct Change {
     what: What,
-    /// True when a sync covered this change. The change stays in `Inode::changes`, because an
-    /// earlier change is `given_up` and a power cut must replay both in order.
+    /// True when a sync has made this change durable. Normally a sync empties `Inode::changes`. But
+    /// if the list has a `given_up` change, all changes stay in it and only this flag is set. A
+    /// power cut can then replay the synced and the failed changes in their original order.
     synced: bool,
-    /// True when the sync of this change failed. No later sync covers the change.
+    /// True when the sync of this change failed. No later sync makes the change durable.
     given_up: bool,
 }
 
@@ -161,7 +163,8 @@ impl State {
         if self.is_dir(dir) { Ok(()) } else { Err(no_such_name()) }
     }
 
-    /// Applies a call that was checked. Returns the new file, if the call creates one.
+    /// Applies a call, which the caller has checked to be valid. Returns the new file, if the call
+    /// creates one.
     pub(super) fn apply(&mut self, op: &Op) -> Option<InodeId> {
         match op {
             Op::Create { path } => return Some(self.create(path)),
@@ -294,7 +297,8 @@ impl State {
         }
         left.keep_dir("", &dirs);
         for (id, inode) in &self.inodes {
-            // Lost files draw random numbers too, so that their loss does not affect other files.
+            // Runs for every file, even if the power cut has removed the file's name. So the random
+            // choices for the other files do not depend on which names were lost.
             let content = inode.after_cut(&mut dice);
             if left.dirs.values().any(|dir| dir.names.values().any(|n| *n == Node::File(*id))) {
                 let inode = Inode { durable: content.clone(), content, changes: Vec::new() };

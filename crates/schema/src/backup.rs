@@ -1,9 +1,11 @@
-//! Copy of the whole database before a migration: the file `global.bak`.
+//! Copy of the whole database before a migration: the file `global.bak`. The copy is made only if a
+//! single node uses the database.
 //!
 //! The copy is made while the migration holds the write lock and has committed nothing. So the copy
 //! has the state before the migration.
 //!
-//! *Invariant*: `global.bak` is a whole copy, new or previous, or there is none.
+//! *Invariant*: if `global.bak` exists, it is a complete copy. A failed backup leaves no partial
+//! file under this name.
 
 use std::sync::Arc;
 

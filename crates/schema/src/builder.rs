@@ -1,4 +1,5 @@
-//! Builder of a [`Cluster`]. Every part has a default and can be replaced.
+//! Builder of a [`Cluster`], the handle of the schema gate and of the database that all nodes
+//! share. The handle's parts, such as the source of the schema, have defaults that can be replaced.
 //!
 //! *Invariant*: the builder opens nothing and sends no request.
 
@@ -21,8 +22,9 @@ use quire_disk::{Disk, RealDisk};
 
 const DATABASE: &str = "db.bin";
 
-/// Access to the directory with an operator's one-time SQL (`patch.global.sql`) and the backup
-/// before a migration (`global.bak`).
+/// Access to the directory that is given to `Cluster::ensure_schema`. The directory may hold two
+/// files. `patch.global.sql` is an operator's SQL, which runs once before the schema updates.
+/// `global.bak` is the backup of the database from before a migration.
 pub trait FileSystem: Send + Sync + 'static {
     /// Opens a directory, and creates it if necessary.
     ///
@@ -42,16 +44,17 @@ impl FileSystem for LocalFileSystem {
     }
 }
 
-/// Uses the root of this disk, and ignores the requested directory.
+/// Lets a `Disk` serve as a file system. `open` ignores the requested directory and returns the
+/// disk itself.
 impl<D: Disk + Clone> FileSystem for D {
     fn open(&self, _dir: &Path) -> io::Result<Arc<dyn Disk>> {
         Ok(Arc::new(self.clone()))
     }
 }
 
-/// Source of the schema. Each attempt reads the schema again.
+/// Source of the schema. Each attempt to check or migrate the database calls the provider again.
 pub trait SchemaProvider: Send + Sync + 'static {
-    /// Returns the schema: its updates, and any SQL for an empty database ([`Schema::fresh`]).
+    /// Returns the schema: its updates, and optionally the flattened schema ([`Schema::fresh`]).
     ///
     /// # Errors
     ///
@@ -59,7 +62,8 @@ pub trait SchemaProvider: Send + Sync + 'static {
     fn schema(&self) -> Result<Schema, Error>;
 }
 
-/// Quire's own updates in the module `quire`: the tables `quire_nodes` and `quire_config`.
+/// Provider of Quire's own schema updates, which create the tables `quire_nodes` and
+/// `quire_config`. The updates form the module `quire`. A *module* is a named list of updates.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct StandardSchema;
 
@@ -105,7 +109,7 @@ pub trait Opener: Send + Sync + 'static {
     ) -> Result<Arc<dyn Database>, Error>;
 }
 
-/// Opener that uses the driver.
+/// Opener that reaches the database through a `quire_client::Client`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ReplicatedOpener;
 
@@ -165,13 +169,13 @@ impl Builder {
         self
     }
 
-    /// Sets the file system; [`LocalFileSystem`] by default.
+    /// Sets the file system for the backup and the operator's SQL; [`LocalFileSystem`] by default.
     pub fn file_system(mut self, files: Arc<dyn FileSystem>) -> Builder {
         self.parts.files = files;
         self
     }
 
-    /// Sets the timer for pauses; [`RealSleeper`] by default.
+    /// Sets the timer for pauses, such as those between retries; [`RealSleeper`] by default.
     pub fn sleeper(mut self, sleeper: Arc<dyn Sleeper>) -> Builder {
         self.parts.sleeper = sleeper;
         self
@@ -189,34 +193,36 @@ impl Builder {
         self
     }
 
-    /// Sets a database that is already open.
+    /// Sets a database that is already open, so that the caller need not call `Cluster::open`.
     pub fn database(mut self, database: Arc<dyn Database>) -> Builder {
         self.database = Some(database);
         self
     }
 
-    /// Sets this node's identity, so that the gate writes the node's row in `quire_nodes`. Without
-    /// it the gate adds only the row of an unclustered node, and the caller adds all other rows.
+    /// Sets this node's id, name and address. The gate then adds this node's row to `quire_nodes`.
+    ///
+    /// Without a registration, the caller must add the rows of a cluster's nodes. The gate then
+    /// adds a row only to an empty table, and marks this node as the only user of the database.
     pub fn registration(mut self, registration: Registration) -> Builder {
         self.parts.registration = Some(registration);
         self
     }
 
-    /// Sets the notifier that tells other nodes about a migration. Without a notifier, they notice
-    /// the migration at their next check.
+    /// Sets the notifier that tells other nodes that this node has migrated the database. Without a
+    /// notifier, a waiting node notices the migration when it next checks the database.
     pub fn notify(mut self, notify: Arc<dyn Notify>) -> Builder {
         self.parts.notify = Some(notify);
         self
     }
 
-    /// Sets the time limit of a call with all its retries; 30 s by default. The time in which this
-    /// node runs updates does not count.
+    /// Sets the time limit of one call to the `Cluster`, including all retries; 30 s by default.
+    /// The time in which this node runs schema updates does not count.
     pub fn timeout(mut self, timeout: Duration) -> Builder {
         self.parts.timeout = timeout;
         self
     }
 
-    /// Builds the handle.
+    /// Builds the `Cluster`.
     pub fn build(self) -> Cluster {
         Cluster::of(self.parts, self.database)
     }

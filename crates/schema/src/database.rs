@@ -1,9 +1,10 @@
-//! Traits for the database behind the schema gate ([`Database`]) and for its transactions ([`Tx`]).
-//! [`Replicated`] uses the driver (`quire_client`). `Local` uses an SQLite file of this machine.
-//! Tests use a scripted database.
+//! Traits for the database that the schema gate uses ([`Database`]) and its transactions ([`Tx`]).
+//! There are three implementations. [`Replicated`] reaches a cluster through `quire_client`.
+//! `Local` (in `local.rs`) uses an SQLite file on this machine. Tests use a fake with prepared
+//! answers.
 //!
-//! *Invariant*: a transaction holds the write lock from its beginning, so that its reads stay true
-//! until it commits. A dropped transaction is rolled back.
+//! *Invariant*: a transaction holds the write lock from its beginning, so no other writer can
+//! change what the transaction has read. A dropped transaction is rolled back.
 
 use std::time::Duration;
 
@@ -24,8 +25,8 @@ pub trait Database: Send + Sync + 'static {
     /// Begins a transaction that holds the write lock.
     fn begin(&self) -> Answer<'_, Box<dyn Tx>>;
 
-    /// Copies the committed state of the database, without the changes of an open transaction.
-    /// The copy of a database in memory is empty.
+    /// Copies the committed state of the database, without the changes of an open transaction. For
+    /// an in-memory database, which has no file, the copy has no bytes.
     fn copy(&self) -> Answer<'_, Box<dyn Pieces>>;
 }
 
@@ -37,7 +38,8 @@ pub trait Tx: Send {
     /// Runs one statement and collects its rows.
     fn query<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, Rows>;
 
-    /// Exempts the transaction from the time limits of the database, if there are any.
+    /// Lets the transaction stay open without a time limit, as a long migration needs. Does nothing
+    /// if the database has no time limits for transactions.
     fn exempt(&mut self) -> Answer<'_, ()> {
         Box::pin(std::future::ready(Ok(())))
     }
@@ -60,7 +62,7 @@ pub trait Pieces: Send {
     fn next(&mut self) -> Answer<'_, Option<Bytes>>;
 }
 
-/// Database of a cluster, used through the driver.
+/// Database of a cluster, reached through a `quire_client::Client`.
 pub struct Replicated {
     client: Client,
     name: String,
@@ -123,7 +125,7 @@ impl Pieces for Dump {
     }
 }
 
-/// Commits after `Ok` and rolls back after `Err`.
+/// Commits `tx` if `done` is `Ok`, else rolls `tx` back.
 pub(super) async fn end<T>(tx: Box<dyn Tx>, done: Result<T, Error>) -> Result<T, Error> {
     match done {
         Ok(value) => {

@@ -1,5 +1,8 @@
-//! Errors of the schema gate and the schema engine. Operators and tests read the texts, so the
-//! texts must not change.
+//! Errors of the schema gate and of the code that applies schema updates. Operators and tests rely
+//! on the error texts, so the texts must not change.
+//!
+//! Three terms occur here. A *module* is a named list of schema updates. A *version* is a number of
+//! schema updates. An *unclustered* node is a node that uses its database alone.
 //!
 //! *Invariant*: callers tell errors apart by the variant ([`Error::root`]), never by the text.
 
@@ -7,16 +10,16 @@ use quire_base::Fate;
 use quire_client::DriverError;
 use quire_client::wire::code;
 
-/// Kind of a database error, as far as the gate needs it.
+/// Kind of a database error. The gate uses the kind to decide whether to retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DatabaseErrorKind {
     /// The database was busy, locked or too slow, or its disk was full.
     Busy,
     /// No leader was found. Nothing was executed.
     NoLeader,
-    /// The connection or the leader was lost, and the transaction with it.
+    /// The transaction was lost, for example because the connection broke or the leader changed.
     Lost,
-    /// The answer to a commit is missing.
+    /// A commit got no answer, so the transaction may or may not be committed.
     OutcomeUnknown,
     /// The database refused the request; a retry changes nothing.
     Refused,
@@ -28,7 +31,7 @@ pub enum DatabaseErrorKind {
 pub struct DatabaseError {
     /// Kind of the error, which decides whether the caller retries.
     pub kind: DatabaseErrorKind,
-    /// Message of SQLite or the driver.
+    /// Error message of SQLite or of `quire_client`.
     pub text: String,
 }
 
@@ -38,7 +41,7 @@ impl DatabaseError {
         DatabaseError { kind, text: text.into() }
     }
 
-    /// Creates an error that a retry does not change.
+    /// Creates an error of the kind `Refused`, for which a retry is useless.
     pub fn refused(text: impl Into<String>) -> DatabaseError {
         DatabaseError::new(DatabaseErrorKind::Refused, text)
     }
@@ -53,7 +56,8 @@ impl From<DriverError> for DatabaseError {
         const ABORT: u64 = 4;
         let kind = match (&error, error.fate()) {
             (DriverError::NoLeader { .. }, _) => DatabaseErrorKind::NoLeader,
-            // Transient: a lock, a full disk, an I/O error, a damaged copy, an aborted statement.
+            // A retry may succeed after a lock conflict, a full disk, an I/O error, a damaged copy
+            // of the database, or an aborted statement. SQLite's other errors are final.
             (DriverError::Sqlite { code, .. }, _) => match code & 0xFF {
                 LOCKED | code::BUSY | FULL => DatabaseErrorKind::Busy,
                 IOERR | CORRUPT | ABORT => DatabaseErrorKind::Lost,
@@ -83,7 +87,7 @@ impl From<rusqlite::Error> for DatabaseError {
     }
 }
 
-/// Error of the schema gate or the schema engine.
+/// Error of the schema gate, or of applying schema updates.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// Other nodes have a lower level: see [`Cluster::start`](super::Cluster::start).
@@ -92,11 +96,12 @@ pub enum Error {
     /// Another node has a higher level.
     #[error("this node's version is behind, please upgrade")]
     NodeBehind,
-    /// The levels of two nodes are incomparable: neither lower nor higher nor equal.
+    /// The levels of two nodes cannot be ordered. For example, one node has more schema updates and
+    /// the other has more API extensions.
     #[error("nodes have inconsistent versions")]
     Inconsistent,
-    /// The check before the updates says that this node must wait, so no update ran. The
-    /// transaction still commits its earlier changes.
+    /// This node must wait until the nodes with a lower level are upgraded, so no update ran. The
+    /// transaction still commits what it wrote before, such as this node's level.
     #[error("schema check gracefully aborted")]
     GracefulAbort {
         /// Number of nodes with a lower level.
@@ -105,28 +110,28 @@ pub enum Error {
     /// The table `quire_nodes` has more than one row of an unclustered node.
     #[error("found more than one unclustered nodes")]
     Unclustered,
-    /// Publishing this node's level matched this many rows instead of one.
+    /// Writing this node's level to `quire_nodes` matched this many rows instead of one.
     #[error("updated {0} rows instead of 1")]
     LevelRows(u64),
-    /// An operation on nodes changed this many rows instead of one.
+    /// A statement that must change one row of `quire_nodes` changed this many rows.
     #[error("query updated {0} rows instead of 1")]
     UpdatedRows(u64),
-    /// A heartbeat changed this many rows instead of one.
+    /// Writing a node's heartbeat time to `quire_nodes` changed this many rows instead of one.
     #[error("expected to update one row and not {0}")]
     HeartbeatRows(u64),
-    /// No node matches.
+    /// A lookup in `quire_nodes` found no node.
     #[error("No such object")]
     NoSuchObject,
-    /// Another node already has this name.
+    /// A node cannot be renamed, because a node already has the new name.
     #[error("already exists")]
     AlreadyDefined,
-    /// More than one node matches.
+    /// A lookup of one node in `quire_nodes` found several nodes.
     #[error("more than one node matches")]
     MoreThanOneNode,
-    /// No row belongs to this node's address.
+    /// No row of `quire_nodes` has this node's address.
     #[error("no node registered with address \"{0}\"")]
     NotRegistered(String),
-    /// The local node has no row, or its row has no level.
+    /// This node has no row in `quire_nodes`, or its row has no level.
     #[error("inconsistency: local node not found")]
     LocalNodeNotFound,
     /// The versions in the table `quire_schema` have a gap.
@@ -145,7 +150,8 @@ pub enum Error {
         /// Version of this program.
         expected: u64,
     },
-    /// The database has more updates of one module than this program, even if the totals agree.
+    /// The database has more updates of one module than this program knows. This is an error even
+    /// if the sums over all modules are equal.
     #[error(
         "schema version '{current}' of module {module} is more recent than expected '{expected}'"
     )]
@@ -157,15 +163,16 @@ pub enum Error {
         /// Version of the module in this program.
         expected: u64,
     },
-    /// The database cannot be flattened, because its version differs from the schema's.
+    /// The flattened schema cannot be made from this database, because the database does not have
+    /// exactly the updates of this program.
     #[error("update level is {current}, expected {expected}")]
     UpdateLevel {
         /// Version of the database.
         current: u64,
-        /// Version of the schema.
+        /// Version of this program.
         expected: u64,
     },
-    /// The text of an update differs from the text that was applied.
+    /// The SQL of an update in this program differs from the SQL that was applied to the database.
     #[error(
         "update {update} of module {module} was edited after it was applied: restore its text, and \
          make the change in a new update"
@@ -176,7 +183,7 @@ pub enum Error {
         /// Name of the update.
         update: String,
     },
-    /// A statement of a file failed.
+    /// A statement in an SQL file failed.
     #[error("{file}: statement {number} (line {line}, `{statement}`): {cause}")]
     Statement {
         /// Name of the file.
@@ -185,12 +192,12 @@ pub enum Error {
         number: usize,
         /// Number of the statement's first line, from 1.
         line: usize,
-        /// Text of that line.
+        /// Text of the statement's first line.
         statement: String,
         /// Error of the database.
         cause: DatabaseError,
     },
-    /// The updates of the new node differ from the cluster's.
+    /// A node cannot join, because its schema updates differ from those of the cluster's nodes.
     #[error("schema version mismatch: cluster has {cluster}, expects {own}")]
     SchemaMismatch {
         /// Level of the cluster's nodes.
@@ -198,7 +205,7 @@ pub enum Error {
         /// Level of the new node.
         own: String,
     },
-    /// The API extensions of the new node differ from the cluster's.
+    /// A node cannot join, because its API extensions differ from those of the cluster's nodes.
     #[error("api version mismatch: cluster has {cluster}, expects {own}")]
     ApiMismatch {
         /// Number of extensions of the cluster's nodes.
@@ -206,7 +213,7 @@ pub enum Error {
         /// Number of extensions of the new node.
         own: String,
     },
-    /// The database belongs to one unclustered node.
+    /// A node cannot join, because the database belongs to an unclustered node.
     #[error("clustering not enabled")]
     NotClustered,
     /// Another node already has this name.
@@ -215,13 +222,13 @@ pub enum Error {
     /// Another node already has this address.
     #[error("cluster already has node with address {0}")]
     AddressTaken(String),
-    /// The exclusive lock was not free in time.
+    /// `Cluster::enter_exclusive` timed out while it waited for running transactions to end.
     #[error("timeout (20s)")]
     ExclusiveTimeout,
     /// No database is open: call [`Cluster::open`](super::Cluster::open) first.
     #[error("the cluster database is not open")]
     NotOpen,
-    /// The caller cancelled the wait.
+    /// The caller cancelled the wait for other nodes to be upgraded.
     #[error("the wait for other nodes was cancelled")]
     Cancelled,
     /// Error together with the name of the operation that failed.
@@ -240,22 +247,22 @@ pub enum Error {
         /// Error of the rollback.
         rollback: DatabaseError,
     },
-    /// Last error, when no retry or no time was left.
+    /// The call ran out of retries or of time. Holds the error of the last attempt.
     #[error("{0}")]
     Retries(Box<Error>),
     /// Error of the database.
     #[error(transparent)]
     Database(#[from] DatabaseError),
-    /// Error of a file.
+    /// The backup or another file operation failed. The text has the path and the cause.
     #[error("{0}")]
     File(String),
-    /// Any other error, also of an application's updates, checks and hooks.
+    /// Any other error. An application's own code, such as a schema update, can return it too.
     #[error("{0}")]
     Other(String),
 }
 
 impl Error {
-    /// Creates an error from a sentence.
+    /// Creates an `Error::Other` with this text.
     pub fn other(text: impl Into<String>) -> Error {
         Error::Other(text.into())
     }
@@ -265,7 +272,7 @@ impl Error {
         Error::Context { what: what.into(), cause: Box::new(self) }
     }
 
-    /// Returns the innermost error, without the operations around it.
+    /// Returns the innermost error, without the wrappers `Context`, `Rollback` and `Retries`.
     pub fn root(&self) -> &Error {
         match self {
             Error::Context { cause: inner, .. }
@@ -304,7 +311,7 @@ impl Error {
         }
     }
 
-    /// Returns the recommended reaction.
+    /// Returns what the caller can do about this error, such as retry.
     pub fn fate(&self) -> Fate {
         match self.database() {
             _ if matches!(self.root(), Error::SomeNodesAreBehind) => Fate::RetryHere,

@@ -1,13 +1,14 @@
 //! Schema gate: publishes this node's level, and migrates when all nodes have the same level.
 //!
-//! The gate first reads the levels of all nodes from `quire_nodes`. It ignores rows that have the
-//! column `pending` set. An incomparable level is an error. A higher level on another node is an
-//! error too, unless this node's row and the database's schema already have this node's level. That
-//! is a restart without an upgrade. If there is no error, this node waits for the nodes with a
-//! lower level.
+//! The gate first reads the levels of all nodes from `quire_nodes`. It ignores nodes that are still
+//! joining (column `pending`). A level that is neither equal to this node's, nor higher, nor lower,
+//! is an error. A higher level on another node is an error too, unless this node's row and the
+//! database's schema already have this node's level. In that case this node has only restarted,
+//! without an upgrade. If there is no error, this node waits for the nodes with a lower level.
 //!
-//! *Invariant*: the level of this node and its decision to wait are committed together. A level is
-//! written only if it differs, so that repeated checks write nothing.
+//! *Invariant*: one transaction writes this node's level and decides if the node must wait. That
+//! transaction is committed even if the node must wait. The level is written only if it differs
+//! from the stored level, so that repeated checks write nothing.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -29,7 +30,8 @@ use quire_client::Value;
 use quire_client::params;
 use quire_disk::Disk;
 
-/// Address of an unclustered node: a node that uses its database alone. At most one row has it.
+/// Address of an unclustered node: a node that uses its database alone. At most one row of
+/// `quire_nodes` has this address.
 pub const UNCLUSTERED: &str = "0.0.0.0";
 
 /// Name of the patch file: an operator's SQL that runs once, before the updates. The file is in the
@@ -46,7 +48,7 @@ pub(super) struct Own {
 }
 
 pub(super) struct Tried {
-    /// Version of the database before the attempt.
+    /// Number of updates that the database had before the attempt.
     pub(super) initial: u64,
     /// True when `quire_nodes` is empty: a node crashed after migrating, before writing its row.
     pub(super) no_nodes: bool,
@@ -73,7 +75,8 @@ pub(super) async fn attempt(
     }));
     let from = (database.clone(), disk.clone());
     schema.hook(Arc::new(move |change, tx| {
-        // The database has its old content only before the first change.
+        // The hook runs before every change. Only its first call makes the backup, because the
+        // backup is for the content before all changes.
         let first = !changed.swap(true, Atomic::Relaxed);
         if first {
             on_change();
@@ -105,7 +108,8 @@ pub(super) async fn attempt(
     Ok(Tried { initial, no_nodes: no_nodes.load(Atomic::Relaxed) })
 }
 
-/// Renames the tables of Quire 0.1 as soon as all nodes know the new names.
+/// In a database of Quire 0.1, gives the gate's tables the prefix `quire_`. Does so only when all
+/// nodes have recorded that they know the new names.
 async fn rename_old_tables(tx: &mut dyn Tx, schema: &Schema, own: &Own) -> Result<(), Error> {
     let id = own.registration.as_ref().map(|registration| registration.id);
     if !(old_names::are_used(tx).await? && old_names::note_node(tx, id, &own.address).await?) {
@@ -119,8 +123,9 @@ async fn rename_old_tables(tx: &mut dyn Tx, schema: &Schema, own: &Own) -> Resul
     old_names::rename(tx, is_named).await.within("failed to rename the gate's tables")
 }
 
-/// Publishes the level and compares it with all others. Does nothing in a new database. Returns
-/// true when `quire_nodes` is empty and this node has no [`Registration`].
+/// Writes this node's level into its row, and compares it with the levels of all nodes. Does
+/// nothing in a new database, where `current`, the number of applied updates, is 0. Returns true
+/// when `quire_nodes` is empty and this node has no [`Registration`].
 async fn check(own: &Own, current: u64, tx: &mut dyn Tx) -> Result<bool, Error> {
     if current == 0 {
         return Ok(false);
@@ -142,15 +147,16 @@ async fn check(own: &Own, current: u64, tx: &mut dyn Tx) -> Result<bool, Error> 
     }
     let mut levels = levels(tx).await.within("failed to fetch current nodes versions")?;
     if restarts {
-        // A restart without an upgrade ignores nodes with a higher level. They cannot migrate until
-        // this node is upgraded.
+        // This node restarts without an upgrade, so it ignores nodes with a higher level. This is
+        // safe, because those nodes cannot migrate until this node is upgraded.
         levels.retain(|level| own.level.compare(level) != Some(Ordering::Less));
     }
     decide(&own.level, &levels)?;
     Ok(false)
 }
 
-/// Returns true when this node has a [`Registration`], and its row already has its level.
+/// Returns true when this node has a [`Registration`], and the node's row already holds
+/// `own.level`.
 async fn has_published(tx: &mut dyn Tx, own: &Own) -> Result<bool, Error> {
     let Some(registration) = &own.registration else { return Ok(false) };
     let sql = format!("SELECT {LEVEL_COLUMNS} WHERE id = ? AND pending = 0");
@@ -207,7 +213,8 @@ pub(super) const LEVEL_COLUMNS: &str = "id, schema, api_extensions, modules, ext
 
 pub(super) fn level_of(row: LevelRow) -> Level {
     let (_, schema, api_extensions, modules, extensions) = row;
-    // Another program may have written invalid JSON. Then only the two numbers are used.
+    // Another program may have written invalid JSON. Then the level consists only of `schema` and
+    // `api_extensions`.
     let detail = modules.and_then(|text| {
         let modules: BTreeMap<String, u64> = serde_json::from_str(&text).ok()?;
         let extensions = match extensions {
@@ -273,7 +280,8 @@ pub(super) async fn write_detail(tx: &mut dyn Tx, id: i64, level: &Level) -> Res
     Ok(())
 }
 
-/// Copies the database before the first change, unless it is new or other nodes have a copy.
+/// Writes a backup of the database before the first change. Skips a new database, and a database
+/// that is replicated on several nodes.
 async fn back_up(
     change: Change,
     tx: &mut dyn Tx,
@@ -298,8 +306,9 @@ async fn is_clustered(tx: &mut dyn Tx) -> Result<bool, Error> {
     Ok(count(tx, "SELECT count(*) FROM quire_nodes", params![]).await? > 1)
 }
 
-/// Writes the first row of an unclustered database, in a separate transaction. An existing row is
-/// fine: an earlier attempt wrote it, but its answer was lost.
+/// Inserts the row of an unclustered node into `quire_nodes`, in a separate transaction. Does
+/// nothing if the table has a row already, for example from an earlier attempt that got no answer
+/// to its commit.
 pub(super) async fn initial_row(
     database: &dyn Database,
     deadline: Deadline,

@@ -28,7 +28,8 @@ use quire_disk::Disk;
 
 const PING_PAUSE: Duration = Duration::from_secs(2);
 
-/// Time limit for notifying other nodes of a migration. They also notice it by themselves.
+/// Time limit for notifying other nodes of a migration. A node that is not notified notices the
+/// migration at its next check.
 const NOTIFY_MAX: Duration = Duration::from_secs(5);
 
 const EXCLUSIVE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -38,7 +39,7 @@ const EXCLUSIVE_TIMEOUT: Duration = Duration::from_secs(20);
 pub enum Status {
     /// The schema is the one that this program was built for.
     Ready,
-    /// This many nodes have a lower level. This node's own level is published.
+    /// This many nodes have a lower level. This node has written its own level into `quire_nodes`.
     Waiting(usize),
 }
 
@@ -108,7 +109,9 @@ impl Cluster {
     /// with [`Error::NotOpen`] until the next [`Cluster::open`].
     pub async fn close(&self) {
         *self.inner.database.write() = None;
-        // Each transaction ends within this time. Only an exclusive lock can last longer.
+        // Getting the write lock means that all transactions have ended. Each of them ends within
+        // `parts.timeout`. The wait is limited, because an `Exclusive` can hold the lock for
+        // longer.
         drop(timeout(self.inner.parts.timeout, self.inner.exclusive.write()).await);
     }
 
@@ -129,7 +132,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// An error of the provider, or of [`Schema::add_module`].
+    /// An error of the [`SchemaProvider`], or of [`Schema::add_module`].
     pub fn schema(&self) -> Result<Schema, Error> {
         let mut schema = self.inner.parts.provider.schema()?;
         for module in &self.inner.parts.modules {
@@ -166,21 +169,23 @@ impl Cluster {
         self.inner.gate.subscribe()
     }
 
-    /// Publishes this node's level and updates the schema, unless other nodes must be upgraded
-    /// first. `address` is where this node listens; an unclustered node does not use it. `dir` is
-    /// for an operator's one-time SQL, and for the backup before a migration.
+    /// Writes this node's level into `quire_nodes`. Then updates the schema, unless other nodes
+    /// must be upgraded first. `address` is where this node listens; an unclustered node does not
+    /// use it. `dir` is the directory of the operator's patch file (`patch.global.sql`), and of the
+    /// backup that is made before a migration.
     ///
     /// # Errors
     ///
     /// [`Error::NodeBehind`], [`Error::Inconsistent`], a refusal to add this node's row, and errors
     /// of the updates. The database is unchanged then, with two exceptions. A commit with an
     /// unknown outcome may have taken effect. And an unclustered node inserts its row into
-    /// `quire_nodes` after the updates are committed, so they stay if that insert fails.
+    /// `quire_nodes` after the updates are committed, so the updates stay if that insert fails.
     pub async fn ensure_schema(&self, address: &str, dir: &Path) -> Result<Status, Error> {
         self.pass_gate(address, dir, &mut self.deadline()).await
     }
 
-    /// Ensures the schema, sets the state of the gate, and notifies other nodes of a migration.
+    /// Does the work of [`Cluster::ensure_schema`]: calls `ensure`, records the result as the state
+    /// of the gate, and notifies other nodes of a migration.
     async fn pass_gate(
         &self,
         address: &str,
@@ -210,8 +215,8 @@ impl Cluster {
         done
     }
 
-    /// Ensures the schema and returns the status. If this node migrated the schema, also returns
-    /// its [`Own`].
+    /// Tries to pass the gate, with retries, and returns the status. If this node has or may have
+    /// migrated the schema, also returns this node's level and identity ([`Own`]).
     async fn ensure(
         &self,
         address: &str,
@@ -225,8 +230,8 @@ impl Cluster {
         let level = self.level()?;
         let (address, registration) = (address.to_owned(), registration.clone());
         let own = Arc::new(Own { level, address, dir: dir.to_owned(), registration });
-        // Set after a commit without an answer. A retry is safe, because it first reads the version
-        // and applies only missing updates.
+        // True once a commit got no answer, so that this node may have migrated. A retry is still
+        // safe, because each attempt applies only the updates that the database lacks.
         let mut in_doubt = false;
         let mut retries = Retries::default();
         let tried = loop {
@@ -239,7 +244,7 @@ impl Cluster {
             retries.wait(&**sleeper, *deadline, retriable(error)?).await?;
         };
         if own.registration.is_none() && (tried.initial == 0 || tried.no_nodes || in_doubt) {
-            // A retry is safe, because only an empty table gets the row.
+            // A retry is safe, because `initial_row` inserts only if `quire_nodes` is empty.
             let mut retries = Retries::default();
             while let Err(error) = initial_row(&*database, *deadline, &own.level).await {
                 retries.wait(&**sleeper, *deadline, retriable(error)?).await?;
@@ -253,7 +258,8 @@ impl Cluster {
         Ok((Status::Ready, None))
     }
 
-    /// Makes one attempt. The deadline no longer applies once the attempt changes the schema.
+    /// Makes one attempt to pass the gate. The deadline no longer applies once the attempt changes
+    /// the schema.
     async fn attempt(
         &self,
         own: &Arc<Own>,
@@ -279,8 +285,8 @@ impl Cluster {
     async fn notify_nodes(&self, own: &Own) {
         let Some(notify) = &self.inner.parts.notify else { return };
         let read = async {
-            // Not through [`Cluster::transaction`], which would block if the migrating caller holds
-            // the exclusive lock.
+            // This read avoids [`Cluster::transaction`], which would block if the caller of
+            // `ensure_schema` holds the exclusive lock.
             let database = self.database()?;
             run(&*database, self.deadline(), |mut tx| async move { nodes::all(&mut *tx).await })
                 .await
@@ -306,8 +312,8 @@ impl Cluster {
         futures::future::join_all(peers.iter().filter(is_other).map(tell)).await;
     }
 
-    /// Waits until the gate is open. Calls [`Cluster::ensure_schema`] after each change that the
-    /// watch reports, and at least every 30 s.
+    /// Waits until the gate is open. Calls [`Cluster::ensure_schema`] after each change that
+    /// `watch` reports, and at least every 30 s.
     ///
     /// # Errors
     ///
@@ -322,7 +328,8 @@ impl Cluster {
         // Last logged message, so that the log does not repeat it.
         let mut said = String::new();
         loop {
-            // Read before the check, so that a change during the check is seen.
+            // The count of changes is read before the check. So a change during the check ends the
+            // `pause` below early.
             let seen = watch.version();
             let done = tokio::select! {
                 biased;
@@ -361,7 +368,8 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// [`Error::SomeNodesAreBehind`]: the gate is closed, but the database is open for heartbeats.
+    /// [`Error::SomeNodesAreBehind`]: this node must wait until other nodes are upgraded. The
+    /// database stays open, so the caller can still write this node's heartbeats. Also
     /// [`Error::NotRegistered`], and errors of [`Cluster::ensure_schema`].
     pub async fn start(&self, address: &str, dir: &Path, timeout: Duration) -> Result<u64, Error> {
         let mut deadline = Deadline::after(timeout);
@@ -494,7 +502,8 @@ fn retriable(error: Error) -> Result<Error, Error> {
     if error.is_transient() || error.is_outcome_unknown() { Ok(error) } else { Err(error) }
 }
 
-/// Returns the id of this node's row: the unclustered one, or the one with this address.
+/// Returns the id of this node's row: the only row if the node is unclustered, else the row with
+/// `address`.
 async fn own_id(tx: &mut Work, address: &str) -> Result<u64, Error> {
     let all = nodes::all(&mut **tx).await?;
     let own = match all.as_slice() {

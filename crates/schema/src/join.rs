@@ -41,7 +41,8 @@ struct Row {
     address: String,
 }
 
-/// Publishes the level in this node's row. A node without a row first passes the join gate.
+/// Writes this node's level, name and address into its row. A node without a row must pass the join
+/// gate ([`accept`]), which adds the row.
 pub(super) async fn register(
     tx: &mut dyn Tx,
     own: &Registration,
@@ -65,7 +66,8 @@ pub(super) async fn register(
     published.within("failed to update node version info")
 }
 
-/// Adds a row for a new node. Its column `pending` is set until the node passes the schema gate.
+/// Checks that a new node may join, and adds a row for it. The row's column `pending` marks the
+/// node as still joining, until the node passes the schema gate.
 ///
 /// # Errors
 ///
@@ -134,9 +136,9 @@ async fn insert(
     write_detail(tx, own.id(), level).await
 }
 
-/// Completes this node's row after the check and any updates, in the same transaction. Inserts a
-/// missing row, or clears the column `pending`. If a new node fails before this point, other nodes
-/// ignore it.
+/// Completes this node's row in the gate's transaction, after the levels were compared and any
+/// updates ran. Inserts a missing row, or clears the column `pending`. If a new node fails before
+/// this point, its row is missing or still `pending`, so other nodes do not wait for the node.
 pub(super) async fn complete_own_row(
     tx: &mut dyn Tx,
     own: &Registration,

@@ -1,10 +1,13 @@
 //! Level of a node: the updates and the API extensions of its program.
 //!
-//! Two levels are compared part by part. A *module* is a named list of schema updates. Modules are
-//! compared by their number of updates; a missing module has none. A list of extensions is higher
-//! than its prefix. If neither list is a prefix of the other, they are incomparable. The table
-//! `quire_nodes` has only a pair: the number of updates and of extensions. If one side has only a
-//! pair, the pairs are compared.
+//! A *module* is a named list of schema updates. The *parts* of a level are its modules and its
+//! list of extensions. Two levels are compared part by part. Modules are compared by their number
+//! of updates; a missing module has none. A list of extensions is higher than a shorter list that
+//! it begins with. If neither list begins with the other, the levels are incomparable.
+//!
+//! The table `quire_nodes` stores only a *pair*: the number of updates and the number of
+//! extensions. The parts are stored separately ([`Detail`]) and may be missing. If either level has
+//! no parts, the pairs are compared.
 //!
 //! *Invariant*: comparing has no side effects. A higher level is higher or equal in every part.
 
@@ -26,7 +29,7 @@ pub trait ApiExtensions: Send + Sync + 'static {
     }
 }
 
-/// Number of extensions without names.
+/// API extensions that have no names and are only counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BasicApiExtensions(pub u64);
 
@@ -53,7 +56,8 @@ impl Extensions {
     ///
     /// # Errors
     ///
-    /// A name has another form or is already registered. The names before it are added.
+    /// A name has another form or is already registered. The names before the refused name stay
+    /// added.
     pub fn register<N: AsRef<str>>(
         &mut self,
         names: impl IntoIterator<Item = N>,
@@ -61,7 +65,8 @@ impl Extensions {
         names.into_iter().try_for_each(|name| self.add(name.as_ref(), name.as_ref()))
     }
 
-    /// Adds extensions of the library itself, with names that begin with `internal:`.
+    /// Adds extensions that belong to Quire and not to the application, with names that begin with
+    /// `internal:`.
     ///
     /// # Errors
     ///
@@ -144,13 +149,14 @@ impl Level {
         }
     }
 
-    /// Adds `detail` if it matches `schema` and `api_extensions`. Otherwise another program changed
-    /// only these two numbers, and `detail` is ignored.
+    /// Adds `detail` if it matches `schema` and `api_extensions`. A mismatch means that another
+    /// program changed these two numbers and left `detail` out of date. Then `detail` is ignored.
     pub(super) fn with_detail(mut self, detail: Option<Detail>) -> Level {
         self.detail = detail.filter(|detail| {
             let names = detail.extensions.as_ref();
             let mut versions = detail.modules.values();
-            // Other programs can write the modules' versions, so the sum may overflow.
+            // These numbers come from the database, where another program may have written any
+            // value. So the sum may overflow.
             let sum = versions.try_fold(0_u64, |sum, version| sum.checked_add(*version));
             sum == Some(self.schema)
                 && names.is_none_or(|names| names.len() as u64 == self.api_extensions)
@@ -254,7 +260,7 @@ mod tests {
             (detailed(&[("app", 3), ("quire", 2)], &["a", "b"]), Some(Equal)),
             (detailed(&[("quire", 2)], &["a", "b"]), Some(Greater)),
             (detailed(&[("quire", 2), ("app", 4)], &["a", "b", "c"]), Some(Less)),
-            // The sums are equal.
+            // Both levels have 5 updates in all, but each is ahead in another module.
             (detailed(&[("quire", 3), ("app", 2)], &["a", "b"]), None),
             (detailed(&[("quire", 2), ("app", 3)], &["a", "c"]), None),
             (detailed(&[("quire", 2), ("other", 3)], &["a", "b"]), None),

@@ -1,10 +1,11 @@
 //! Schema gate of an application: all nodes share one database and are upgraded one at a time. No
 //! node ever sees a schema that its program was not built for.
 //!
-//! The row of a node has its *level*: the updates and the API extensions of its program. A starting
-//! node publishes its level. The node migrates only when every other node has published the same
-//! level; until then it waits. A node that is too old for the database gets an error. So the
-//! last node to be upgraded migrates for all, once, in one transaction.
+//! Each node has a row in the table `quire_nodes`. The row holds the node's *level*: the schema
+//! updates and the API extensions of its program. A starting node *publishes* its level: it writes
+//! the level into its row. The node *migrates* (applies the missing updates) only when every other
+//! node has published the same level; until then it waits. A node that is too old for the database
+//! gets an error. So the last node to be upgraded migrates for all, once, in one transaction.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), quire_schema::Error> {
@@ -30,22 +31,23 @@
 //! | file | content |
 //! |---|---|
 //! | `builder` | the parts of a [`Cluster`] and their defaults |
-//! | `handle` | the handle of callers: open, ensure, transactions, the exclusive lock |
+//! | `handle` | [`Cluster`]: opens the database, passes the gate, runs transactions |
 //! | `gate` | one attempt of `ensure_schema`: publish, compare, decide, migrate |
 //! | `join` | the row of a new node |
 //! | `wait` | waiting for other nodes, and waking them |
 //! | [`nodes`] | the table `quire_nodes` |
 //! | `status` | the state of the gate and of the nodes, for operators |
 //! | `level` | levels and their comparison |
-//! | `schema` | the engine of updates |
+//! | `schema` | the schema engine, which applies the updates |
 //! | `database`, `local` | the database: replicated, or an SQLite file (feature `local`) |
 //! | `transaction` | closures in a transaction |
 //! | `tables`, `old_names` | the names of the gate's tables, now and in Quire 0.1 |
-//! | `backup` | the copy before the first change |
+//! | `backup` | the copy of the database that is made before a migration |
 //! | `query`, `retry`, `error` | small queries, retries, errors |
 //!
 //! *Invariant*: a migration is committed only in a transaction that has read the same level in
-//! every node's row. Only a transaction of the database decides which node migrates.
+//! every node's row. If several nodes try to migrate, the first to commit does it. The others then
+//! find no missing update.
 
 #![warn(missing_docs, unreachable_pub)]
 

@@ -1,11 +1,11 @@
-//! SQLite database of this machine alone. The database is a file, or in memory for
+//! Local SQLite database, which is not replicated. The database is a file, or in memory for
 //! [`exercise_update`](super::Schema::exercise_update) and for trying a schema out.
 //!
 //! A transaction begins as IMMEDIATE, not EXCLUSIVE. Both keep other writers out, but IMMEDIATE
 //! lets another connection read the database for the backup.
 //!
-//! *Invariant*: there is one transaction at a time. SQLite runs on threads that may block, except
-//! to open the database and to roll back a dropped transaction.
+//! *Invariant*: there is one transaction at a time. SQLite is called through `spawn_blocking`, with
+//! two exceptions: opening the database, and rolling back a dropped transaction.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -131,8 +131,8 @@ impl LocalTx {
         &mut self,
         work: impl FnOnce(&mut Connection) -> Result<T, DatabaseError> + Send + 'static,
     ) -> Result<T, DatabaseError> {
-        // The thread owns the transaction while `work` runs. If the caller drops this future, the
-        // transaction is dropped too, and so rolled back.
+        // The transaction moves to the blocking thread as `lent`, and comes back after `work`. If
+        // the caller drops this future, `lent` is dropped after `work`, which rolls back.
         let mut lent = LocalTx { connection: self.connection.take() };
         let done;
         (*self, done) = blocking(move || {
@@ -174,7 +174,7 @@ impl Tx for LocalTx {
         let sql = sql.to_owned();
         Box::pin(self.with(move |connection| {
             if !collect(connection, &sql, params)?.rows.is_empty() {
-                // A cluster refuses such a statement too.
+                // `execute` on a replicated database also refuses a statement that returns rows.
                 return Err(DatabaseError::refused(code::ROWS_YIELDED));
             }
             Ok(connection.changes())

@@ -1,6 +1,7 @@
 //! Queries and changes of the table `quire_nodes`, each in a transaction of the caller.
 //!
-//! Times are seconds since 1970, given by the caller.
+//! Times are seconds since 1970, given by the caller. A node is *pending* while it is still joining
+//! the cluster.
 //!
 //! *Invariant*: a function that must change one row fails if it changes none or several.
 
@@ -17,7 +18,8 @@ use super::query::{config, count, has_table, rows, update_one};
 use quire_client::Value;
 use quire_client::params;
 
-/// Time without a heartbeat after which a node is offline; `quire_config` can change it.
+/// Time without a heartbeat after which a node is offline; the key `cluster.offline_threshold` in
+/// the table `quire_config` overrides this default.
 pub const OFFLINE_THRESHOLD: Duration = Duration::from_secs(30);
 
 const OFFLINE_KEY: &str = "cluster.offline_threshold";
@@ -180,7 +182,8 @@ pub async fn nodes_count(tx: &mut dyn Tx) -> Result<u64, Error> {
 ///
 /// # Errors
 ///
-/// [`Error::LocalNodeNotFound`]: no node has this address, or the node has no level.
+/// [`Error::LocalNodeNotFound`]: no node has this address, or the node's level is still zero (no
+/// updates and no extensions).
 pub async fn is_outdated(tx: &mut dyn Tx, address: &str) -> Result<bool, Error> {
     let nodes = all(tx).await?;
     let own = nodes.iter().find(|node| node.address == address);

@@ -1,7 +1,9 @@
-//! Databases of Quire 0.1, in which the gate's tables have no prefix.
+//! Databases of Quire 0.1, in which the gate's tables do not have the prefix `quire_`.
 //!
-//! Nodes of Quire 0.1 may still run on such a database. So a newer node translates the names in its
-//! statements, and adds its id to `quire_renaming`. The last upgraded node renames the tables.
+//! Nodes of Quire 0.1 may still run on such a database. So a newer node does not rename the tables
+//! at once, but replaces the new names by the old names in its statements. The node also adds its
+//! id to the table `quire_renaming`, to record that it knows the new names. The last upgraded node
+//! renames the tables.
 //!
 //! *Invariant*: the tables are renamed only when every node has recorded that it knows the new
 //! names.
@@ -49,8 +51,9 @@ pub(super) async fn note_node(
     Ok(count(tx, sql, params![]).await? == 0)
 }
 
-/// Renames the gate's tables, and drops the tables that the gate no longer uses. An application may
-/// use such a table. So a table stays if it has rows, or an applied update names it (`is_named`).
+/// Renames the gate's tables, and drops the tables of Quire 0.1 that the gate no longer uses. An
+/// application may still use one of the latter. So such a table stays if it has rows, or if an
+/// applied update of the application mentions it (`is_named`).
 pub(super) async fn rename(tx: &mut dyn Tx, is_named: impl Fn(&str) -> bool) -> Result<(), Error> {
     tx.execute("DROP TABLE quire_renaming", params![]).await?;
     for name in RENAMED {

@@ -1,6 +1,6 @@
-//! Small queries of a transaction, and the table `quire_config`.
+//! Helpers for small queries in a transaction, and the table `quire_config`.
 //!
-//! *Invariant*: a result of an unexpected form is an error, never a guess.
+//! *Invariant*: a result with an unexpected number of rows or type of value is an error.
 
 use serde::de::DeserializeOwned;
 
@@ -39,7 +39,8 @@ pub(super) async fn rows<T: DeserializeOwned>(
 }
 
 pub(super) async fn has_table(tx: &mut dyn Tx, name: &'static str) -> Result<bool, Error> {
-    // `old_names` translates only the SQL text, so the table's name cannot be a parameter.
+    // In a database of Quire 0.1, the module `old_names` replaces the gate's table names by their
+    // old names. It changes only the SQL text, so `name` must be in the text, not a parameter.
     let sql =
         format!("SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = '{name}'");
     Ok(count(tx, &sql, params![]).await? > 0)

@@ -15,13 +15,13 @@ pub const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// Number of retries after the first attempt.
 pub const RETRIES_MAX: u32 = 10;
 
-/// Timer for pauses.
+/// Timer for the pauses between attempts. Tests can replace it.
 pub trait Sleeper: Send + Sync + 'static {
     /// Waits for this long.
     fn sleep(&self, pause: Duration) -> BoxFuture<'_, ()>;
 }
 
-/// Timer of the runtime.
+/// [`Sleeper`] that uses Tokio's timer.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RealSleeper;
 
@@ -50,7 +50,7 @@ impl Deadline {
         self.timeout.saturating_sub(self.begun.elapsed())
     }
 
-    /// Moves the deadline, so that `time` does not count.
+    /// Moves the deadline later by `time`.
     pub(super) fn extend(&mut self, time: Duration) {
         self.begun += time;
     }
@@ -80,7 +80,7 @@ impl Deadline {
     }
 }
 
-/// Number of retries of one call.
+/// Number of retries that one call has made so far.
 #[derive(Debug, Default)]
 pub(super) struct Retries(u32);
 

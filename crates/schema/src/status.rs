@@ -1,6 +1,7 @@
 //! States for operators: of this node's gate ([`Gate`]), and of every node ([`NodeStatus`]).
 //!
-//! *Invariant*: this module does no I/O. Documents and tests quote its texts.
+//! *Invariant*: this module does no I/O. The documentation and the tests quote the messages in this
+//! file, so change them together.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -14,7 +15,7 @@ use super::nodes::NodeRow;
 /// State of this node's gate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Gate {
-    /// No check has ended yet.
+    /// The gate has not finished its first check of the nodes' levels.
     Starting,
     /// This node has been changing the schema since this instant.
     Migrating(Instant),
@@ -24,9 +25,9 @@ pub enum Gate {
     Waiting(usize),
     /// This node has a lower level than another.
     Behind,
-    /// The levels of two nodes are incomparable.
+    /// This node's level and another node's are incomparable: neither equal, higher nor lower.
     Inconsistent,
-    /// The check failed with another error.
+    /// The gate's check failed with another error. The field is the error's text.
     Failed(String),
 }
 
@@ -67,11 +68,11 @@ pub enum NodeStatus {
     Migrating(Duration),
     /// The last heartbeat is this old.
     Offline(Duration),
-    /// The node waits, because another one has a lower level.
+    /// The node waits, because another node has a lower level.
     Blocked,
-    /// The node is online, and another one has a higher level.
+    /// The node is online, and another node has a higher level.
     NeedsUpgrade,
-    /// The level of the node is incomparable with another one's.
+    /// The node's level and another node's are incomparable: neither equal, higher nor lower.
     Broken,
 }
 

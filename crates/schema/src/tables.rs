@@ -1,4 +1,5 @@
-//! Names of the gate's tables, and the view `nodes`.
+//! Names of the gate's tables, and the view `nodes`. The view shows `quire_nodes` under the name
+//! that the table had in Quire 0.1.
 //!
 //! *Invariant*: the gate reserves only names that begin with `quire_`. An application may use the
 //! name `nodes`.
@@ -8,7 +9,8 @@ use super::error::Error;
 use super::query::{count, rows};
 use quire_client::{params, sql};
 
-/// Tables that the engine and the gate create without an update. A dump omits them.
+/// Tables that the schema engine and the gate create directly, not through a schema update. The
+/// flattened schema omits them.
 pub(super) const BOOKKEEPING: [&str; 6] = [
     "quire_schema",
     "quire_schema_modules",
@@ -18,7 +20,7 @@ pub(super) const BOOKKEEPING: [&str; 6] = [
     "quire_renaming",
 ];
 
-/// Tables that the updates of the module `quire` create.
+/// Tables that Quire's own schema updates create.
 const STANDARD: [&str; 2] = ["quire_nodes", "quire_config"];
 
 pub(super) const NODES_VIEW: &str = "CREATE VIEW nodes AS SELECT * FROM quire_nodes";

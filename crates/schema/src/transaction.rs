@@ -1,6 +1,7 @@
 //! Closures that run in a transaction, with retries and one deadline.
 //!
-//! *Invariant*: a commit without an answer is an unknown outcome, and is not retried here.
+//! *Invariant*: if a commit gets no answer, the transaction may have been committed. This module
+//! then returns an error and does not retry.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use super::old_names::with_present_names;
 use super::retry::{Deadline, Retries, Sleeper};
 use quire_client::{Rows, Value};
 
-/// Receives the transaction when the closure drops its [`Work`].
+/// Shared cell that gets the transaction back when the closure drops its [`Work`].
 type Returned = Arc<Mutex<Option<Box<dyn Tx>>>>;
 
 /// Transaction that a closure of [`Cluster::transaction`](super::Cluster::transaction) owns. That
@@ -50,7 +51,7 @@ impl Drop for Work {
     }
 }
 
-/// Placeholder for a transaction that has ended.
+/// Placeholder that stays in a dropped [`Work`] after the real transaction was moved out.
 struct Gone;
 
 fn gone<T: Send + 'static>() -> Answer<'static, T> {

@@ -1,8 +1,9 @@
 //! Waiting for other nodes to be upgraded, and waking the nodes that wait.
 //!
-//! A [`Watch`] counts the changes of the nodes' rows. A node waits until the count differs from the
-//! count before its last check. So a change during the check ends the wait at once. A check also
-//! runs every 30 s, in case the watch misses a change.
+//! A *check* is one call of `Cluster::ensure_schema`, which compares the levels of all nodes. A
+//! [`Watch`] counts the changes of the nodes' rows in `quire_nodes`. A node waits until the count
+//! differs from the count before its last check. So a change during the check ends the wait at
+//! once. A check also runs every 30 s, in case the watch misses a change.
 //!
 //! *Invariant*: two checks are at least [`PAUSE_MIN`] apart.
 
@@ -38,7 +39,8 @@ pub trait Watch: Send + Sync {
     fn changed(&self, seen: u64) -> BoxFuture<'_, ()>;
 }
 
-/// Watch that counts notifications, such as of an applied transaction or a peer's message.
+/// Watch that counts the calls of [`Signal::notify`]. A program calls that method, for example,
+/// when a transaction was applied or another node has reported a migration.
 #[derive(Debug)]
 pub struct Signal(watch::Sender<u64>);
 
@@ -101,7 +103,7 @@ impl Watch for Polling {
 
     fn changed(&self, seen: u64) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            // The rows before the first read are unknown, so the first read counts as a change.
+            // The first read has no earlier hash to compare with, so it counts as a change.
             while self.version() <= seen {
                 self.sleeper.sleep(self.every).await;
                 match self.fingerprint().await {
@@ -120,7 +122,8 @@ impl Watch for Polling {
 
 /// Way to notify other nodes of a finished migration.
 pub trait Notify: Send + Sync + 'static {
-    /// Notifies one node. An error is only logged, because the node also finds out by itself.
+    /// Notifies one node. An error is only logged, because the node also notices the migration at
+    /// its next check.
     fn upgraded<'a>(&'a self, peer: &'a NodeRow) -> BoxFuture<'a, Result<(), String>>;
 }
 
@@ -137,7 +140,7 @@ pub enum WhenBehind {
 /// Options of [`Cluster::wait_ready`](super::Cluster::wait_ready).
 #[derive(Clone, Debug, Default)]
 pub struct WaitOptions {
-    /// Reaction when this node is behind.
+    /// Action when this node's level is lower than another node's.
     pub when_behind: WhenBehind,
     /// Longest wait for a change before the next check; by default, and at most, 30 s.
     pub recheck: Option<Duration>,
@@ -151,7 +154,7 @@ impl WaitOptions {
     }
 }
 
-/// Waits for a change since `seen`, or until the next check is due.
+/// Waits until the count of `watch` is above `seen`, or until the next check is due.
 pub(super) async fn pause(
     watch: &dyn Watch,
     seen: u64,

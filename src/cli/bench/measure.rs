@@ -1,6 +1,6 @@
-//! Figures of one round, and their medians over all rounds.
+//! Rate and latencies measured in one round of `quire bench`, and their medians over all rounds.
 //!
-//! *Invariant*: a median is a measured figure, never a mean.
+//! *Invariant*: a median is one of the measured values, never the mean of two values.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ impl Sample {
 
     pub(crate) fn add(&mut self, other: &Sample) {
         self.operations += other.operations;
-        // Both histograms have the same bounds, so there is no error.
+        // `add` cannot fail, because both histograms have the same bounds.
         let _ = self.latencies_ns.add(&other.latencies_ns);
     }
 
@@ -54,7 +54,7 @@ pub(crate) struct Figures {
 }
 
 impl Figures {
-    /// Returns the median of each figure, or `None` without rounds.
+    /// Returns the median of each figure, or `None` if `rounds` is empty.
     pub(crate) fn medians(rounds: &[Figures]) -> Option<Figures> {
         let of = |figure: fn(&Figures) -> f64| median(rounds.iter().map(figure).collect());
         Some(Figures {

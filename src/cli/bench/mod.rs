@@ -1,8 +1,9 @@
 //! `quire bench`: speed of a cluster, compared with one local SQLite file that syncs every commit.
 //!
-//! Each round measures every case once, on the cluster and then on the local file. So other work of
-//! the machine affects both. The results are medians over the rounds. Each client sends its next
-//! operation after the answer to the last one.
+//! A *case* is a workload with a number of clients, and for `select` a read level. A *round*
+//! measures every case once: on the cluster, and right afterwards on the local file. So other load
+//! on the machine affects both measurements alike. The results are medians over the rounds. Each
+//! client waits for the answer to an operation before it sends the next operation.
 //!
 //! *Invariant*: the cluster and the local file are never under load at the same time.
 
@@ -33,7 +34,7 @@ use report::Measurement;
 use workload::{Case, Workload};
 use yardstick::LocalFile;
 
-/// Time limit for the start of the benchmark's own cluster.
+/// Time limit for the start of the cluster that the benchmark creates if `--server` is not given.
 const START_MAX: Duration = Duration::from_secs(60);
 
 /// Shortest plausible time of a sync to disk, in microseconds.
@@ -277,7 +278,7 @@ impl Measurements {
     }
 }
 
-/// Returns a progress bar on a terminal, or a hidden one elsewhere.
+/// Returns a progress bar. The bar is hidden if stderr is not a terminal.
 fn progress(steps: usize) -> ProgressBar {
     if !std::io::stderr().is_terminal() {
         return ProgressBar::hidden();

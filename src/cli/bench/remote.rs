@@ -1,6 +1,6 @@
-//! Load on the cluster, through the driver.
+//! Runs the workloads of `quire bench` on the cluster, through `quire_client`.
 //!
-//! *Invariant*: a failed operation counts only as an error.
+//! *Invariant*: a failed operation is counted as an error, and not in the rate or the latencies.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,7 +17,7 @@ use super::workload::{
     Case, Data, INSERT, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
 };
 
-/// Database for the benchmark only: each run drops its table.
+/// Name of the benchmark's database. Each run of the benchmark recreates the table `bench` there.
 const DATABASE: &str = "quire_bench";
 
 const FILL_ROWS: i64 = 500;
@@ -31,7 +31,7 @@ fn client(addresses: &[String], connections_max: usize) -> Result<Client> {
     Ok(Client::new(addresses.iter().cloned(), options)?)
 }
 
-/// Creates a new table with the initial rows.
+/// Recreates the table `bench`, and fills it with `ROWS_BEFORE` rows.
 pub(crate) async fn prepare(addresses: &[String]) -> Result<()> {
     let database = client(addresses, 1)?.database(DATABASE);
     let run = async |sql: String| database.execute_batch(&sql).await.map(drop);
@@ -49,7 +49,8 @@ pub(crate) async fn prepare(addresses: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Measures one round of one case. Returns its figures and the number of failed operations.
+/// Runs `case` for the time `length`. Returns the rate and latencies, and the number of failed
+/// operations.
 pub(crate) async fn run(
     addresses: &[String],
     case: Case,
@@ -113,7 +114,7 @@ struct WorkerResult {
 }
 
 impl Worker {
-    /// Connects, prepares, and runs one operation that is not measured.
+    /// Creates a worker, and runs one unmeasured operation to warm up its connection.
     async fn start(client: Client, case: Case, data: Data) -> Result<Worker> {
         let level = case.level.unwrap_or_default();
         let database: Database = client.database(DATABASE).read_level(level);

@@ -1,6 +1,9 @@
-//! Output of the figures as a table or JSON, and the minimum ratios for `--check`.
+//! Formats the results of `quire bench` as a table or JSON, and implements `--check`.
 //!
-//! *Invariant*: `--check` fails if a case that it needs was not measured.
+//! `--check` divides the cluster's rate by a reference rate, such as the rate of a local SQLite
+//! file. `BARS` lists the checked cases, each with the minimum for that ratio.
+//!
+//! *Invariant*: `--check` fails if a rate that is needed for a ratio was not measured.
 
 use comfy_table::{Cell, CellAlignment, Table, presets};
 use serde::Serialize;
@@ -14,7 +17,7 @@ use super::workload::{Case, Workload};
 pub(crate) struct Measurement {
     pub case: Case,
     pub cluster: Figures,
-    /// Figures of the local file, if the case runs there.
+    /// Rate and latencies of the same case on the local SQLite file, if it was measured there.
     pub local: Option<Figures>,
     /// Number of failed operations in all rounds.
     pub errors: u64,
@@ -111,7 +114,7 @@ fn time(us: f64) -> String {
     }
 }
 
-/// Rate by which the cluster's rate is divided to get a ratio.
+/// Reference rate with which `--check` compares the cluster's rate.
 #[derive(Clone, Copy, Debug)]
 enum Against {
     /// Rate of the same load on the local file.
@@ -147,12 +150,13 @@ const BARS: [Bar; 3] = [
 
 const PING: Case = Case { workload: Workload::Ping, level: None, clients: 8 };
 
-/// Lists the cases that the minimum ratios need.
+/// Lists the cases that `--check` must measure: the cases of `BARS`, and `PING` as a reference.
 pub(crate) fn cases_of_bars() -> Vec<Case> {
     BARS.iter().map(|bar| bar.case).chain([PING]).collect()
 }
 
-/// Compares the outcomes with the minimum ratios: a line for each, and true if all are reached.
+/// Compares `outcomes` with the minimum ratios in `BARS`. Returns a line of text for each minimum,
+/// and true if every minimum is reached.
 pub(crate) fn check(outcomes: &[Measurement]) -> (Vec<String>, bool) {
     let mut lines = Vec::new();
     let mut passed = true;

@@ -1,6 +1,7 @@
-//! Statements and data of the load.
+//! SQL statements and random data that `quire bench` uses.
 //!
-//! *Invariant*: the cluster and the local file run the same statements on the same data.
+//! *Invariant*: the cluster and the local SQLite file, with which the cluster is compared, get the
+//! same statements and the same data.
 
 use clap::ValueEnum;
 
@@ -16,7 +17,7 @@ pub(crate) const INSERT: &str = "INSERT INTO bench(v) VALUES(?1)";
 
 pub(crate) const SELECT: &str = "SELECT v FROM bench WHERE id = ?1";
 
-/// Initial rows of the table. `select` reads one of them.
+/// Number of rows that the table has before the measurements. Each `SELECT` reads one of the rows.
 pub(crate) const ROWS_BEFORE: i64 = 10_000;
 
 pub(crate) const TRANSACTION_ROWS: usize = 100;
@@ -57,7 +58,7 @@ pub(crate) struct Case {
     pub clients: usize,
 }
 
-/// Random data of one client. The same client and round always get the same data.
+/// Generator of one client's random data. The seed is the client's number and the round's number.
 pub(crate) struct Data(SplitMix);
 
 impl Data {
@@ -74,7 +75,7 @@ impl Data {
         text
     }
 
-    /// Returns the key of an initial row.
+    /// Returns the key of a random row among the first `ROWS_BEFORE` rows.
     pub(crate) fn key(&self) -> i64 {
         let rows = ROWS_BEFORE.unsigned_abs();
         i64::try_from(self.0.next_u64() % rows).unwrap_or_default() + 1

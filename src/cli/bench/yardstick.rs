@@ -1,4 +1,6 @@
-//! Local measurements for comparison: the same load on one SQLite file, and the disk's fdatasync.
+//! Local measurements with which `quire bench` compares a cluster: the workloads on one plain
+//! SQLite file, and the time of the disk's fdatasync.
+//!
 //! The file uses WAL and `synchronous=FULL`. All threads share one connection behind a lock.
 //!
 //! *Invariant*: the file is on the same file system as the cluster that `quire bench` starts.
@@ -25,7 +27,7 @@ pub(crate) struct LocalFile {
 }
 
 impl LocalFile {
-    /// Creates the file with the initial rows.
+    /// Creates the SQLite file, with `ROWS_BEFORE` rows in the table `bench`.
     pub(crate) fn create(path: &Path) -> Result<LocalFile> {
         let at = || path.display().to_string();
         let connection = Connection::open(path).with_context(at)?;
@@ -42,7 +44,8 @@ impl LocalFile {
         Ok(LocalFile { connection: Mutex::new(connection) })
     }
 
-    /// Measures one round. `threads` equals the number of the cluster's clients.
+    /// Runs `workload` for the time `length`, and measures it. Each of the `threads` threads takes
+    /// the role of one client of the cluster.
     pub(crate) fn run(
         &self,
         workload: Workload,
@@ -105,7 +108,7 @@ impl LocalFile {
                 std::hint::black_box(text);
                 Ok(())
             }
-            // An empty request has no local counterpart.
+            // A ping measures only a round trip to a server, so there is nothing to do on a file.
             Workload::Ping => Ok(()),
         }
     }

@@ -34,7 +34,8 @@ const KEYWORDS: &str = "ABORT ADD ALL ALTER ANALYZE AND AS ASC AUTOINCREMENT BEG
 
 const DOT_COMMANDS: &str = ".exit .help .mode .quit .read .schema .tables .timer";
 
-/// Returns true if an input can run: a dot command, no text, or complete statements.
+/// Returns true if `input` needs no further line: it is empty, is a shell command such as
+/// `.tables`, or consists of complete SQL statements.
 pub(crate) fn is_ready(input: &str) -> bool {
     let text = input.trim_start();
     text.is_empty() || text.starts_with('.') || sql::is_complete(text)
@@ -81,7 +82,7 @@ fn candidates(line: &str, names: &[String]) -> (usize, Vec<String>) {
     (start, found)
 }
 
-/// Returns the paths that begin with `typed`. A directory ends with a slash.
+/// Returns the paths that begin with `typed`. The path of a directory ends with a slash.
 fn paths(typed: &str) -> Vec<String> {
     let (dir, prefix) = typed.split_at(typed.rfind('/').map_or(0, |slash| slash + 1));
     let entries = std::fs::read_dir(if dir.is_empty() { "." } else { dir }).into_iter().flatten();
@@ -133,7 +134,7 @@ pub(crate) fn editor(names: Names) -> Reedline {
     editor
 }
 
-/// Prompt: `shop> `, or `shop*> ` while a transaction is open.
+/// Prompt of the shell. For a database `shop` it is `shop> `, or `shop*> ` in a transaction.
 pub(crate) struct ShellPrompt {
     pub text: String,
 }

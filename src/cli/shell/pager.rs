@@ -1,6 +1,7 @@
 //! Output of the interactive shell. Text that is longer than the terminal goes to `$PAGER`.
 //!
-//! *Invariant*: at most one screen of text is held. `flush` ends the output of one input.
+//! *Invariant*: text is buffered only until it fills one screen. The shell calls `flush` after each
+//! input of the user. `flush` prints the buffered text, or waits until the user leaves the pager.
 
 use std::io::{self, Write};
 use std::process::{Child, Command, Stdio};

@@ -3,13 +3,15 @@
 //! Statements without result rows go to the server together, up to [`BATCH_BYTES`]. A batch runs
 //! between BEGIN and COMMIT, or in a savepoint if a transaction is open. If a statement fails, the
 //! batch is rolled back and its statements run one by one. So the error names the right line, and
-//! the statements before it take effect. There is one difference to single statements: deferred
-//! foreign keys are checked at the end of the batch.
+//! the statements before that line take effect. A batch differs from single statements in one way:
+//! deferred foreign keys are checked only at the end of the batch.
 //!
-//! A dump also contains the node's own tables (`_quire_..`). Only the node may write to them, and
-//! it creates them when it needs them. So the script leaves them out.
+//! A script may be an SQL dump of a database. A dump also contains the node's own tables, which
+//! have names that begin with `_quire_`. Only the node may write to these tables, and the node
+//! creates them when needed. So [`Script`] skips the statements that create or fill them.
 //!
-//! *Invariant*: a batch has only statements that may run in a transaction and do not control one.
+//! *Invariant*: a batch has only statements that may run in a transaction. It never has a statement
+//! such as BEGIN or COMMIT.
 
 use crate::sqlite::is_reserved;
 use quire_client::sql::{self, Piece};

@@ -1,4 +1,5 @@
-//! The shell with the driver and the protocol, against a small server of real SQLite.
+//! Tests of the shell. The shell uses the real client and protocol, and talks to a small test
+//! server that runs plain SQLite.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -211,7 +212,8 @@ async fn the_error_names_the_line_and_what_ran_before_stays() {
     assert_eq!(error, Some((6, "UNIQUE constraint failed: t.a".to_owned())));
     assert_eq!(server.csv("SELECT count(*) FROM t").await, "count(*) 2 ");
 
-    // The same within a transaction. The end of the script rolls it back.
+    // The same INSERTs fail within a transaction. The transaction is rolled back when the script
+    // ends, so the DELETE has no effect.
     let text = format!("BEGIN;\nDELETE FROM t;\n{inserts}COMMIT;");
     let (_, error) = server.run(Mode::Csv, &text).await;
     assert_eq!(error, Some((6, "UNIQUE constraint failed: t.a".to_owned())));

@@ -1,4 +1,5 @@
-//! Runs statements on the threads for SQL: a write as a whole, a query slice by slice.
+//! Runs statements on the threads for SQL: a write as a whole, a query slice by slice. A *slice* is
+//! as many rows as fit into the sink, the buffer for the answer.
 //!
 //! *Invariant*: between two slices a query holds its connection, but no thread.
 
@@ -24,13 +25,15 @@ struct Slice<S> {
 }
 
 impl Session {
-    /// Runs `write`, which returns its result and the things that it has borrowed.
+    /// Runs `write` on a thread for SQL. Besides its result, `write` returns the values that were
+    /// moved into it and that the caller needs back.
     pub(super) async fn write_aside<T: Send + 'static>(
         &mut self,
         cancel: &Cancel,
         write: impl FnOnce() -> (Done, T) + Send + 'static,
     ) -> Result<(Done, T), Failure> {
-        // Without the box, the future of every short statement would be larger.
+        // The box keeps this future out of the caller's future. Otherwise that future would be
+        // larger for every statement, also for short ones that never get here.
         let running = Box::pin(self.member.sql_threads.run(Job::Write, None, cancel, write));
         let ((mut done, rest), is_displaced) = running.await?;
         if is_displaced {
@@ -39,7 +42,8 @@ impl Session {
         Ok((done, rest))
     }
 
-    /// Reads the next slice of a query from a pooled reader. `query` begins a new query.
+    /// Reads a slice of a query from a pooled reader. `query` is `Some` for the first slice, and
+    /// `None` for later slices.
     pub(super) async fn read_on<S: RowSink + Send + 'static>(
         &mut self,
         reader: Borrowed,
@@ -73,7 +77,8 @@ impl Session {
     ) -> Result<Answer<S>, Failure> {
         let Slice { own, sink, read, .. } = self.read_slice(own, query, cancel, sink).await?;
         self.own = Some(own);
-        // SQLite also rolls back a reading transaction if memory or disk space is short.
+        // The read may have ended the transaction: SQLite can roll back even after a query, if
+        // memory or disk space runs out.
         self.believed.follow("", self.in_transaction(), read.as_ref().err());
         let Some(ran) = read? else {
             self.reading = Some(Reading::Own);
@@ -82,9 +87,10 @@ impl Session {
         Ok(Answer::Done(ran, sink))
     }
 
-    /// Reads one slice. A slice that runs long without a permit is stopped (*displaced*). If this
-    /// happens to the first slice, the query waits for a permit and begins again. That is safe,
-    /// because its client has no rows yet. The holder of a write slot does not wait.
+    /// Reads one slice. A slice that runs long is interrupted (*displaced*) if no permit for long
+    /// statements is free. If this happens to the first slice, the query waits for a permit and
+    /// begins again. That is safe, because its client has no rows yet. A later slice fails instead,
+    /// and so does the query of a session that holds the write slot.
     async fn read_slice<S: RowSink + Send + 'static>(
         &mut self,
         mut own: Own,

@@ -1,4 +1,5 @@
-//! Several statements in one request, with one turn in the write slot, one delta and one commit.
+//! Batches: several statements in one request. A batch takes the write slot once, and outside a
+//! transaction makes one delta and one commit.
 
 use rusqlite::ffi;
 
@@ -10,8 +11,9 @@ use super::work::Work;
 use super::{Answer, Session, only_statement};
 
 impl Session {
-    /// Runs statements as one transaction, or as a part of the open one: all take effect, or none.
-    /// `sink` gets a row for each: `last_insert_rowid()` and the number of changed rows.
+    /// Runs statements as one transaction, or as a part of the open transaction: all take effect,
+    /// or none. `sink` gets one row for each statement, with `last_insert_rowid()` and the number
+    /// of changed rows.
     pub async fn batch<S: RowSink + Send + 'static>(
         &mut self,
         statements: Vec<BatchStatement>,

@@ -27,9 +27,10 @@ impl ClientTransaction {
         matches!(self, ClientTransaction::None)
     }
 
-    /// Returns true if the statement may run. After the node ended a transaction, the client must
-    /// end it, too. ROLLBACK succeeds without running. COMMIT fails, and so does RELEASE of the
-    /// savepoint that opened the transaction.
+    /// Returns true if the statement may run. After the node has ended a transaction, no statement
+    /// runs until the client ends the transaction too. ROLLBACK does that and returns false, which
+    /// means success without running. COMMIT does that and fails, and so does RELEASE of the
+    /// savepoint that opened the transaction. All other statements just fail.
     pub(crate) fn admit(&mut self, statement: &str) -> Result<bool, Failure> {
         let ClientTransaction::Ended { savepoint, why } = self else { return Ok(true) };
         let message = ended_because(why);
@@ -95,7 +96,7 @@ fn ended_because(why: &str) -> String {
 }
 
 /// Returns true if this error may have ended the transaction. For these codes SQLite may or may not
-/// roll back. dqlite's Python client assumes that the transaction has ended.
+/// roll back. dqlite's Python client assumes a rollback, so the node always rolls back.
 fn may_end_transaction(failure: &Failure) -> bool {
     const CODES: &[i32] = &[
         ffi::SQLITE_NOMEM,
@@ -114,8 +115,8 @@ fn may_end_transaction(failure: &Failure) -> bool {
 /// Returns true if the client has no transaction after `sql` failed. `outside` is true if the
 /// client had no transaction before `sql`.
 ///
-/// A failed BEGIN begins no transaction. After a failed COMMIT the node ends the transaction, even
-/// if SQLite keeps it open. Go's `database/sql` assumes that the transaction has ended.
+/// A failed BEGIN begins no transaction. After a failed COMMIT, Go's `database/sql` assumes that
+/// the transaction has ended. So the node ends the transaction, even if SQLite keeps it open.
 pub(crate) fn leaves_none(sql: &str, outside: bool) -> bool {
     outside && only_statement(sql).is_ok() || ends_transaction(sql)
 }
@@ -195,7 +196,7 @@ mod tests {
         }
     }
 
-    /// Django begins a transaction by a savepoint, and ends it only by the release.
+    /// Django begins a transaction with SAVEPOINT, and ends it with RELEASE instead of COMMIT.
     #[test]
     fn a_transaction_begun_by_a_savepoint_ends_with_it() {
         let mut believed = ended("SAVEPOINT \"a\"");
@@ -216,8 +217,8 @@ mod tests {
         assert!(matches!(believed, ClientTransaction::Ended { .. }));
     }
 
-    /// Past bug: a BEGIN that had failed counted as an open transaction. So the client had none,
-    /// but got the error "send ROLLBACK first".
+    /// Past bug: a failed BEGIN counted as an open transaction. The client had no transaction, but
+    /// got the error "send ROLLBACK first".
     #[test]
     fn a_begin_that_failed_leaves_nothing_to_end() {
         assert!(leaves_none("BEGIN", true) && leaves_none("COMMIT", false));

@@ -1,7 +1,8 @@
-//! Debts of an answer: the versions above applied that its request has read or written. If the
-//! request wrote nothing, its read level may also need a check.
+//! Debts of an answer: the versions above applied that its request has read (*seen*) or written
+//! (*published*). If the request only read, the node also checks its read level before it answers.
 //!
-//! *Invariant*: a debt is settled when its version is applied in the same epoch, or by an error.
+//! *Invariant*: a debt is settled only when its version is applied in the epoch in which the
+//! request saw it. Otherwise the request fails.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,9 +33,9 @@ impl Debts {
         Debts { published: connection.take_published(), seen, ..Debts::default() }
     }
 
-    /// Like [`Debts::of`], for a statement that was only prepared. SQLite may prepare it from a
-    /// cached schema, without reading. So the version that the connection last held is a debt too,
-    /// unless it is applied.
+    /// Like [`Debts::of`], for a statement that was only prepared. SQLite may prepare a statement
+    /// from its cached schema, and then sees no version. That schema may come from the last version
+    /// that the connection read. So this version is a debt too, unless it is applied.
     pub(crate) fn of_description(connection: &Connection) -> Debts {
         let mut debts = Debts::of(connection);
         let link = connection.link();
@@ -51,7 +52,8 @@ impl Debts {
     pub(crate) fn add(&mut self, later: Debts) {
         self.published.extend(later.published);
         for seen in later.seen {
-            // A version depends on all earlier versions of its epoch.
+            // Keep only the last version of each epoch: once it is applied, so are the earlier
+            // versions.
             self.seen.retain(|earlier| earlier.epoch != seen.epoch);
             self.seen.push(seen);
         }
@@ -99,7 +101,8 @@ impl Debts {
         for delta in published {
             match resolve(store, delta.waiting, limit).await {
                 Some(Resolution::Applied) => self.has_applied = true,
-                // This delta was never proposed. Later deltas of its epoch were dropped too.
+                // This delta never reached Raft. The request's later deltas have the same epoch, so
+                // they were dropped with it. The client can safely retry on the leader.
                 Some(Resolution::Dropped { proposed: false })
                     if Some(delta.epoch) == last_epoch =>
                 {
@@ -115,14 +118,16 @@ impl Debts {
             wait_version(store, seen, limit).await?;
         }
         if any_seen && !any && !self.level_checked {
-            // The request wrote nothing, so only this check can detect a new leader.
+            // A committed write would prove that this node still leads. The request wrote nothing,
+            // so it needs this check to detect a new leader.
             member.check_level(level).await?;
         }
         Ok(())
     }
 
-    /// Returns the seen versions that are not covered by the published ones. A statement after a
-    /// published one may have read other sessions' transactions.
+    /// Returns the seen versions that need a wait of their own: the request has published no equal
+    /// or later version in their epoch. For example, a statement after the request's last write may
+    /// have read a newer transaction of another session.
     fn seen_beyond_published(&self) -> Vec<Seen> {
         let uncovered = |seen: &&Seen| {
             let covers = |delta: &Published| {
@@ -142,8 +147,9 @@ async fn wait_version(store: &Arc<Store>, seen: Seen, limit: Duration) -> Result
     }
 }
 
-/// Waits for the resolution. Returns `None` if nothing was applied to the database for `limit`. A
-/// large transaction may take longer, because its parts count as progress.
+/// Waits until the version is applied or dropped. Returns `None` if nothing was applied to the
+/// database for `limit`. A large transaction is replicated in parts, and each applied part counts
+/// as progress. So the whole wait may be longer than `limit`.
 async fn resolve(store: &Store, waiting: Waiting, limit: Duration) -> Option<Resolution> {
     let mut resolved = std::pin::pin!(waiting.resolved());
     loop {
@@ -170,9 +176,10 @@ mod tests {
         Debts { seen: vec![Seen { version, epoch }], ..Debts::default() }
     }
 
-    /// Past bug: a script inserted a row. Its second statement, an UPDATE without a matching row,
-    /// ran on top of another session's insert. The answer "0 rows changed" was sent when the
-    /// script's own row was applied. The other session's row could still be dropped.
+    /// Past bug: a request with two statements inserted a row. Its second statement, an UPDATE
+    /// without a matching row, ran on top of another session's insert. The answer "0 rows changed"
+    /// was sent when the request's own row was applied. The other session's row could still be
+    /// dropped.
     #[test]
     fn a_later_statement_that_changed_nothing_is_waited_for_too() {
         let mut debts = Debts { published: vec![published(5, 1)], ..seen(5, 1) };

@@ -28,7 +28,8 @@ impl Session {
         if self.own.is_none() {
             self.follow_replacement();
             let described = match self.describe_on_reader(statement).await {
-                // This node may have an old schema, because it lost leadership without knowing it.
+                // The error may come from an outdated schema: this node may have lost leadership
+                // without knowing it. So check the read level, then try again.
                 Err(_) => {
                     self.member.check_level(self.level).await?;
                     self.describe_on_reader(statement).await?
@@ -62,8 +63,9 @@ impl Session {
 
     /// Describes a statement on a pooled reader while the open transaction has no snapshot yet.
     /// Preparing the statement on the transaction's connection would take the snapshot. But a
-    /// transaction that writes must take the write slot first. Returns `None` if only the
-    /// transaction's connection can describe the statement, or if the snapshot is taken.
+    /// transaction that writes must get the write slot before its snapshot, or another session
+    /// could write in between. Returns `None` if the snapshot is already taken, or if only the
+    /// transaction's connection can describe the statement.
     async fn describe_before_snapshot(&mut self, statement: &Arc<str>) -> Option<Described> {
         let own = self.own.as_ref()?;
         if !self.in_transaction() || own.borrowed.connection.link().holds_version() {
@@ -85,8 +87,9 @@ impl Session {
         } else {
             self.describe_on_own(&work.sql).await?
         };
-        // If preparing fails, running the statement reports the error. But a statement with a
-        // request id may be the retry of a committed write, so it counts as a write.
+        // If preparing fails, running the statement reports the error later. But a statement with a
+        // request id may be the retry of a committed write that changed the schema. It counts as a
+        // write, so that its stored result is looked up.
         Ok(described.map_or(work.request.is_some(), |it| !it.readonly && !it.explain))
     }
 
@@ -114,7 +117,8 @@ impl Session {
         match self.member.places.take() {
             Some(_place) => Ok(work()),
             None => {
-                // Without the box, the future of every short statement would be larger.
+                // The box keeps this future out of the caller's future. Otherwise that future would
+                // be larger for every statement, also for those that never get here.
                 let done = Box::pin(self.member.env().executor.blocking(work)).await;
                 done.ok_or(Failure::LeadershipLost)
             }

@@ -28,7 +28,8 @@ const OUTCOME_TOO_LARGE: &str = "the outcome of the transaction is too large to 
 
 pub(crate) struct OnceTransaction {
     request: Request,
-    /// Outcome to return if the client retries the transaction. `None` if it exceeded the limit.
+    /// Bytes that the client has set with `set_outcome`, and gets back if it retries the
+    /// transaction. `None` if they exceeded the size limit: then COMMIT fails.
     outcome: Option<Vec<u8>>,
 }
 
@@ -47,7 +48,8 @@ impl Session {
         });
     }
 
-    /// Stores the outcome to return if the client retries the open transaction.
+    /// Stores `outcome`, bytes of the client's choice, with the open transaction. The client gets
+    /// them back if it retries the transaction after a successful commit.
     pub fn set_outcome(&mut self, outcome: &[u8]) -> Result<(), Failure> {
         let Some(once) = &mut self.once else { return Err(Failure::Once(NO_TRANSACTION)) };
         let fits = outcome.len() < limits::REQUEST_RESULT_BYTES_MAX;
@@ -104,7 +106,8 @@ impl Session {
         }
     }
 
-    /// Before COMMIT: stores the transaction's id and result, unless it has written nothing.
+    /// Stores the transaction's request id and result just before COMMIT. Does nothing if the
+    /// transaction has not written.
     pub(super) fn remember_transaction(&self) -> Result<(), Failure> {
         let (Some(once), Some(own)) = (&self.once, &self.own) else { return Ok(()) };
         if own.slot.is_none() {
@@ -118,13 +121,15 @@ impl Session {
             outcome: outcome.clone(),
         };
         let remembered = connection.remember_transaction(&once.request, &stored);
-        // COMMIT answers with the session's counters.
+        // Storing the id has changed the connection's counters, such as `last_insert_rowid()`.
+        // Restore them, so that the answer to COMMIT has the client's values.
         connection.seed(&self.counters);
         remembered.map_err(Failure::from)
     }
 
-    /// After a statement: restores the session's counters, because storing a request id changes the
-    /// connection's counters. If COMMIT has failed, also removes the stored id.
+    /// Restores the connection's counters after a statement, because storing a request id changes
+    /// them. After a failed COMMIT, also removes the stored id. `carried` is true if the statement
+    /// had a request id.
     pub(super) fn after_once(&mut self, carried: bool, commits: bool) {
         let Some(own) = &self.own else { return };
         let committing = commits && self.once.is_some() && own.slot.is_some();

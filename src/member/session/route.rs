@@ -1,5 +1,5 @@
-//! Choice of the connection for a statement, from its first words. SQLite's description of the
-//! prepared statement can overrule it.
+//! Choice of the connection for a statement, from its first words. The session corrects this choice
+//! if SQLite finds that the statement needs another connection.
 //!
 //! *Invariant*: the functions are pure.
 
@@ -12,9 +12,9 @@ pub(crate) enum Kind {
     Own,
     /// ROLLBACK. Runs like `Own`, but is not refused if it has a request id.
     Rollback,
-    /// Writes, or fails.
+    /// Any other statement. It is treated as a write, even if it is not valid SQL.
     Write,
-    /// Reads, unless SQLite says otherwise.
+    /// Looks like a read. Preparing may show that it writes, as `WITH .. INSERT` does.
     ProbablyRead,
 }
 

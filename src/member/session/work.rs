@@ -1,6 +1,7 @@
 //! A statement with everything that it needs to run on any thread.
 //!
-//! *Invariant*: the functions here wait only for SQLite.
+//! *Invariant*: the functions here block only while SQLite runs. They never wait for the write
+//! slot, a quorum or the client.
 
 use std::sync::Arc;
 
@@ -19,7 +20,8 @@ const SMALL_BYTES_MAX: usize = 64 << 10;
 
 /// Statement or batch that is ready to run.
 pub(crate) struct Work<S> {
-    /// The statement. For a batch, the last one that sets `changes()`, else the first one.
+    /// Text of the statement. For a batch, the last statement that sets `changes()`, or else the
+    /// first statement.
     pub sql: Arc<str>,
     pub verb: Verb,
     /// Kind of the statement. A batch counts as a write.
@@ -52,7 +54,7 @@ impl Query {
 /// Result of a statement that writes.
 pub(crate) struct Done {
     pub result: Result<Ran, SqlError>,
-    /// Counters afterwards, even if the statement failed.
+    /// Counters such as `changes()` after the statement, even if it failed.
     pub ran: Option<Ran>,
     pub debts: Debts,
     /// Set if the statement has not run, because it needs a connection of the session's own.
@@ -85,7 +87,8 @@ impl<S: RowSink> Work<S> {
         Work { kind: Kind::Write, batch, ..work }
     }
 
-    /// Returns a hash of the text without literals, and of the length of a batch.
+    /// Returns a hash of the text without its literals, plus the length of a batch. The node uses
+    /// this hash to remember which statements were slow.
     pub(crate) fn shape(&self) -> u64 {
         sql::fingerprint(&self.sql).wrapping_add(self.batch.len() as u64)
     }
@@ -159,7 +162,8 @@ fn done(connection: &Connection, result: Result<Ran, SqlError>) -> Done {
     }
 }
 
-/// Reads until the sink is full. Returns `None` if more rows follow. `query` begins a new query.
+/// Reads rows until the sink is full or the query ends. Returns `None` if more rows follow. `query`
+/// is `Some` to begin a query, and `None` to continue the connection's open query.
 pub(crate) fn read_slice(
     connection: &Connection,
     query: Option<Query>,

@@ -10,7 +10,8 @@ use quire_base::limits::{
 };
 use quire_base::{DatabaseName, address};
 
-/// Smallest `limits.frame_bytes`: the bytes that a client may send before it opens a database.
+/// Smallest `limits.frame_bytes`. A client may send frames of this size even before it opens a
+/// database.
 const FRAME_BYTES_MIN: u64 = FRAME_BYTES_BEFORE_OPEN_MAX as u64;
 
 const SEGMENT_BYTES_MIN: u64 = 64 << 10;
@@ -22,7 +23,7 @@ fn wrong(text: impl Into<String>) -> Check {
 }
 
 impl Config {
-    /// Checks everything that the configuration alone can show.
+    /// Checks the values and their combinations, without using files or the network.
     ///
     /// # Errors
     ///
@@ -205,15 +206,16 @@ impl Config {
     }
 }
 
-/// True when `text` is a level or a list of directives. An unknown single word is refused: it would
-/// count as a module's name and silence all other modules.
+/// True when `text` is a log level (`info`) or a list of `tracing` directives (`info,quire=debug`).
+/// Any other single word is refused: `tracing` would read the word as a module's name, and log
+/// nothing from all other modules.
 fn is_log_level(text: &str) -> bool {
     let word = !text.contains(['=', ',', ':', '[']);
     let level = text.parse::<tracing::level_filters::LevelFilter>().is_ok();
     !text.is_empty() && (level || !word) && tracing_subscriber::EnvFilter::try_new(text).is_ok()
 }
 
-/// Checks that other nodes can use `address`.
+/// Checks that `address` has a form to which a node or a client can connect.
 fn check_address(key: &str, address: &str) -> Check {
     address::check(address).map_err(|why| ConfigError(format!("{key}: {why}")))
 }

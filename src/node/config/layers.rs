@@ -1,9 +1,10 @@
 //! Merges the configuration file, the environment and the flags. Each source becomes a list of keys
-//! and values, and the lists are applied in order. Each value keeps its place (file, variable or
-//! flag), so an error can name that place.
+//! and values, and the lists are applied in order. Each value keeps the name of its file, variable
+//! or flag (`place`), so an error can say where the value came from.
 //!
-//! *Invariant*: a key that [`Config::default`] does not have is an error in every source. The one
-//! exception is an obsolete key in the file, which only causes a warning.
+//! *Invariant*: a key that [`Config::default`] does not have is an error in every source. The
+//! exceptions: an obsolete key in the file only causes a warning, and reserved variables are
+//! ignored.
 
 use std::path::Path;
 
@@ -15,16 +16,19 @@ use quire_base::planted;
 
 const PREFIX: &str = "QUIRE_";
 
-/// `QUIRE_` variables that are not keys. Only the command line and the tests read them.
+/// `QUIRE_` environment variables that are not configuration keys. Only the command line and the
+/// tests read them.
 const RESERVED: [&str; 4] = ["QUIRE_CONFIG", "QUIRE_SERVER", "QUIRE_BIN", "QUIRE_HISTORY"];
 
-/// Prefixes of more such variables. Kubernetes sets the last two for a service named `quire`.
+/// Prefixes of other variables that are not configuration keys. If a Kubernetes service is named
+/// `quire`, Kubernetes sets variables with the last two prefixes.
 const RESERVED_PREFIXES: [&str; 4] = ["QUIRE_TEST_", "QUIRE_LONG", "QUIRE_PORT", "QUIRE_SERVICE_"];
 
 /// Keys of earlier versions, which have no effect now.
 const OBSOLETE: [&str; 1] = ["timeouts.idle_transaction"];
 
-/// Value from a flag. It overrides the environment and the file.
+/// Value for one configuration key. Callers make it from a flag, and it then overrides the
+/// environment and the file.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Override {
     key: String,
@@ -33,12 +37,13 @@ pub struct Override {
 }
 
 impl Override {
-    /// Sets `key` to `value`. Errors name `flag`, such as `--dir`.
+    /// Sets `key` to `value`. `flag`, such as `--dir`, is shown in error messages about the value.
     pub fn new(flag: &str, key: &str, value: impl Into<Value>) -> Override {
         Override { key: key.to_owned(), value: value.into(), place: flag.to_owned() }
     }
 
-    /// Parses `key=value`, the argument of `--set`. The value is written as in the environment.
+    /// Parses `key=value`, the argument of `--set`. The value has the same syntax as in an
+    /// environment variable: no quotes, and commas between the items of a list.
     ///
     /// # Errors
     ///
@@ -57,7 +62,8 @@ impl Override {
 }
 
 impl Config {
-    /// Merges the sources and validates the result. Ignores variables without the prefix.
+    /// Merges the sources and validates the result. Ignores environment variables that do not begin
+    /// with `QUIRE_`.
     ///
     /// # Errors
     ///
@@ -108,7 +114,7 @@ fn merge(values: Vec<Override>) -> Result<Config, ConfigError> {
             return Err(ConfigError(format!("{place}: it must be {}", kind(&known))));
         }
         set(&mut table, &key, value);
-        // Deserialized after each key, so that an error belongs to this key.
+        // Deserializes the table after each key, so that an error can name the key that caused it.
         if let Err(error) = Config::deserialize(table.clone()) {
             let why = error.message().trim_end().replace('\n', " ");
             return Err(ConfigError(format!("{place}: {why}")));
@@ -151,7 +157,8 @@ fn from_environment(
     let mut values = Vec::new();
     for (name, text) in environment {
         let Some(key) = name.strip_prefix(PREFIX) else { continue };
-        // Without the feature `planted`, this variable is an unknown key.
+        // `planted::VARIABLE` switches on deliberate mistakes for tests. A build without the
+        // feature `planted` refuses the variable as an unknown key.
         let plants = cfg!(feature = "planted") && name == planted::VARIABLE;
         if plants
             || RESERVED.contains(&name.as_str())
@@ -197,7 +204,8 @@ fn kind(known: &Value) -> &'static str {
     }
 }
 
-/// Returns the present value of `key`. The error for an unknown key names the nearest known one.
+/// Returns the present value of `key`. The error for an unknown key suggests the most similar known
+/// key.
 fn known_value(table: &Table, key: &str, place: &str) -> Result<Value, ConfigError> {
     if let Some(value) = get(table, key)
         && !value.is_table()
@@ -206,7 +214,7 @@ fn known_value(table: &Table, key: &str, place: &str) -> Result<Value, ConfigErr
     }
     let mut leaves = Vec::new();
     flatten("", table, &mut leaves);
-    // Keys of the same section come first, if that section exists.
+    // Suggests a key from the same section as `key`, if that section exists.
     let section = key.rsplit_once('.').map(|(section, _)| format!("{section}."));
     let within = |known: &&str| section.as_ref().is_some_and(|s| known.starts_with(s.as_str()));
     let keys = || leaves.iter().map(|(known, _)| known.as_str());
@@ -218,7 +226,8 @@ fn known_value(table: &Table, key: &str, place: &str) -> Result<Value, ConfigErr
                 .min_by_key(|known| distance(known, key).min(1 + distance(last(known), last(key))))
         })
         .unwrap_or_default();
-    // The place of a value in a file already ends with its key.
+    // For a value from a file, `place` ends with the key. The message below names the key itself,
+    // so the key is removed from `place`.
     let place = place.strip_suffix(&format!(": {key}")).unwrap_or(place);
     Err(ConfigError(format!(
         "{place}: unknown key \"{key}\": the nearest known one is \"{nearest}\""

@@ -1,15 +1,16 @@
 //! openraft's storage test suite on the real state machine and the real log store, through an
-//! adapter. All cases run unchanged except these:
+//! adapter. The adapter bridges these differences between the suite and Quire:
 //!
 //! - `snapshot_meta` and `transfer_snapshot` expect a new snapshot to cover all applied entries.
-//!   Ours covers the durable checkpoint record. So the adapter makes a checkpoint before each
-//!   build.
-//! - `transfer_snapshot` expects no snapshot before the first build. Ours is a view of the applied
-//!   state. So the first build opens the views.
-//! - `transfer_snapshot` hands a snapshot directly to another machine. Ours needs a transfer. So
-//!   the adapter first receives the view through the real sink.
-//! - Many cases about the log purge without a checkpoint, which the real log refuses. So the
-//!   adapter first moves the purge limit.
+//!   Quire's snapshot covers only the entries up to the last checkpoint. So the adapter makes a
+//!   checkpoint before it builds a snapshot.
+//! - `transfer_snapshot` expects no snapshot before the first build. After `Machine::open_views`,
+//!   Quire always offers the applied state as a snapshot. So the adapter calls `open_views` only
+//!   when it builds a snapshot.
+//! - `transfer_snapshot` hands a snapshot directly to another state machine. Quire installs only a
+//!   snapshot that a sink has received. So the adapter first copies the pages into the real sink.
+//! - Many cases purge log entries without a checkpoint, which the real log refuses. So the adapter
+//!   first raises the highest index that may be purged.
 
 use std::fmt::Debug;
 use std::io;
@@ -235,8 +236,9 @@ async fn apply(machine: &mut Adapted, entries: Vec<RaftEntry>) {
     machine.apply(futures::stream::iter(items)).await.unwrap();
 }
 
-/// Power is cut at every disk call of an install, including those of the log. At the next start log
-/// and checkpoint record always fit together.
+/// Power is cut at each disk call of a snapshot install, including the calls of the log. After the
+/// restart, the log must reach at least the last entry of the checkpoint record. The databases must
+/// be either all old or all new.
 #[tokio::test]
 async fn a_cut_install_leaves_log_and_checkpoint_that_fit() {
     let names = ["one", "two", "three", "four", "five"];

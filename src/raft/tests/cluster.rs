@@ -271,7 +271,7 @@ async fn writes_come_back_after_the_leader_is_killed() {
     println!("writes came back after {:?}", killed.elapsed());
     assert_ne!(next, leader);
     cluster.write(next, 500..1000).await;
-    // The old leader restarts at once. It must not lead its old term.
+    // The old leader restarts at once. It must not be the leader again in its old term.
     cluster.nodes[leader].start().await;
     assert_eq!(leading_term(&cluster.nodes[leader].raft().metrics().borrow_watched()), None);
     cluster.write(next, 1000..1100).await;
@@ -299,10 +299,12 @@ async fn a_round_of_terms_needs_a_quorum_in_the_leaders_term() {
     assert_eq!(rounds.read_index(term, &others).await, Some(index));
     assert_eq!(rounds.read_index(term - 1, &others).await, None);
     vote_later(leader + 1);
-    // The first round may ask the wrong follower. The next one asks the other.
+    // The first round may ask the follower that is in the later term, and fail. The second round
+    // then asks the other follower.
     rounds.read_index(term, &others).await;
     assert_eq!(rounds.read_index(term, &others).await, Some(index));
-    // A silent follower may have forgotten a later vote.
+    // A silent follower may have forgotten a later vote, so it confirms no term. Now neither
+    // follower confirms.
     running(leader + 2).network.promises().fall_silent();
     for _ in 0..3 {
         assert_eq!(rounds.read_index(term, &others).await, None);
@@ -379,12 +381,13 @@ async fn a_follower_behind_the_log_gets_a_snapshot() {
 }
 
 /// Past bug: a leader with stopped followers kept more than one processor busy. Each connection was
-/// refused at once, and openraft opened the next replication stream. openraft pauses only when its
-/// stream of requests is read, which did not happen.
+/// refused at once, and openraft dialed again without a pause. openraft pauses only when its stream
+/// of requests is read, and a refused connection never read that stream.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_followers_dials_them_now_and_then() {
-    /// Pauses grow to 400 ms, and heartbeats come every 100 ms. That makes fewer than 15 dials a
-    /// second to each of two followers. Without a pause there were thousands.
+    /// Limit of dials per second. Replication dials every 400 ms, and heartbeats every 100 ms. That
+    /// makes fewer than 30 dials a second for two followers; the limit is twice that. Without a
+    /// pause there were thousands.
     const DIALS_MAX: u64 = 60;
     let mut cluster = Cluster::start().await;
     let leader = cluster.leader().await;
@@ -393,7 +396,7 @@ async fn a_leader_without_followers_dials_them_now_and_then() {
         cluster.nodes[other].kill().await;
     }
     let dialed = &cluster.nodes[leader].running.as_ref().unwrap().dialer.0;
-    // Waits until both streams have failed.
+    // Waits until the leader has lost its connections to both followers and dials again.
     let started = Instant::now();
     let before = dialed.load(Ordering::Relaxed);
     while dialed.load(Ordering::Relaxed) < before + 4 {

@@ -1,7 +1,8 @@
-//! Bounded model of the rule for a member that forgot its promises. One of three voters is started
-//! once from an older copy of itself. The test goes through every order of steps. Violations are
-//! two leaders in one term, a leader without an acknowledged entry, and two different entries at
-//! one index. Messages are not modelled: an answer comes at once or never.
+//! A small model of Raft that checks the rule for a member that forgot its promises. One of three
+//! voters, called *the copy*, is restarted once from an older copy of its data. The test tries
+//! every order of steps, up to a limit of terms and entries. Violations are two leaders in one
+//! term, a leader that lacks a committed entry, and two different entries at one index. Messages
+//! are not modelled: an answer comes at once or never.
 
 use std::collections::{HashSet, VecDeque};
 
@@ -12,7 +13,7 @@ const COPIED: usize = 2;
 const TERMS_MAX: u8 = 2;
 const ENTRIES_MAX: usize = 4;
 
-/// Behaviour of the copy until it is known to have all entries.
+/// Behaviour of the copy after its restart, until it has caught up with the leader.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Rule {
     /// The copy votes and acknowledges as before.
@@ -28,7 +29,7 @@ enum What {
     /// First entry of a leader.
     Blank,
     Write,
-    /// New set of voters, as bits.
+    /// New set of voters: bit `i` is set if node `i` votes.
     Voters(u8),
 }
 
@@ -42,7 +43,7 @@ struct Entry {
 enum Role {
     #[default]
     Follows,
-    /// Received votes, as bits.
+    /// Received votes: bit `i` is set if node `i` has voted for this node.
     Campaigns(u8),
     /// Number of entries that each node has acknowledged.
     Leads([u8; NODES]),
@@ -260,7 +261,7 @@ impl World {
     }
 }
 
-/// Goes through all states. Returns their number, or the first violation.
+/// Visits all reachable states. Returns the number of states, or the first violation.
 fn explore(rule: Rule) -> Result<usize, String> {
     let mut seen = HashSet::from([World::default()]);
     let mut queue = VecDeque::from([World::default()]);

@@ -1,4 +1,5 @@
-//! Deltas in parts, through the state machine. The result must equal that of whole deltas. Parts
+//! Tests the state machine with large deltas, which are split into *parts* of one log entry each.
+//! Applying the parts must give the same database as applying the whole delta. In the tests, parts
 //! are interleaved, cut off by a rewind or a new term, and replayed after a power cut.
 
 use std::sync::Arc;
@@ -20,7 +21,7 @@ use quire_store::pages::{
 
 const PAGE: usize = 4096;
 
-/// Pages of a transaction that needs several parts.
+/// Number of changed pages that is large enough to split a delta into several parts.
 const MANY: u32 = 1600;
 
 struct Replica {
@@ -32,7 +33,8 @@ struct Replica {
 impl Replica {
     fn on(disk: FakeDisk) -> Replica {
         let catalog = Arc::new(Catalog::open(Arc::new(disk.clone())).unwrap());
-        // The test itself applies the entries. The log has a separate disk.
+        // The test passes the entries directly to the state machine. So the log stays empty, and
+        // gets a separate disk that the power cuts do not affect.
         let log_disk = Arc::new(FakeDisk::unrecorded());
         let log = Log::open(log_disk, Executor::Inline, LogOptions::default()).unwrap();
         let holds = PurgeHolds::new(Env::real().clock);
@@ -122,7 +124,8 @@ fn execute(store: &Arc<Store>, first: u32, pages: u32, page_count: u32, seed: u6
     store.publish(frozen).1
 }
 
-/// Next entry of a database; `None` when there is nothing to append.
+/// Appends the next delta or part that `store` has to propose to `history`, and returns the new
+/// entry. Returns `None` if `store` has nothing to propose.
 fn next_entry(history: &mut History, store: &Store) -> Option<RaftEntry> {
     let outgoing = store.take_outgoing()?;
     let command = match outgoing.part {
@@ -222,7 +225,8 @@ fn a_small_delta_of_many_pages_keeps_its_images_in_a_file() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(6))]
 
-    /// Transactions of any size on two databases, with interleaved parts and any checkpoints.
+    /// Transactions of any size on two databases, with interleaved parts and checkpoints at random
+    /// points.
     #[test]
     fn interleaved_parts_leave_equal_stores(
         steps in prop::collection::vec((1_u64..3, 1_u32..2000, 1_u32..2500, any::<bool>()), 1..5),
@@ -265,7 +269,8 @@ fn the_record_waits_for_the_last_part() {
         assert_eq!(covered.last.unwrap().index + 1, first.log_id.index);
         assert!(!replica.store(2).is_dirty(), "it is folded all the same");
     }
-    // After a restart in the middle, the parts are gathered again. Nothing is applied twice.
+    // The follower restarts before the last part, and collects the parts again from the log.
+    // Nothing is applied twice.
     let [leader, follower] = replicas;
     let follower = Replica::on(follower.disk.cut(quire_fake_disk::Cut::Lose));
     assert_eq!(follower.catalog.applied().last.unwrap().index + 1, first.log_id.index);
@@ -279,7 +284,8 @@ fn the_record_waits_for_the_last_part() {
     assert_equal(&replicas);
 }
 
-/// The leader has dropped the transaction, but applies all its parts from the log.
+/// A rewind drops the transaction on the leader, but all parts of its delta are already in the log.
+/// So the leader still applies the delta, from those parts.
 #[test]
 fn a_rewind_in_the_middle_of_parts_that_are_committed_all_the_same() {
     let mut history = History::new();
@@ -300,7 +306,8 @@ fn a_rewind_in_the_middle_of_parts_that_are_committed_all_the_same() {
     assert_equal(&replicas);
 }
 
-/// The first entry of a new leader discards the gathered parts. So does another delta.
+/// Every replica discards the parts of an unfinished delta at the first entry of a new leader. It
+/// also discards them when a part of another delta arrives.
 #[test]
 fn unfinished_parts_are_discarded_by_all() {
     let mut history = History::new();
@@ -342,7 +349,8 @@ fn unfinished_parts_are_discarded_by_all() {
     assert_eq!(late.store(1).verify().unwrap(), replicas[0].store(1).applied());
 }
 
-/// The leader sends a discard when it will not send the other parts.
+/// The leader appends a `discard` command when it will not send the remaining parts of a delta.
+/// After that command, the checkpoint record can advance past the first part.
 #[test]
 fn a_discarded_delta_holds_back_no_record() {
     let mut history = History::new();
@@ -361,8 +369,8 @@ fn a_discarded_delta_holds_back_no_record() {
     }
 }
 
-/// Power is cut while parts are stored, checkpointed and replayed. Every replica opens and reaches
-/// the same state from its checkpoint record.
+/// Power is cut while parts are stored, checkpointed and replayed. After each cut, the follower
+/// must open, replay the log from its checkpoint record, and reach the leader's state.
 #[test]
 fn power_cuts_over_staging_and_checkpoints() {
     let mut history = History::new();

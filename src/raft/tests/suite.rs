@@ -54,7 +54,8 @@ async fn append(store: &mut LogStore, entries: Vec<RaftEntry>) {
     receiver.await.unwrap().unwrap();
 }
 
-/// A limited read returns a bounded number of bytes. A stream continues with further reads.
+/// `limited_get_log_entries` stops at a limit of bytes. `entries_stream` returns all entries, by
+/// reading several times.
 #[tokio::test]
 async fn big_entries_are_read_in_pages() {
     let executor = Executor::Threads;
@@ -110,7 +111,7 @@ async fn committed_entries_are_not_dropped_for_a_leader_that_lost_them() {
     assert_eq!(log.state().last, Some(LogId { term: 1, index: 2 }));
 }
 
-/// A stream of entries for one leader ends when the saved vote changes.
+/// A stream that reads entries for one leader ends with an error when a newer vote is saved.
 #[tokio::test]
 async fn a_new_vote_ends_a_stream_of_the_old_leader() {
     let executor = Executor::Threads;

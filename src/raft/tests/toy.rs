@@ -1,5 +1,5 @@
-//! State machine for tests: it stores the bytes of all commands, one after the other. Its snapshots
-//! use the real transfer, as one database with that content.
+//! State machine for tests: it stores the bytes of all commands, one after the other. A snapshot
+//! presents these bytes as the pages of one database, so the real transfer can send it.
 
 use std::io;
 use std::sync::Arc;

@@ -83,7 +83,7 @@ impl PeerRaft for Door {
     }
 }
 
-/// Pages that a receiver keeps between attempts.
+/// Pages that the receiver of a snapshot keeps between attempts.
 type Incoming = Arc<Mutex<HashMap<(DatabaseId, u32), Vec<u8>>>>;
 
 #[derive(Default)]
@@ -231,7 +231,7 @@ async fn appends_flow_without_waiting_and_answers_come_in_order() {
     let mut answers = Box::pin(client.session(input).await.unwrap());
     let mut next = 1;
     while next <= 200 {
-        // No append is answered before the largest allowed number is in flight.
+        // The test answers no append until 64 are in flight, which is the limit, or all are sent.
         let due = (next + 63).min(200) as usize;
         while door.handed.lock().len() < due {
             let _ = tokio::time::timeout(Duration::from_millis(1), answers.next()).await;
@@ -270,7 +270,7 @@ async fn a_full_disk_takes_one_append_at_a_time() {
 }
 
 /// Past bug: a newer member sent an unknown command. The command entered the log, could not be
-/// applied, and ended the node at each start.
+/// applied, and made the node exit at each start.
 #[tokio::test]
 async fn an_unknown_command_does_not_come_into_the_log() {
     let (handler, door, _) = handler(2, CLUSTER, true);
@@ -314,7 +314,8 @@ async fn a_connection_that_broke_idle_is_opened_again() {
     let pipes = Pipes::to(&handler);
     let (mut client, _) = client(&pipes);
     for round in 1..=3u64 {
-        // The pipe passes the preamble, the hello and one append. It ends a little later.
+        // The three numbers are the bytes of the preamble, the handshake frame and one append. The
+        // pipe passes these bytes and closes 20 ms later, while the connection is idle.
         *pipes.cut_after.lock() = Some(8 + 55 + 103);
         let input = stream::iter([append_of(round, 10)]);
         let answers: Vec<_> = client.session(input).await.unwrap().collect().await;
@@ -323,8 +324,9 @@ async fn a_connection_that_broke_idle_is_opened_again() {
     }
 }
 
-/// A session pauses only after a small request with entries that are already committed. So a pause
-/// delays neither the quorum nor a peer that is far behind.
+/// The append client may pause before its next request, so that more entries share that request. It
+/// pauses only after a small request with entries that are already committed. So a pause delays
+/// neither the quorum nor a peer that is far behind.
 #[tokio::test(start_paused = true)]
 async fn only_small_requests_to_a_peer_behind_the_commit_cause_a_pause() {
     for (index, bytes, pauses) in [(4, 10, false), (5, 10, true), (5, 100_000, false)] {
@@ -339,7 +341,8 @@ async fn only_small_requests_to_a_peer_behind_the_commit_cause_a_pause() {
     }
 }
 
-/// Both followers are behind the commit. If both paused, the next write would wait.
+/// Both followers lack committed entries, so the append client of each could pause. Only one client
+/// may: the next write needs the other follower for its quorum.
 #[tokio::test(start_paused = true)]
 async fn only_one_peer_pauses_at_a_time() {
     let right_to_pause = Arc::new(Semaphore::new(1));
@@ -356,8 +359,9 @@ async fn only_one_peer_pauses_at_a_time() {
     assert_ne!(one, other);
 }
 
-/// Past bug (seed 20701): a member lost its log and got a snapshot. The leader's old session kept
-/// asking for entries that were purged, and sent empty requests. The member never caught up.
+/// Past bug (simulation seed 20701): a member lost its log and got a snapshot. The leader's old
+/// stream of appends kept looking for entries that were purged, and sent only empty requests. The
+/// member never caught up.
 #[tokio::test(start_paused = true)]
 async fn a_session_ends_when_its_entries_are_purged() {
     let (handler, ..) = handler(2, CLUSTER, true);
@@ -432,8 +436,9 @@ fn member_knowing(id: u64, role: Role) -> Arc<Identity> {
 }
 
 /// Past bug: a voter lost its data and returned with the same id. Any connection made it join the
-/// cluster, and it voted a second time. Now only appends and snapshots make a node join. A node
-/// that is listed as a voter never joins this way.
+/// cluster, and it voted a second time. Now a connection for votes and other requests never makes a
+/// node join; one for appends or snapshots does. A node that is listed as a voter never joins this
+/// way.
 #[tokio::test]
 async fn a_node_without_a_cluster_neither_votes_nor_joins_as_a_voter() {
     let (handler, door, _) = handler(2, 0, true);
@@ -531,8 +536,8 @@ async fn a_restarted_node_takes_no_part_in_elections() {
     }
 }
 
-/// Past bug: any computer that reached the port could ask for votes. A vote with the highest
-/// possible term ended every node.
+/// Past bug: any computer that reached the port could ask for votes. A request with the highest
+/// possible term made every node exit.
 #[tokio::test]
 async fn strangers_ask_for_no_votes_and_no_term_comes_from_nowhere() {
     let ask = |term| {
@@ -595,7 +600,7 @@ fn page(database: DatabaseId, number: u32, page_bytes: u32) -> Vec<u8> {
     (0..page_bytes)
         .map(|byte| {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            // Half of each page compresses.
+            // Every second byte is zero, so that the page is partly compressible.
             if byte % 2 == 0 { (state >> 33) as u8 } else { 0 }
         })
         .collect()
@@ -755,8 +760,8 @@ async fn a_receiver_that_refuses_says_why() {
     assert!(error.contains("this disk is too small"), "{error}");
 }
 
-/// Past bug (seed 30664): the receiver's last answer was lost, and the leader waited a minute for
-/// it. The quorum needed that member, so all writes waited too.
+/// Past bug (simulation seed 30664): the receiver's last answer was lost, and the leader waited a
+/// minute for it. The quorum needed that member, so all writes waited too.
 #[tokio::test(start_paused = true)]
 async fn a_silent_receiver_of_a_snapshot_is_given_up_soon() {
     let (near, _silent) = tokio::io::duplex(1 << 20);

@@ -1,4 +1,5 @@
-//! Batches: several statements in one request and one transaction. The answer has a row for each.
+//! Batches: several statements in one request and one transaction. The answer has one row for each
+//! statement.
 
 use bytes::BytesMut;
 
@@ -21,7 +22,7 @@ impl Client {
         cancel: &Cancel,
         out: &mut BytesMut,
     ) -> Result<Served, Refusal> {
-        // The statements use up their request id, even if they fail.
+        // The batch uses up its request id, even if it fails.
         let request = self.request.take();
         self.check_open(database)?;
         let _decoded = self.hold_decoded(statements.iter().map(decoded_bytes).sum())?;

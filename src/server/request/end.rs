@@ -31,8 +31,9 @@ impl Client {
         }
     }
 
-    /// Ends the session for an operator, between two requests. `interrupted`: the operator stopped
-    /// the last request. After `Ended::Connection`, the caller must close the connection.
+    /// Carries out an operator's request to end the session. Called between two of the client's
+    /// requests. `interrupted` is true if the operator's request came while the client's last
+    /// request ran. If the result is `Ended::Connection`, the caller must close the connection.
     pub(crate) fn end(&mut self, interrupted: bool) -> Ended {
         let session = self.open.as_mut().map(|open| &mut open.session);
         let has_rolled_back = session.is_some_and(|session| {
@@ -46,9 +47,9 @@ impl Client {
         }
     }
 
-    /// Writes why a request failed. "Not leader" also closes the database, unless the client reads
-    /// on followers. The client may have sent more requests already. These then fail too, because
-    /// they may belong to the same transaction.
+    /// Writes the error answer to a request. After "not leader", also closes the database, unless
+    /// the client reads on followers. The client may have sent more requests of the same
+    /// transaction already. With the database closed, these requests fail too.
     pub(super) fn refuse(&mut self, refusal: &Refusal, out: &mut BytesMut) -> Said {
         if refusal.code == code::NOT_LEADER {
             self.open = self.open.take().filter(|open| open.term.is_none());

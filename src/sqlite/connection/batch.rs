@@ -1,6 +1,7 @@
 //! Batches: several statements as one transaction, or as a part of the open one.
 //!
-//! *Invariant*: after an error nothing of the batch is kept, and the error names its statement.
+//! *Invariant*: after an error, all changes of the batch are undone. The error message gives the
+//! number of the statement that failed.
 
 use quire_client::wire::code;
 use rusqlite::ffi;
@@ -41,9 +42,9 @@ impl RowSink for BatchSink {
 }
 
 impl Connection {
-    /// Runs the statements of a batch. For each, `sink` gets a row with `last_insert_rowid()` and
-    /// the number of changed rows. With a `request` the batch is executed once, as in
-    /// [`Connection::run_once`].
+    /// Runs the statements of a batch. For each statement, `sink` gets a row with
+    /// `last_insert_rowid()` and the number of changed rows. With a `request` id, the batch is
+    /// executed at most once, as in [`Connection::run_once`].
     pub fn run_batch(
         &self,
         request: Option<&Request>,
@@ -83,8 +84,8 @@ impl Connection {
                 let all = batch.iter().map(|statement| (&*statement.sql, &*statement.params));
                 self.find_or_run(request, fingerprint(all), sink, |sink| {
                     let ran = self.run_each(batch, &mut running, sink);
-                    // The client has no open transaction here: a request id covers a whole
-                    // transaction.
+                    // A batch with a request id is always a whole transaction. So the rollback
+                    // undoes only the batch, and no earlier statement of the client.
                     ran.inspect_err(|_| self.roll_back())
                 })
             }
@@ -105,7 +106,8 @@ impl Connection {
         })
     }
 
-    /// Runs one statement after the other. `running` is the number of the current one.
+    /// Runs the statements in order. Sets `running` to the number of the current statement (the
+    /// first is 1), for the error message.
     fn run_each(
         &self,
         batch: &[BatchStatement],
@@ -115,7 +117,7 @@ impl Connection {
         sink.columns(Columns::listed(&COLUMNS))?;
         let mut all = Ran { wrote: true, ..Ran::default() };
         let mut number = 0;
-        // A repeated text is prepared once.
+        // Consecutive statements with the same SQL text are prepared only once.
         for same in batch.chunk_by(|one, next| one.sql == next.sql) {
             let Some(BatchStatement { sql, .. }) = same.first() else { continue };
             *running = Some(number + 1);
@@ -148,7 +150,8 @@ impl Connection {
     }
 }
 
-/// Fails when a statement that has run must not be kept.
+/// Fails if a statement changed an unexpected number of rows, or changed a setting or a temporary
+/// table of the connection (`keeps_connection`).
 fn check(changed: u64, expected: Option<u64>, keeps_connection: bool) -> Result<(), SqlError> {
     if let Some(expected) = expected
         && expected != changed

@@ -1,6 +1,7 @@
-//! Requests that are executed once. The transaction of such a request also writes a row to an
-//! internal table. Raft replicates this table like any other. So a later leader that has the
-//! request's changes also has its row.
+//! Requests with an id, which are executed at most once even if the client sends them again. The
+//! transaction of such a request also writes a row with the result to an internal table. Raft
+//! replicates this table like any other. So a later leader that has the request's changes also has
+//! the request's row.
 //!
 //! ```sql
 //! CREATE TABLE _quire_requests(
@@ -10,9 +11,9 @@
 //!     result BLOB NOT NULL)          -- a `Stored`
 //! ```
 //!
-//! The first request with an id creates the table. Each stored request also deletes the oldest rows
-//! beyond the [`Retention`]. A request that may be among the deleted ones is refused, so it never
-//! runs twice.
+//! The first request with an id creates the table. Storing a row also deletes the oldest rows
+//! beyond the limits of [`Retention`]. A request is refused if it is so old that its row may have
+//! been deleted. So no request runs twice.
 //!
 //! *Invariant*: one transaction commits both the effect of a request and its row.
 
@@ -31,7 +32,7 @@ use super::super::heap;
 use super::super::stored::{Recorder, Stored, from_malformed, replay};
 use super::{Cancel, Connection, Delivery, Ran, RowSink, SqlError, Surplus, Value, ValueRef};
 
-/// Prefix of the node's own statements.
+/// Prefix of the SQL text of the statements below, which the node itself runs.
 pub(super) const MARK: &str = "/* quire */";
 
 const BEGIN: &str = "/* quire */ BEGIN IMMEDIATE";
@@ -47,12 +48,14 @@ const LAST: &str = "/* quire */ SELECT position, at, length(result) FROM main._q
 const INSERT: &str = "/* quire */ INSERT INTO main._quire_requests VALUES(?1, ?2, ?3, ?4)";
 const FORGET: &str = "/* quire */ DELETE FROM main._quire_requests WHERE position <= ?1";
 
-/// Maximum number of expired rows that one request deletes. Must exceed 1: each request adds a row.
+/// Maximum number of expired rows that one request deletes. Each request also adds a row, so the
+/// table can shrink only if this number exceeds 1.
 const AGED_AT_ONCE: usize = 4;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Retention {
-    /// Bytes of all results, with [`limits::REQUEST_OVERHEAD_BYTES`] for each.
+    /// Limit of the total size of the stored results. Each result counts with an extra
+    /// [`limits::REQUEST_OVERHEAD_BYTES`].
     pub bytes_max: u64,
     /// Age at which a row is deleted.
     pub kept_for: Duration,
@@ -79,16 +82,19 @@ pub struct Request {
     pub now: Duration,
     /// Time at which this node became leader, on the same clock.
     pub leads_since: Duration,
-    /// Time of arrival since the Unix epoch. Only the first row of a table uses it.
+    /// Time of arrival, as Unix time. It becomes the `at` of the first row in a new table.
     pub unix: Duration,
     pub retention: Retention,
 }
 
-/// Clock that tells whether a request's row may have been deleted. It runs only while a node leads,
-/// so it can be slow but never fast. Let `now` be the request's arrival on this clock, and `age`
-/// its [`Request::age`]. Then `now - age` is at or before the request's first attempt. If
-/// `now - age` is later than the time of the oldest kept row, a row of this request would still
-/// exist. The time of day on the machines does not matter.
+/// Clock for the `at` column of the rows. It is used to decide if a request's row may have been
+/// deleted. The clock advances only while a node leads, so it can fall behind real time but never
+/// run ahead. The time of day on the machines does not matter.
+///
+/// Let `now` be the request's arrival on this clock, and `age` its [`Request::age`]. Then
+/// `now - age` is at or before the client's first attempt. Suppose that `now - age` is later than
+/// the `at` of the oldest kept row. Then any row of this request is newer than that oldest row, and
+/// has not been deleted.
 ///
 /// All connections of a node share the clock.
 #[derive(Debug, Default)]
@@ -97,7 +103,8 @@ pub struct RequestClock(Mutex<BTreeMap<DatabaseId, Stopwatch>>);
 /// Measurement of the time since this node began to lead.
 #[derive(Debug, Default)]
 struct Stopwatch {
-    /// Epoch of the database in which the measurement began. A later epoch may have other rows.
+    /// Epoch of the database in which the measurement began. A new epoch restarts the measurement,
+    /// because the table may then have other rows.
     epoch: Option<u64>,
     since: Duration,
     /// Time of the newest row when the measurement began.
@@ -107,12 +114,13 @@ struct Stopwatch {
 }
 
 impl RequestClock {
-    /// Returns the time at which `request` arrived. `last` is the time of the newest row.
+    /// Returns the arrival of `request` on this clock. `last` is the `at` of the newest row.
     fn time_of(&self, request: &Request, store: &Store, last: i64) -> i64 {
         let (epoch, mut watches) = (store.epoch(), self.0.lock());
         let watch = watches.entry(store.id()).or_default();
         if watch.epoch != Some(epoch) {
-            // Every existing row was written before `watch.since`.
+            // Restarts the measurement: the clock continues from `last` at the time `watch.since`.
+            // Every existing row was written before that time, so the clock cannot run ahead.
             watch.since = request.leads_since.max(watch.seen);
             (watch.epoch, watch.at) = (Some(epoch), last);
         }
@@ -126,7 +134,8 @@ fn millis(time: Duration) -> i64 {
     i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// Hashes statements and their parameters, to refuse an id that was used for another request.
+/// Hashes statements and their parameters. The hash is stored with the result, so that the node can
+/// refuse a different request that reuses the id.
 pub(super) fn fingerprint<'a>(statements: impl IntoIterator<Item = (&'a str, &'a [Value])>) -> u64 {
     let mut hash = Xxh3::new();
     for (sql, params) in statements {
@@ -163,7 +172,8 @@ impl Connection {
     /// before. For a repeat, `sink` and the caller get the stored answer. An error that leaves
     /// changes (`INSERT OR FAIL`) is stored as the answer. Any other error changes nothing.
     ///
-    /// The connection's counters then include the node's own statements: see [`Connection::seed`].
+    /// Afterwards, counters such as `changes()` include the node's writes to `_quire_requests`.
+    /// [`Connection::seed`] sets them back to the session's values.
     pub fn run_once(
         &self,
         request: &Request,
@@ -209,7 +219,8 @@ impl Connection {
         ran.map_err(|error| self.explain(error))
     }
 
-    /// Runs `work` and stores its result in one transaction, unless it was executed before.
+    /// Runs `work` and stores its result, in one transaction. If `request` was executed before,
+    /// returns the stored result instead.
     pub(super) fn find_or_run(
         &self,
         request: &Request,
@@ -251,7 +262,8 @@ impl Connection {
         let result = work(&mut recorder);
         let stored = match &result {
             Ok(ran) => Stored::statement(fingerprint, ran, recorder.finish()),
-            // OR FAIL keeps the rows before the failed row.
+            // A statement with `OR FAIL` keeps the changes that it made before the error. These
+            // changes are committed, so the error is stored as the result.
             Err(error)
                 if error.primary() == ffi::SQLITE_CONSTRAINT
                     && !self.raw.is_autocommit()
@@ -289,14 +301,14 @@ impl Connection {
     }
 
     /// Fails if the request is so old that its row may have been deleted. Deleted rows are older
-    /// than the oldest remaining row. A first attempt is checked too: it may be delayed and arrive
-    /// after its own retry.
+    /// than the oldest remaining row. A client's first attempt is checked too, because it can be
+    /// delayed and arrive after the client's retry.
     fn check_not_forgotten(&self, request: &Request) -> Result<(), SqlError> {
         let Some((position, oldest)) = self.run_own_statement(FIRST, first)? else { return Ok(()) };
         if position == 0 {
             return Ok(());
         }
-        // Two clocks never run at exactly the same speed.
+        // The client measured the age, and its clock may run slower than the node's: add a margin.
         let age = request.age + request.age / limits::CLOCK_DRIFT_PARTS;
         let last = self.run_own_statement(LAST, last)?.map_or(oldest, |last| last.at);
         if self.time_of(request, last).saturating_sub(millis(age)) > oldest {
@@ -333,7 +345,8 @@ impl Connection {
             statement.execute(params![position, request.id.0.as_slice(), at, result])
         });
         if let Err(error) = inserted {
-            // The same request was committed after the search for it. A repeat will find it.
+            // A duplicate id means that another connection committed the same request after our
+            // lookup. When the client sends the request again, it gets the stored result.
             let twice = error.code == ffi::SQLITE_CONSTRAINT_UNIQUE;
             let text =
                 "this request was executed on another connection: send it again to get the result";
@@ -362,8 +375,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Stores the result of a transaction before its client commits it. An error leaves the
-    /// transaction unchanged.
+    /// Stores the result of a client's open transaction, just before the client's COMMIT runs. An
+    /// error leaves the transaction unchanged.
     pub fn remember_transaction(&self, request: &Request, stored: &Stored) -> Result<(), SqlError> {
         self.enter();
         self.link.begin_statement();
@@ -399,7 +412,8 @@ impl Connection {
         with: impl FnOnce(&mut Statement<'_>) -> rusqlite::Result<T>,
     ) -> Result<T, SqlError> {
         debug_assert!(sql.starts_with(MARK));
-        // The flag stays set while the statement runs: a schema change makes SQLite prepare again.
+        // The guard's checks stay off while the statement runs, not only while it is prepared.
+        // After a schema change, SQLite prepares the statement again during the run.
         self.guard.set_internal(true);
         let done = self.raw.prepare_cached(sql).and_then(|mut statement| with(&mut statement));
         self.guard.set_internal(false);
@@ -408,7 +422,7 @@ impl Connection {
 }
 
 impl Request {
-    /// Error code for a repeat that came too late.
+    /// Error code for a request that is so old that its stored result may have been deleted.
     pub const FORGOTTEN: i32 = 1101;
 }
 
@@ -424,7 +438,7 @@ fn first(statement: &mut Statement<'_>) -> rusqlite::Result<Option<(i64, i64)>> 
 struct Last {
     position: i64,
     at: i64,
-    /// Bytes of its result.
+    /// Size of the row's `result`.
     bytes: i64,
 }
 

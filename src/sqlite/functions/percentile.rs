@@ -1,7 +1,8 @@
 //! `median(Y)`, `percentile(Y, P)`, `percentile_cont(Y, P)` and `percentile_disc(Y, P)`, as
 //! aggregates and as window functions.
 //!
-//! The numbers of a group are in SQLite's memory, so they count against the client's memory limit.
+//! The Y values of each group of rows are allocated with SQLite's allocator, so they count against
+//! the client's memory limit.
 #![allow(unsafe_code)]
 
 use std::ops::{Deref, DerefMut};
@@ -13,7 +14,7 @@ use rusqlite::{Connection, Error, Result, ffi};
 
 use super::{FLAGS, number};
 
-/// Two fractions count as equal if they differ by at most this.
+/// P must be the same in all rows of a group. This is the tolerance, with P scaled to 0..=1.
 const SAME: f64 = 0.001;
 
 pub(super) fn register(connection: &Connection) -> Result<()> {
@@ -33,12 +34,12 @@ struct Percentile {
     name: &'static str,
     /// Value of P that means 100 percent. `None`: the function has no P and returns the median.
     whole: Option<f64>,
-    /// True when the result is always one of the numbers, never a value between two.
+    /// True when the result is always one of the Y values, never interpolated between two.
     discrete: bool,
 }
 
 struct Group {
-    /// Fraction from 0 to 1.
+    /// P, scaled to the range from 0 to 1.
     fraction: f64,
     numbers: Numbers,
 }
@@ -158,7 +159,8 @@ impl Numbers {
     }
 
     fn sort(&mut self) {
-        // A window adds only one or two rows at a time.
+        // A window function sorts again after every one or two new rows. Inserting so few numbers
+        // into the sorted part is faster than a full sort.
         if self.len - self.sorted <= 2 {
             for last in self.sorted..self.len {
                 let number = self[last];
@@ -196,7 +198,7 @@ impl Deref for Numbers {
 impl DerefMut for Numbers {
     fn deref_mut(&mut self) -> &mut [f64] {
         let Some(start) = self.start else { return &mut [] };
-        // SAFETY: as above, and the list is borrowed mutably.
+        // SAFETY: `len` numbers were written at `start`, and the list is borrowed mutably.
         unsafe { std::slice::from_raw_parts_mut(start.as_ptr(), self.len) }
     }
 }

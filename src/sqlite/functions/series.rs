@@ -1,7 +1,7 @@
 //! `generate_series(START, STOP, STEP)`: a table of the integers from START to STOP. The default of
 //! STOP is 4294967295, and of STEP 1. A negative STEP counts down.
 //!
-//! SQLite asks for the next row through C, where a panic would end the node. So the arithmetic uses
+//! SQLite calls this code from C, so a panic would abort the process. The arithmetic therefore uses
 //! 128 bits and cannot overflow.
 #![allow(unsafe_code)]
 
@@ -20,7 +20,8 @@ use super::{Number, number};
 
 const DECLARATION: &CStr = c"CREATE TABLE x(value, start HIDDEN, stop HIDDEN, step HIDDEN)";
 
-/// Hidden columns, which are the arguments.
+/// Indexes of the hidden columns `start`, `stop` and `step`. SQLite passes the function's arguments
+/// as constraints on these columns.
 const ARGUMENTS: [c_int; 3] = [1, 2, 3];
 
 const STOP: i64 = 0xffff_ffff;
@@ -52,7 +53,8 @@ unsafe impl<'vtab> VTab<'vtab> for Series {
         Ok((Cow::Borrowed(DECLARATION), Series { base: sqlite3_vtab::default() }))
     }
 
-    /// Selects the arguments that this query plan can supply. The cursor gets them as a bit mask.
+    /// Selects the arguments that this query plan can supply. `Cursor::filter` receives the
+    /// selection as the bit mask `given`.
     fn best_index(&self, info: &mut IndexInfo) -> Result<bool> {
         let (mut given, mut count) = (0, 0);
         for (bit, column) in ARGUMENTS.into_iter().enumerate() {
@@ -75,7 +77,8 @@ unsafe impl<'vtab> VTab<'vtab> for Series {
                 return Err(Error::ModuleError(missing.to_owned()));
             }
             if wanted && given & 1 << bit == 0 {
-                // Only a plan with another order of the tables can supply this argument.
+                // The argument depends on a table that this plan reads later. Rejecting the plan
+                // makes SQLite try another join order.
                 return Ok(false);
             }
         }
@@ -119,7 +122,8 @@ unsafe impl VTabCursor for Cursor<'_> {
             if given & 1 << bit == 0 {
                 continue;
             }
-            // rusqlite panics if SQLite gets no memory to copy a text.
+            // Reads the argument without the memory limit, because rusqlite panics if SQLite cannot
+            // allocate a copy of a text.
             let value: rusqlite::types::Value =
                 crate::sqlite::heap::unlimited(|| values.get(next))?;
             next += 1;

@@ -71,7 +71,7 @@ async fn a_long_select_does_not_stop_the_application() {
     }
     let error = select.await.unwrap().unwrap_err().to_string();
     assert!(error.contains("timeouts.statement"), "{error}");
-    // About 400 steps are usual on an idle machine. The bug allowed 1.
+    // On an idle machine the loop runs about 400 times. With the bug it ran once.
     assert!(steps > 20, "the application came to its turn {steps} times");
     node.stop().await;
 }
@@ -112,7 +112,7 @@ async fn a_node_finds_a_bug() {
     drop(connection);
     node.stop().await;
 
-    // The data on the node's disk is complete.
+    // A node can start again on the same directory, and the table still exists.
     let node = Node::start(config).await.unwrap();
     let insert = async {
         while notes.execute("INSERT INTO t VALUES(2)", vec![]).await.is_err() {
@@ -128,21 +128,23 @@ fn used() -> (usize, usize) {
     (count("/proc/self/task"), count("/proc/self/fd"))
 }
 
-/// Past bug: a stopped member could not start again in its process. Its peers' connections still
-/// held log, databases and lock. A dropped or cancelled member left its threads running.
+/// Past bugs: a stopped member could not start again in the same process. The connections from its
+/// peers still held its log, its databases and the lock of its directory. Also, a member that was
+/// dropped, or cancelled while starting or stopping, left its threads running.
 #[test]
 fn a_member_that_comes_and_goes_leaves_nothing() {
     run_alone("in_memory::embedded::a_member_comes_and_goes", &[]);
 }
 
-/// Like the previous test, for a leader with two clients: an endless read and an open transaction.
+/// Like the previous test, but for a leader that is running an endless query and has an open
+/// transaction.
 #[test]
 fn a_leader_that_comes_and_goes_leaves_nothing() {
     run_alone("in_memory::embedded::a_leader_comes_and_goes", &[]);
 }
 
-/// Gives the test its own process, where no other test changes the threads and descriptors.
-/// Returns its standard error.
+/// Runs the ignored test `test` in a new process, where no other test changes the number of threads
+/// and file descriptors. Returns the standard error of that process.
 fn run_alone(test: &str, environment: &[(&str, &str)]) -> String {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["--exact", test, "--ignored", "--nocapture", "--test-threads=1"]);
@@ -155,7 +157,7 @@ fn run_alone(test: &str, environment: &[(&str, &str)]) -> String {
 /// Past bug: a node that could start no thread aborted the application's process.
 #[test]
 fn a_node_without_threads_returns_an_error() {
-    // No system grants a stack of this size.
+    // No system grants a stack of this size, so every attempt to start a thread fails.
     let stack = ("RUST_MIN_STACK", "1000000000000000000");
     run_alone("in_memory::embedded::a_node_gets_no_thread", &[stack]);
 }
@@ -169,8 +171,8 @@ async fn a_node_gets_no_thread() {
     assert!(error.contains("the threads of the node"), "{error}");
 }
 
-/// Counts the threads outside the thread pool for files. That pool grows and shrinks, so only its
-/// fixed limit is checked.
+/// Counts the threads outside the thread pool for files. That pool grows and shrinks, so the
+/// function only checks that the pool stays within its limit.
 fn threads_outside_the_file_pool() -> usize {
     let threads = std::fs::read_dir("/proc/self/task").unwrap().flatten();
     let names = threads.filter_map(|task| std::fs::read_to_string(task.path().join("comm")).ok());
@@ -248,7 +250,8 @@ async fn a_member_comes_and_goes() {
         let members = one.member().leadership().members;
         members.iter().filter(|member| member.votes()).count()
     };
-    // In the middle of the change from two voters to three, node 3 may still be needed.
+    // Node 3 is stopped below. So the change of the voters must be finished first: until then, a
+    // quorum may need node 3.
     until("all to vote", || voters() == 3 && !one.member().core().is_joint()).await;
     let written = Arc::new(AtomicU64::new(0));
     let writing = tokio::spawn(write(client.clone(), written.clone()));
@@ -265,7 +268,7 @@ async fn a_member_comes_and_goes() {
                 sleep(moment).await;
                 drop(node);
             }
-            // Cancelled while it starts, or dropped if the start was faster.
+            // The timeout cancels the start. If the start finishes first, the node is dropped.
             2 => drop(timeout(moment / 10, Node::start(config(3))).await),
             _ => {
                 let node = Node::start(config(3)).await.unwrap();
@@ -274,7 +277,7 @@ async fn a_member_comes_and_goes() {
         }
         let so_far = written.load(Ordering::Relaxed);
         until("a write", || written.load(Ordering::Relaxed) > so_far).await;
-        // The other nodes start a thread at times, and end it when it has no work.
+        // Allows 3 more threads and descriptors, because nodes 1 and 2 start temporary threads.
         released(before, 3).await;
     }
 
@@ -305,7 +308,8 @@ async fn disturb(client: Client) {
         transaction.execute("INSERT INTO t VALUES(-1)", vec![]).await?;
         std::future::pending::<Result<(), DriverError>>().await
     };
-    // Both end when their node stops.
+    // The query fails when the node stops. `begun` keeps its transaction open until the caller
+    // aborts this task.
     let _ = tokio::join!(shop.query(endless, vec![]), begun);
 }
 

@@ -42,7 +42,8 @@ impl RowSink for Slices {
 }
 
 /// A query reads its rows in slices, the disk fails, and SQLite rolls the transaction back. Past
-/// bug: the session did not notice, and committed the next INSERT alone.
+/// bug: the session did not notice the rollback, and committed the next INSERT as a transaction of
+/// its own.
 #[tokio::test(start_paused = true)]
 async fn a_query_in_slices_ends_its_transaction() {
     let disk = FakeDisk::unrecorded();
@@ -77,7 +78,8 @@ fn session_of(member: &Arc<Member>, database: &str) -> Session {
     Session::new(member.clone(), member.find_database(&name).unwrap())
 }
 
-/// Makes the leader drop its pending versions and lead again in the same term.
+/// Makes the leader rewind and then open its write slots again in the same term. The cause is a
+/// write to the database `third` while the leader has no lease.
 async fn rewind_in_term(trio: &Trio, member: &Arc<Member>) {
     let term = trio.without_a_lease(member.id()).await;
     let mut refused = session_of(member, "third");
@@ -90,8 +92,8 @@ async fn rewind_in_term(trio: &Trio, member: &Arc<Member>) {
     sleep(Duration::from_secs(1)).await;
 }
 
-/// A leader drops a transaction's versions and leads again in the same term. Past bug: the first
-/// statement after that always failed, even ROLLBACK or RELEASE.
+/// The leader rewinds while transactions are open, and then accepts writes again in the same term.
+/// Past bug: a session's first statement after the rewind always failed, even a ROLLBACK.
 #[tokio::test(start_paused = true)]
 async fn a_rewind_ends_transactions_in_the_same_term() {
     let trio = Trio::start().await;
@@ -109,7 +111,8 @@ async fn a_rewind_ends_transactions_in_the_same_term() {
         }
         exec(&mut first, "INSERT INTO t VALUES(1)").await.unwrap();
         rewind_in_term(&trio, &member).await;
-        // One session continues its transaction, the other ends it at once.
+        // `late` tries to continue its transaction. `first` sends only the statement that ends its
+        // own.
         assert_ended(&mut late, "INSERT INTO t VALUES(2)").await;
         assert_ended(&mut late, "INSERT INTO t VALUES(3)").await;
         for session in [&mut first, &mut late] {
@@ -124,8 +127,9 @@ async fn a_rewind_ends_transactions_in_the_same_term() {
     trio.stop_all().await;
 }
 
-/// Go's `database/sql` reuses a connection after a COMMIT, also after a failed one. Past bug:
-/// SQLite kept that transaction open, so later acknowledged writes were lost.
+/// Go's `database/sql` reuses a connection after a COMMIT, even if the COMMIT failed. Past bug:
+/// SQLite kept the failed transaction open. Later writes ran inside that transaction, so they were
+/// acknowledged but never committed.
 #[tokio::test(start_paused = true)]
 async fn a_commit_that_fails_ends_the_transaction() {
     let mut alone = Trio::on([(1, FakeDisk::unrecorded())].into());
@@ -190,7 +194,8 @@ impl Bare {
 }
 
 /// A client sends a whole transaction before it reads answers, and BEGIN fails with "not leader".
-/// Past bug: the node led again in the same term, and committed the next statements one by one.
+/// Past bug: the node then accepted writes again in the same term, and committed each of the
+/// remaining statements separately.
 #[tokio::test(start_paused = true)]
 async fn what_follows_not_leader_is_refused_until_the_database_is_opened_again() {
     let trio = Trio::start().await;
@@ -216,8 +221,8 @@ async fn what_follows_not_leader_is_refused_until_the_database_is_opened_again()
     trio.stop_all().await;
 }
 
-/// Past bug: a rewind dropped a session's temp triggers and pragmas without an error. Its next
-/// writes were acknowledged, but ran without them.
+/// Past bug: a rewind dropped a session's temp triggers and pragmas without an error. The session's
+/// next writes succeeded, but ran without these triggers and pragmas.
 #[tokio::test(start_paused = true)]
 async fn a_session_that_lost_its_temp_trigger_writes_nothing() {
     let trio = Trio::start().await;

@@ -16,8 +16,8 @@ fn name(number: usize) -> String {
     format!("db{number}")
 }
 
-/// Past bug: each insert asked every database of the node for pending deltas. The tasks for free
-/// space, checkpoints and damage did the same several times a second.
+/// Past bug: each insert made the node check all its databases for pending deltas. The background
+/// tasks for free space, checkpoints and damage also visited all databases, several times a second.
 #[tokio::test(start_paused = true)]
 async fn an_insert_costs_the_same_among_ten_thousand_databases() {
     let mut trio = Trio::on(BTreeMap::from([(1, FakeDisk::unrecorded())]));

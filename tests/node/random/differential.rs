@@ -119,12 +119,14 @@ async fn ask(session: &mut Session, step: &Step) -> Answer {
     }
 }
 
-/// Selects the session that may write. A node makes sessions wait, but this test cannot wait.
+/// Tracks which session holds the write slot. A write of another session would wait for the slot,
+/// and block this test, which runs one step at a time. So such a write is given to the holder.
 #[derive(Default)]
 struct Turns {
     /// Session with an open transaction that has written.
     writer: Option<usize>,
-    /// True for a session after error 517 (old snapshot). Its next BEGIN counts as a write.
+    /// True for a session that got `SQLITE_BUSY_SNAPSHOT`. The node takes the write slot at that
+    /// session's next BEGIN, so this BEGIN counts as a write.
     overtaken: [bool; SESSIONS],
 }
 
@@ -172,7 +174,7 @@ impl Turns {
     }
 }
 
-/// True when the last transaction statement is COMMIT or ROLLBACK.
+/// True when the script has a COMMIT or ROLLBACK, and no BEGIN after the last of them.
 fn ends_transaction(script: &str) -> bool {
     use sql::Control::{Begin, Commit, Rollback};
     let controls = sql::pieces(script).filter_map(|piece| sql::control(piece.text));
@@ -203,18 +205,22 @@ impl Both {
         let sessions = (0..SESSIONS).map(|_| session()).collect();
         let (plain, turns) = (Plain::new(SESSIONS), Turns::default());
         let mut both = Both { node, sessions, plain, turns };
-        // A file with a write-ahead log has a first page from the start.
+        // Plain SQLite already has a first page, because switching to WAL mode wrote it. This write
+        // gives the node's empty database a first page, too.
         both.run(&Step::query("PRAGMA application_id = 1")).await.unwrap();
         both
     }
 
-    /// Runs a step on both. Returns the rows, or both answers when they differ.
+    /// Runs a step on the node and on plain SQLite. Returns the rows, or both answers if they
+    /// differ.
     async fn run(&mut self, step: &Step) -> Result<Vec<Vec<String>>, [String; 2]> {
         let step = &Step { session: self.turns.session_of(step), ..step.clone() };
         let mut sqlite = self.plain.run(step.session, &step.sql, &step.params);
         if sqlite.is_err() && ends_transaction(&step.sql) && self.plain.in_transaction(step.session)
         {
-            // A node rolls back here, too: see docs/differences.md.
+            // A node rolls the transaction back if a script fails at or before its COMMIT or
+            // ROLLBACK (docs/differences.md). Plain SQLite does not, so the test sends the
+            // ROLLBACK.
             self.plain.run(step.session, "ROLLBACK", &[]).unwrap();
         }
         if let (true, Ok(rows)) = (step.is_query, &mut sqlite) {
@@ -273,7 +279,8 @@ fn difference(script: &[Step]) -> Option<Difference> {
     })
 }
 
-/// Removes groups of steps, and then single steps, while the difference remains.
+/// Shortens a failing script. Removes groups of steps, and then single steps, as long as the node
+/// and plain SQLite still answer differently.
 fn shrink(mut script: Vec<Step>, mut found: Difference) -> (Vec<Step>, Difference) {
     let mut size = script.len();
     while size > 0 {

@@ -1,4 +1,5 @@
-//! An existing application starts to use the gate, with its own table names, data and mistakes.
+//! An existing application starts to use the gate. Its database already has tables and data, and
+//! its updates may contain mistakes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +35,8 @@ async fn ensure(node: Builder) -> Result<Status, String> {
     node.build().ensure_schema("", dir()).await.map_err(|error| error.to_string())
 }
 
-/// Past bug: "table tasks already exists".
+/// Past bug: the gate's own tables had common names. So an application's update failed with "table
+/// tasks already exists".
 #[tokio::test]
 async fn an_application_may_use_any_common_name() {
     let database = local();
@@ -62,8 +64,8 @@ async fn a_baseline_skips_updates_only_where_there_are_tables() {
     assert_eq!(error, "the baseline is 3, but there are only 2 updates");
 }
 
-/// Past bug: only the numbers of the updates were compared, not their texts, so old and new
-/// databases got different schemas.
+/// Past bug: the gate compared only the numbers of the updates, not their texts. So after an
+/// applied update was edited, new databases got a different schema than existing databases.
 #[tokio::test]
 async fn an_edited_update_is_refused() {
     let database = local();
@@ -85,7 +87,7 @@ async fn old_tables_are_renamed_when_no_node_needs_their_names() {
             || first.transaction(|mut tx| async move { nodes::offline_threshold(&mut *tx).await });
         assert_eq!(first.ensure_schema("", dir()).await, Ok(Status::Waiting(1)));
         assert_eq!(threshold().await, Ok(Duration::from_secs(77)));
-        // Node 2 still runs Quire 0.1.
+        // Node 2 still runs Quire 0.1, so the old table names `nodes` and `schema` must still work.
         execute(&*database, "UPDATE nodes SET heartbeat = (SELECT max(version) FROM schema)").await;
         assert_eq!(ensure(node(&database, 2, module)).await, Ok(Status::Ready));
         assert_eq!(first.ensure_schema("", dir()).await, Ok(Status::Ready));
@@ -98,7 +100,8 @@ async fn old_tables_are_renamed_when_no_node_needs_their_names() {
     trio.stop_all().await;
 }
 
-/// Past bug: a registered node counted as a cluster, even if it was alone.
+/// The gate makes a backup before a migration only if a single node uses the database. Past bug: a
+/// node with a `Registration` counted as a cluster even if it was alone, so it made no backup.
 #[tokio::test]
 async fn a_lone_node_copies_its_database_before_a_migration() {
     let (temporary, disk) = (tempfile::tempdir().unwrap(), FakeDisk::new());
@@ -110,7 +113,7 @@ async fn a_lone_node_copies_its_database_before_a_migration() {
     assert!(disk.exists("global.bak").unwrap());
 }
 
-/// Past bug: without a leader, these calls returned after 167 s.
+/// Past bug: without a leader, the calls in this test returned only after 167 s.
 #[tokio::test(start_paused = true)]
 async fn each_call_has_one_deadline() {
     let trio = Trio::start().await;

@@ -1,4 +1,7 @@
-//! EnsureSchema with a failing database, and its error messages.
+//! Tests `Cluster::ensure_schema` with a failing database, and checks the error messages.
+//!
+//! A level is written as (schema updates, API extensions). "The original program" is the Go code
+//! that the gate was modelled on: see `schema_gate.rs`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +31,7 @@ async fn ensure(database: &Arc<Scripted>) -> Result<Status, String> {
     ensured.map_err(|error| error.to_string())
 }
 
-/// Returns a database at schema 2 with one row in `quire_nodes`.
+/// Returns a database with both standard updates applied, and one row in `quire_nodes`.
 async fn with_row(address: &str, level: (u64, u64)) -> Arc<Scripted> {
     let database = Arc::new(Scripted::new());
     migrate(&*database).await;
@@ -49,7 +52,8 @@ impl Opener for Failing {
     }
 }
 
-/// Opening makes no call and can be repeated. After a failure the old handle remains.
+/// `open` sends no request and can be repeated. After a failed `open`, the cluster keeps its
+/// previous database handle.
 #[tokio::test]
 async fn open() {
     let store = || Arc::new(MemoryStore::default());
@@ -81,7 +85,8 @@ async fn the_provider() {
     assert!(twice.schema_version().is_err());
 }
 
-/// A fresh database gets the whole migration in one transaction, and the first row in another.
+/// On an empty database, one transaction applies the whole migration. A second transaction inserts
+/// the node's row into `quire_nodes`.
 #[tokio::test]
 async fn the_order_of_calls() {
     let database = Arc::new(Scripted::new());
@@ -124,7 +129,7 @@ async fn only_transient_errors_are_retried() {
         assert_eq!(sleeper.pauses(), vec![Duration::from_millis(250); calls - 1]);
     }
     assert_eq!((RETRIES_MAX, RETRY_DELAY), (10, Duration::from_millis(250)));
-    // A short transient error does not reach the caller.
+    // A transient error that ends before the retries run out does not reach the caller.
     let database = Arc::new(Scripted::new());
     database.fail(On::Sql("CREATE TABLE quire_nodes"), 3, Lost, "the leader went away");
     database.fail(On::Commit, 2, Busy, "database is locked");
@@ -160,7 +165,8 @@ async fn the_initial_row_fails() {
         database.refuse(on, "boom");
         assert_eq!(ensure(&database).await, Err(expected.to_owned()));
         assert!(nodes(&*database).await.is_empty());
-        // The original program never recovered here, because the schema existed without a row.
+        // A second start inserts the missing row. The original program never recovered from a
+        // schema that existed without a row in `quire_nodes`.
         assert_eq!(ensure(&database).await, Ok(Status::Ready));
         assert_eq!(nodes(&*database).await, ["0.0.0.0|2|1"]);
     }
@@ -172,7 +178,8 @@ async fn the_initial_row_fails() {
     for on in [On::Begin, On::Commit] {
         let database = Arc::new(Scripted::new());
         migrate(&*database).await;
-        // The first transaction only reads, so the test makes the second one fail.
+        // The schema exists, so the first transaction only checks it. The second transaction
+        // inserts the node's row, and that transaction fails.
         database.script.skip_one(on, "boom");
         assert_eq!(ensure(&database).await, Err("boom".to_owned()), "{on:?}");
         assert!(nodes(&*database).await.is_empty());
@@ -288,7 +295,8 @@ impl Alone {
     }
 }
 
-/// The copy has the state before the migration. Without a migration there is no copy.
+/// The backup `global.bak` has the state before the migration. Without a migration there is no
+/// backup.
 #[tokio::test]
 async fn backup() {
     let alone = alone().await;
@@ -296,7 +304,7 @@ async fn backup() {
     let before = std::fs::read(&alone.path).unwrap();
     assert!(!alone.disk.exists("global.bak").unwrap());
     assert_eq!(alone.ensure(2).await, Ok(Status::Ready));
-    // Equal except for SQLite's counters in the header.
+    // The comparison skips the file header (100 bytes), where SQLite's counters may differ.
     let copy = alone.disk.bytes("global.bak").unwrap();
     assert!(copy.len() == before.len() && copy[100..] == before[100..]);
     assert_eq!(alone.database.count("COPY"), 1, "once for both updates");
@@ -355,7 +363,8 @@ async fn the_hook_fails() {
         ),
     ] {
         let alone = alone().await;
-        // The check runs the same query earlier, and gets the true answer.
+        // The gate runs this query twice: in its check of the levels, and then in the hook that
+        // makes the backup. Only the hook gets the false rows.
         alone.database.script.skip_one_answer(sql, rows);
         assert_eq!(alone.ensure(1).await, Err(expected));
         assert!(!tables(&*alone.database).await.contains(&"more_0".to_owned()));
@@ -368,7 +377,8 @@ async fn the_hook_fails() {
     copy.database.refuse(On::Copy, "boom");
     assert_eq!(copy.ensure(1).await, Err(format!("{backup}boom")));
     assert!(!tables(&*copy.database).await.contains(&"more_0".to_owned()));
-    // Each disk call fails once. Without a copy, no migration runs.
+    // The backup makes five disk calls, and each round fails one of them. If the backup fails, no
+    // migration runs.
     for call in 0..5 {
         let alone = alone().await;
         alone.disk.fail_call(call, Fault::Io);
@@ -411,7 +421,7 @@ async fn transactions() {
     database.fail(On::Committed, 1, OutcomeUnknown, "no answer");
     assert_eq!(put().await, Err("no answer".to_owned()));
     assert_eq!((keys().await, sleeper.pauses().len()), (1, 1));
-    // A closure that keeps its transaction has not committed it.
+    // If the closure stores its transaction elsewhere, `transaction` cannot commit and fails.
     let kept = Arc::new(parking_lot::Mutex::new(None));
     let keep = |tx| {
         *kept.lock() = Some(tx);
@@ -422,7 +432,7 @@ async fn transactions() {
     kept.lock().take();
 }
 
-/// After a caller drops the future during a pause, no further attempt follows.
+/// The caller drops the future of `ensure_schema` between two retries. No further attempt follows.
 #[tokio::test(start_paused = true)]
 async fn what_is_cancelled_is_not_retried() {
     let database = Arc::new(Scripted::new());

@@ -1,4 +1,5 @@
-//! Power cuts around the patch file and the backup copy. The patch must run exactly once.
+//! Power cuts while the gate writes the backup and runs the patch file. The patch file holds an
+//! operator's SQL, which must run exactly once before the updates.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,7 +46,8 @@ impl Machine {
             .build()
     }
 
-    /// Starts twice after a cut, and checks that the patch has run once.
+    /// Cuts the power after `cut` disk calls. Then runs the gate twice, and checks that the patch
+    /// has run exactly once.
     async fn ends_well(mut self, cut: u64, seed: u64) {
         self.disk = self.disk.after_cut(cut, seed);
         let why = format!("cut after {cut}, seed {seed}");
@@ -77,7 +79,8 @@ async fn the_patch_runs_once_whenever_the_power_fails() {
                 machine.disk.fail_from(cut, Fault::Io);
             }
             let database = machine.database();
-            // The program ends here, whatever its result.
+            // The last run before the power cut. It succeeds only if the five disk calls of the
+            // backup come before the cut.
             let told = machine.cluster(&database).ensure_schema("", dir()).await;
             let copied = cut >= begin + 5;
             assert_eq!(told.is_ok(), copied, "cut {cut}: {told:?}");
@@ -90,7 +93,7 @@ async fn the_patch_runs_once_whenever_the_power_fails() {
     }
 }
 
-/// The machine stops before the commit, or between the commit and the removal of the file.
+/// The machine stops before the commit, or between the commit and the removal of the patch file.
 #[tokio::test]
 async fn the_patch_runs_once_around_the_commit() {
     for (on, ran) in [(On::Commit, "0"), (On::Committed, "1")] {

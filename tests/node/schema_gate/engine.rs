@@ -43,8 +43,9 @@ async fn new_from_map() {
     assert_eq!(missing, "updates map misses version 2: u is number 3");
 }
 
-/// Only an update's statements may take an hour. Past bug: a gate waited that long for a lost
-/// answer, so clients were refused although all nodes were running.
+/// Only statements that change the schema get a timeout of an hour. Past bug: other statements had
+/// that timeout too. After a lost answer, the gate stayed closed for an hour although all nodes
+/// were running.
 #[tokio::test]
 async fn only_an_update_is_waited_for_patiently() {
     const SHORT: Duration = Duration::from_secs(60);
@@ -54,10 +55,10 @@ async fn only_an_update_is_waited_for_patiently() {
     let updates = patient.iter().position(|(_, limit)| *limit >= Duration::from_secs(3600));
     let before = &patient[..updates.unwrap()];
     assert!(!before.is_empty() && before.iter().all(|(_, limit)| *limit <= SHORT), "{before:?}");
-    // The commit of a large change may take long, too.
+    // The commit of a large change may take long too, so the long timeout stays until the end.
     let behind = &patient[updates.unwrap()..];
     assert!(behind.iter().all(|(_, limit)| *limit > SHORT), "{behind:?}");
-    // Without a change, no statement may take long.
+    // If no update is applied, all statements have the short timeout.
     schema(2).ensure(&database).await.unwrap();
     fails(&schema(1), &database).await;
     let patient = std::mem::take(&mut *database.script.patient.lock());
@@ -129,7 +130,7 @@ async fn apply_after_initial_dump_creation() {
     assert_eq!(flat.dump(&database).await.unwrap(), text);
     assert_eq!(schema(3).ensure(&database).await.unwrap(), 2);
     assert_eq!(versions(&database).await, ["2", "3"]);
-    // The fresh schema may be older than the updates. Then the missing updates follow.
+    // The flattened schema (`fresh`) may lack the newest updates. They are applied after it.
     let (mut flat, database) = (schema(3), local());
     flat.fresh(text);
     flat.ensure(&database).await.unwrap();
@@ -145,7 +146,8 @@ async fn failing_update() {
     assert!(tables(&database).await.is_empty());
 }
 
-/// The error for a wrong file names the file, the statement and SQLite's reason. Nothing changes.
+/// If an update file has wrong SQL, the error names the file, the statement and SQLite's reason.
+/// The database does not change.
 #[tokio::test]
 async fn a_wrong_file_names_the_statement() {
     let wrong =
@@ -186,7 +188,8 @@ async fn hooks_are_called_before_each_change() {
     assert_eq!(*seen.lock(), [Change::Update(0), Change::Update(1)]);
     first.ensure(&database).await.unwrap();
     assert_eq!(seen.lock().len(), 2, "nothing was changed");
-    // The original program called no hook before a fresh schema, so it made no backup.
+    // The hook also runs before a flattened schema (`fresh`) is applied. The Go program that the
+    // gate was modelled on skipped the hook there, so it made no backup.
     let (seen, mut flat) = (Arc::default(), schema(1));
     flat.hook(noting(&seen));
     flat.fresh("CREATE TABLE t_1(x)");
@@ -289,7 +292,8 @@ async fn what_cannot_be_dumped() {
     assert_eq!(dump(&schema(3)).await, "missing updates: 1 -> 3");
 }
 
-/// If `schema/fresh.sql` differs from the updates in `schema/`, copy the text that the test prints.
+/// `schema/fresh.sql` must have the same effect as the updates in `schema/`. If that comparison
+/// fails, copy the dump that the assertion prints into `fresh.sql`.
 #[tokio::test]
 async fn the_projects_own_schema_is_flattened() {
     let (schema, database) = (StandardSchema.schema().unwrap(), local());
@@ -311,7 +315,8 @@ async fn the_projects_own_schema_is_flattened() {
 #[tokio::test]
 async fn patch_file() {
     let (disk, database) = (FakeDisk::new(), local());
-    // The patch file runs before the updates and is then removed. It may be missing.
+    // The patch file (an operator's SQL) runs before the updates and is then removed. A missing
+    // patch file is no error.
     let mut patched = schema(1);
     patched.file(Arc::new(disk.clone()), "patch.sql", "dir/patch.sql");
     patched.ensure(&database).await.unwrap();
@@ -324,7 +329,7 @@ async fn patch_file() {
     assert!(tables(&database).await.contains(&"patched".to_owned()));
     assert!(!disk.exists("patch.sql").unwrap());
     assert_eq!(select(&database, "SELECT count(*) FROM quire_schema_patches").await, ["1"]);
-    // The same text does not run again. A text with a different SQL comment does run.
+    // A patch with the same text does not run again. A patch with another text does run.
     write(&disk, "patch.sql", "CREATE TABLE t_2(old); DROP TABLE t_2; CREATE TABLE patched(x)");
     patched.ensure(&database).await.unwrap();
     assert!(!disk.exists("patch.sql").unwrap());
@@ -367,7 +372,7 @@ async fn patch_file_failures() {
     assert!(error.starts_with(&format!("{around}failed to read file: invalid utf-8")), "{error}");
     assert!(tables(&database).await.is_empty());
     assert!(disk.exists("patch.sql").unwrap());
-    // When the file cannot be removed, its patch has run and does not run again.
+    // The patch runs, but the removal of its file fails. The next `ensure` only removes the file.
     write(&disk, "patch.sql", "CREATE TABLE patched(x)");
     disk.fail_from(disk.calls(), Fault::Io);
     with(None).ensure(&database).await.unwrap();
@@ -410,7 +415,8 @@ async fn exercise_update() {
     assert_eq!(none.err().unwrap().to_string(), "there is no update 4: there are 3");
 }
 
-/// Errors of the engine's own statements. They leave no table behind.
+/// Each case fails one of the statements that `Schema::ensure` itself runs. No table is left
+/// behind.
 #[tokio::test]
 async fn the_engines_own_statements_fail() {
     for (on, expected) in [
@@ -469,7 +475,8 @@ async fn modules() {
     assert!(error.contains("do not agree"), "{error}");
 }
 
-/// Twelve upgrades of two modules. Each applies the missing updates of each module once.
+/// Twelve cases in which one or both of two modules get a new update. Every update must be applied
+/// exactly once.
 #[tokio::test]
 async fn modules_that_grow() {
     let of = |(a, b)| Schema::of([module("a", a), module("b", b)]).unwrap();
@@ -495,7 +502,7 @@ async fn modules_that_grow() {
     }
 }
 
-/// The tables in docs/format.md must equal those of the engine and the gate.
+/// The `CREATE TABLE` statements in docs/format.md must equal those that the gate really runs.
 #[tokio::test]
 async fn the_drawn_tables_are_the_codes() {
     let database = Arc::new(local());

@@ -20,10 +20,12 @@ async fn which_errors_are_transient() {
     let cause = || "the connection broke off".to_owned();
     assert!(transient(DriverError::TransactionLost { cause: cause() }), "bad connection");
     assert!(transient(DriverError::NoLeader { why: cause(), attempts: vec![] }));
-    // dqlite reports a loss of leadership as "disk I/O error".
+    // A loss of leadership is transient. dqlite reports it as "disk I/O error", so that error is
+    // transient too.
     assert!(transient(DriverError::TransactionLost { cause: "leadership lost".to_owned() }));
     assert!(transient(sqlite(10, "disk I/O error")));
-    // A waiting node is a voter and must keep running. So these errors count as transient, too.
+    // A permanent error would stop a node that waits at the gate, but the cluster needs that node's
+    // vote. So the next three errors count as transient, too.
     assert!(transient(sqlite(13, "database or disk is full")));
     assert!(transient(sqlite(11, "database shop is damaged on this member")));
     assert!(transient(sqlite(516, "the transaction was idle for too long")));
@@ -44,7 +46,7 @@ async fn which_errors_are_transient() {
     assert_eq!(Error::SomeNodesAreBehind.fate(), Fate::RetryHere);
 }
 
-/// Two programs open one SQLite file, and the second gets "busy".
+/// Two connections begin a transaction on one SQLite file, and the second gets "busy".
 #[tokio::test]
 async fn a_file_that_another_program_writes() {
     let dir = tempfile::tempdir().unwrap();

@@ -81,7 +81,7 @@ async fn node_operations() {
     };
     assert_eq!(update(2).await, Ok(()));
     assert_eq!(update(9).await, Err("query updated 0 rows instead of 1".into()));
-    // A node's dependent rows are removed with it.
+    // Removing a node also removes the rows that refer to it with `ON DELETE CASCADE`.
     execute(&*database, "CREATE TABLE operations(node REFERENCES quire_nodes ON DELETE CASCADE)")
         .await;
     execute(&*database, "INSERT INTO operations VALUES (2)").await;
@@ -95,7 +95,8 @@ async fn node_operations() {
 async fn more_than_one_node_matches() {
     let database = Arc::new(Scripted::new());
     migrate(&*database).await;
-    // Names are unique, so this replaces the table by one without that constraint.
+    // The test needs two nodes with the same name, which `quire_nodes` forbids. So the test
+    // replaces the table by a table without that constraint.
     execute(
         &*database,
         "PRAGMA foreign_keys = OFF; DROP TABLE quire_nodes; \
@@ -168,7 +169,8 @@ async fn heartbeats_and_thresholds() {
     assert!(select(&*database, "SELECT * FROM quire_config").await.is_empty());
 }
 
-/// Tests the join gate directly. An accepted node gets a pending row.
+/// Calls `accept`, which checks the level of a joining node. An accepted node gets a row in
+/// `quire_nodes` with `pending = 1`, which means "still joining".
 #[tokio::test]
 async fn accepted() {
     let (cluster, database) = clustered(&[("a", (2, 1))]).await;
@@ -224,7 +226,7 @@ async fn starting(database: &Arc<Scripted>, address: &str) -> (Cluster, Result<u
     (cluster, started.map_err(|error| error.to_string()))
 }
 
-/// A node's start finds the node's row, or returns the reason for its failure.
+/// `Cluster::start` returns the id of the node's row in `quire_nodes`, or the reason why it failed.
 #[tokio::test(start_paused = true)]
 async fn start() {
     // A node without a cluster.
@@ -238,8 +240,8 @@ async fn start() {
     add_node(&*database, "a", (2, 1)).await;
     add_node(&*database, "b", (2, 1)).await;
     assert_eq!(starting(&database, "b").await.1, Ok(2));
-    // Without a row for the address, the gate fails. A pending row passes the gate, but then the
-    // lookup of the node's id fails.
+    // Without a row for the address, the gate fails. A node that is still joining (`pending = 1`)
+    // passes the gate, but then the lookup of the node's id fails.
     let error = starting(&database, "c").await.1.unwrap_err();
     let gate = "failed to ensure schema: failed to update node version info: \
                 updated 0 rows instead of 1";
@@ -247,7 +249,8 @@ async fn start() {
     execute(&*database, "UPDATE quire_nodes SET pending = 1 WHERE address = 'b'").await;
     let error = starting(&database, "b").await.1.unwrap_err();
     assert_eq!(error, "no node registered with address \"b\"");
-    // The gate opens the database although other nodes are behind.
+    // Node "b" is behind, so `start` fails and node "a" must wait. Node "a" can still run
+    // transactions, for example for its heartbeat.
     execute(&*database, "UPDATE quire_nodes SET pending = 0, schema = 1 WHERE address = 'b'").await;
     let (cluster, started) = starting(&database, "a").await;
     assert_eq!(started, Err("some nodes are behind this node's version".into()));
@@ -255,7 +258,7 @@ async fn start() {
     assert_eq!(*cluster.gate().borrow(), Gate::Waiting(1));
     let beat = |mut tx: Work| async move { nodes::heartbeat(&mut *tx, "a", 5).await };
     cluster.transaction(beat).await.unwrap();
-    // The gate refuses the node.
+    // Now node "b" is ahead, so the gate refuses node "a".
     execute(&*database, "UPDATE quire_nodes SET schema = 9 WHERE address = 'b'").await;
     let (cluster, started) = starting(&database, "a").await;
     let behind = "this node's version is behind, please upgrade";
@@ -264,7 +267,8 @@ async fn start() {
     assert_eq!(cluster.gate().borrow().to_string(), format!("Database is not ready yet: {behind}"));
 }
 
-/// Without a leader, the start retries every two seconds until its limit. Other errors end it.
+/// Without a leader, `start` retries every two seconds until its timeout. A permanent error ends
+/// `start` at once.
 #[tokio::test(start_paused = true)]
 async fn start_without_a_leader() {
     use DatabaseErrorKind::{NoLeader, Refused};

@@ -1,5 +1,5 @@
-//! EnsureSchema on a replicated cluster of three nodes, and on an SQLite file. Tests the levels of
-//! other nodes, and the rows of joining nodes.
+//! Tests `Cluster::ensure_schema` on a replicated cluster of three nodes, and on plain SQLite. The
+//! cases vary the levels of the other nodes, and let new nodes join.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -70,8 +70,8 @@ async fn cluster_not_upgradable() {
     trio.stop_all().await;
 }
 
-/// A node publishes its own level even when the gate is closed, and changes no other row. A closed
-/// gate migrates nothing.
+/// A node writes its level into its row even when it must wait for other nodes. It changes no other
+/// row, and migrates nothing while it waits.
 #[tokio::test(start_paused = true)]
 async fn update_node_version() {
     let trio = Trio::start().await;
@@ -79,7 +79,7 @@ async fn update_node_version() {
         [((2, 1), Ok(Status::Ready)), ((1, 0), Ok(Status::Waiting(1)))].into_iter().enumerate()
     {
         for database in both(&trio, &format!("u{at}")) {
-            // At schema 1 of 2.
+            // Applies only the first of the two standard updates.
             let mut first = quire_schema::Schema::of([quire_schema::standard_module().unwrap()]);
             first.as_mut().unwrap().trim(1);
             first.unwrap().ensure(&*database).await.unwrap();
@@ -92,7 +92,8 @@ async fn update_node_version() {
             assert_eq!(migrated, expected == Ok(Status::Ready));
             let versions = select(&*database, "SELECT max(version) FROM quire_schema").await;
             assert_eq!(versions, [if migrated { "2" } else { "1" }]);
-            // A repetition writes nothing, or waiting nodes would wake each other without end.
+            // A second check must write nothing. A write wakes the other waiting nodes, which check
+            // again, so the nodes would wake each other without end.
             let before = digest(&trio, &format!("u{at}"));
             assert_eq!(ensure(&database, "1").await, expected);
             assert_eq!(digest(&trio, &format!("u{at}")), before);
@@ -121,7 +122,8 @@ async fn an_error_publishes_nothing() {
     assert_eq!(nodes(&*database).await, ["1|1|0", "2|3|1"]);
 }
 
-/// The result does not depend on the order of the rows, nor on pending rows.
+/// The result does not depend on the order of the rows in `quire_nodes`. Rows of nodes that are
+/// still joining (`pending = 1`) are ignored.
 #[tokio::test]
 async fn the_order_of_rows_decides_nothing() {
     let (behind, ahead, neither) = (("b", (1, 1)), ("a", (3, 1)), ("n", (3, 0)));
@@ -152,7 +154,8 @@ fn registered(id: u64) -> Registration {
     Registration { id, name: format!("n{id}"), address: format!("a{id}") }
 }
 
-/// Returns a node of a cluster, with `app` updates of its application.
+/// Returns the gate of the node `own`. The parameter `app` is the number of updates in the
+/// application's module.
 fn node(database: &Arc<dyn Database>, own: Registration, app: u64) -> Cluster {
     builder().module(module("app", app)).registration(own).database(database.clone()).build()
 }
@@ -181,7 +184,8 @@ async fn a_rolling_upgrade() {
         assert_eq!(join(&database, registered(3), 1).await, Ok(Status::Waiting(2)));
         assert_eq!(join(&database, registered(2), 1).await, Ok(Status::Waiting(1)));
         // Upgraded node 2 cannot return to the old level. Node 1 was not upgraded, and may restart.
-        // Past bug: node 1, the last node that served, could not restart.
+        // Past bug: node 1 could not restart, although it was the only node that still served
+        // clients.
         assert_eq!(join(&database, registered(2), 0).await, Err(BEHIND.to_owned()));
         assert_eq!(join(&database, registered(1), 0).await, Ok(Status::Ready));
         assert_eq!(version().await, ["2"]);
@@ -197,7 +201,8 @@ async fn a_rolling_upgrade() {
     trio.stop_all().await;
 }
 
-/// Refusals of the join gate, and a node that returns with another address.
+/// Reasons for which the gate refuses a joining node. Also a node that restarts with another
+/// address or name.
 #[tokio::test]
 async fn the_join_gate() {
     let database: Arc<dyn Database> = Arc::new(Local::in_memory().unwrap());
@@ -237,13 +242,14 @@ async fn the_join_gate() {
     let taken = join(&database, like(2, "renamed", "a1"), 1).await;
     assert_eq!(taken, Err("cluster already has node with address a1".to_owned()));
     assert_eq!(rows(&database).await, ["1|n1|a1|3|1|0", "2|renamed|moved|3|1|0"]);
-    // The row stays pending until the node has passed its gate.
+    // `pending = 1` marks a node that is still joining. Passing the gate clears the mark.
     execute(&*database, "UPDATE quire_nodes SET pending = 1 WHERE id = 2").await;
     assert_eq!(join(&database, like(2, "renamed", "moved"), 1).await, Ok(Status::Ready));
     assert_eq!(rows(&database).await[1], "2|renamed|moved|3|1|0");
 }
 
-/// A single node founds a cluster by taking a name. Before that, it refuses other nodes.
+/// A node that used its database alone founds a cluster by starting with a `Registration`. Until
+/// then, the gate refuses other nodes.
 #[tokio::test]
 async fn clustering_is_enabled_by_the_first_node() {
     let database: Arc<dyn Database> = Arc::new(Local::in_memory().unwrap());
@@ -255,7 +261,8 @@ async fn clustering_is_enabled_by_the_first_node() {
     assert_eq!(rows(&database).await, ["1|n1|a1|2|1|0", "2|n2|a2|2|1|0"]);
 }
 
-/// Of two nodes that start together, one migrates: on a fresh database, and after an upgrade.
+/// Two nodes start together, and only one of them migrates. Tested on an empty database, and after
+/// an upgrade of both nodes.
 #[tokio::test(start_paused = true)]
 async fn two_nodes_migrate_together() {
     let trio = Trio::start().await;
@@ -266,7 +273,7 @@ async fn two_nodes_migrate_together() {
             for id in 1..=2 {
                 assert_eq!(join(&database, registered(id), 0).await, Ok(Status::Ready));
             }
-            // One of them has published its level already.
+            // Node 1 has already written its new level into its row.
             assert_eq!(join(&database, registered(1), 2).await, Ok(Status::Waiting(1)));
         }
         let (one, other) =
@@ -305,8 +312,9 @@ async fn backup_of_a_replicated_database() {
     trio.stop_all().await;
 }
 
-/// Past bug (seed 20983): a node was cut off while it only checked the levels. Its transaction had
-/// no time limit, so no other node could pass its gate, and no client could write.
+/// Past bug (simulation seed 20983): a node lost its network while it only checked the levels. Its
+/// transaction had no time limit and kept the write slot. So no other node could pass the gate, and
+/// no client could write.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_vanishes_during_its_check_blocks_no_writer() {
     let trio = Trio::start().await;
@@ -339,7 +347,7 @@ async fn a_migration_takes_as_long_as_it_takes() {
     let others = trio.client().database("long");
     let writing = tokio::spawn(async move {
         loop {
-            // Each attempt fails: busy.
+            // This writer competes for the write slot. Its "busy" errors are expected.
             let _ = others.execute("INSERT INTO busy VALUES(1)", vec![]).await;
         }
     });
@@ -387,7 +395,8 @@ async fn everything_has_a_default() {
     trio.stop_all().await;
 }
 
-/// The leader is cut off at each statement in turn. The migration must happen exactly once.
+/// Each round disconnects the leader before a different statement of the migration. The migration
+/// must be committed exactly once.
 #[tokio::test(start_paused = true)]
 async fn the_leader_changes_during_the_migration() {
     let trio = Trio::start().await;
@@ -438,8 +447,9 @@ async fn the_leader_changes_during_the_migration() {
     trio.stop_all().await;
 }
 
-/// `quire_node_levels` has the details of a level. If the two numbers in `quire_nodes` differ from
-/// these details, the numbers win.
+/// `quire_nodes` holds a level as two numbers: the counts of updates and of extensions.
+/// `quire_node_levels` holds the details: the version of each module and the names of the
+/// extensions. If the numbers do not match the details, the gate uses only the numbers.
 #[tokio::test]
 async fn side_rows() {
     let database: Arc<dyn Database> = Arc::new(Local::in_memory().unwrap());
@@ -479,7 +489,8 @@ async fn side_rows() {
     let told = first.ensure_schema("", dir()).await;
     assert_eq!(told, Err(Error::Inconsistent));
     execute(&*database, "UPDATE quire_nodes SET api_extensions = 3 WHERE id = 2").await;
-    // The other node is ahead now, and waits for this one.
+    // Node 2 has three extensions now, so it is ahead. Node 1 only restarts at its old level, so it
+    // still passes the gate.
     assert_eq!(first.ensure_schema("", dir()).await, Ok(Status::Ready));
     // The details are removed with their node.
     execute(&*database, "DELETE FROM quire_nodes WHERE id = 2").await;

@@ -21,9 +21,9 @@ pub enum On {
     Begin,
     /// A statement that contains this text.
     Sql(&'static str),
-    /// Instead of the commit.
+    /// The commit fails and is not executed.
     Commit,
-    /// After the commit, so its answer is lost.
+    /// The commit is executed but returns the error, as if its answer were lost.
     Committed,
     Rollback,
     Copy,
@@ -231,7 +231,8 @@ impl SchemaProvider for Fixed {
     }
 }
 
-/// Returns a builder at level (2, 1): two updates, one extension, and files in memory.
+/// Returns a builder at level (2, 1): two schema updates and one API extension. Its files are in
+/// memory, and it does not sleep between retries.
 pub fn builder() -> Builder {
     Cluster::builder()
         .api_extensions(Arc::new(BasicApiExtensions(1)))
@@ -302,7 +303,7 @@ pub async fn add_node(database: &dyn Database, address: &str, level: (u64, u64))
     execute(database, &sql).await;
 }
 
-/// Applies the project's own schema, without a row in `quire_nodes`.
+/// Applies Quire's standard schema. Inserts no row into `quire_nodes`.
 pub async fn migrate(database: &dyn Database) {
     let schema = quire_schema::StandardSchema.schema().unwrap();
     schema.ensure(database).await.unwrap();

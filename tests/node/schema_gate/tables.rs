@@ -1,6 +1,7 @@
 //! Tables of test cases. A case gives the levels of some nodes and the expected result. A level
-//! here has the versions of two modules, and named extensions. The cases come from microcluster
-//! ("the original"). There the module `quire` is called "internal", and `app` "external".
+//! here has the versions of two modules, and named extensions. The cases come from the Go library
+//! microcluster ("the original"). There the module `quire` is called "internal", and `app`
+//! "external".
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +22,8 @@ enum Expected {
 }
 use Expected::{Behind, Inconsistent, Ready, Waits};
 
-/// A case: this node's old level, its program's level, and the levels of its peers.
+/// A test case. `before` is the level in this node's row before the start. `own` is the level of
+/// the program that starts. `peers` are the levels in the rows of the other nodes.
 struct Row<'a, T> {
     name: &'a str,
     before: T,
@@ -49,7 +51,8 @@ fn extensions(names: &[&str]) -> Extensions {
 }
 
 fn program((internal, external, names): Parts) -> Builder {
-    // The module `quire` has two updates. Other versions exist only in rows.
+    // A real program always has both updates of the module `quire`. A case can give that module
+    // another version only in the rows that `put` writes.
     assert_eq!(internal, 2);
     builder().api_extensions(Arc::new(extensions(names))).module(module("app", external))
 }
@@ -150,10 +153,11 @@ async fn wait_upgrade_schema() {
     for (at, row) in rows.into_iter().enumerate() {
         play(&trio, at, schemas(row)).await;
     }
-    // Not in the original: one module is behind, the other ahead.
+    // Not in the original: the peer is behind in one module and ahead in the other.
     let split = row("one behind and ahead", own, own, vec![(1, 3)], Inconsistent);
     play(&trio, 20, schemas(split)).await;
-    // The original refuses this node, although the others cannot migrate without it.
+    // This node restarts without an upgrade while its peers are ahead. The original refuses it.
+    // Here it may run, because the peers cannot migrate until this node is upgraded.
     let restart = row("a restart while all others wait", own, own, vec![(2, 3), (3, 3)], Ready);
     play(&trio, 21, schemas(restart)).await;
     trio.stop_all().await;
@@ -177,7 +181,8 @@ async fn wait_upgrade_api() {
     for (at, row) in rows.into_iter().enumerate() {
         play(&trio, at, row).await;
     }
-    // Not in the original, which treated every other list as newer.
+    // Not in the original: neither list of extensions is a prefix of the other. The original
+    // treated such a peer as newer.
     let parts: Parts = (2, 1, &["a", "x"]);
     play(&trio, 7, row("lists that part", old, new, vec![parts], Inconsistent)).await;
     trio.stop_all().await;

@@ -20,7 +20,8 @@ use crate::trio::Trio;
 
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Returns this node at level (2, 1), and another one at an older level.
+/// Returns a database with two nodes, and the gate of node "1". Node "1" has two schema updates.
+/// Node "2" has only one update, so node "1" must wait.
 async fn waiting() -> (Arc<Scripted>, Cluster) {
     let database = Arc::new(Scripted::new());
     migrate(&*database).await;
@@ -34,7 +35,8 @@ async fn upgrade(database: &dyn Database) {
     execute(database, "UPDATE quire_nodes SET schema = 2 WHERE address = '2'").await;
 }
 
-/// A watch that reports the other node's upgrade between the check and the wait.
+/// A watch that upgrades the other node and notifies at the worst moment: after the gate has
+/// checked the levels, and before the gate begins to wait.
 struct Between {
     signal: Signal,
     database: Arc<Scripted>,
@@ -57,7 +59,8 @@ impl Watch for Between {
     }
 }
 
-/// Bug of the original programs: a notification before the wait was lost, so the node kept waiting.
+/// In the Go programs that the gate was modelled on, a notification just before the wait was lost,
+/// so the node kept waiting.
 #[tokio::test(start_paused = true)]
 async fn a_notification_before_the_wait_is_not_lost() {
     let (database, cluster) = waiting().await;
@@ -68,7 +71,7 @@ async fn a_notification_before_the_wait_is_not_lost() {
     assert_eq!(*cluster.gate().borrow(), Gate::Ready);
 }
 
-/// A notification of another node ends the wait.
+/// A notification from another node ends the wait.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_notifies_unblocks_one_that_waits() {
     let (database, cluster) = waiting().await;
@@ -160,7 +163,7 @@ async fn the_wait_can_be_cancelled() {
     let ended = cluster.wait_ready("1", dir(), &Silent, &options).await;
     assert_eq!((ended, begun.elapsed().as_secs()), (Err(Error::Cancelled), 2));
     assert_eq!(Error::Cancelled.to_string(), "the wait for other nodes was cancelled");
-    // The node's level stays published. A wait that is already cancelled makes no call.
+    // The node's row keeps its level. A wait that is already cancelled begins no transaction.
     assert_eq!(nodes(&*database).await, ["1|2|1", "2|1|1"]);
     let calls = database.count("BEGIN");
     let ended = cluster.wait_ready("1", dir(), &Silent, &options).await;
@@ -171,7 +174,7 @@ async fn the_wait_can_be_cancelled() {
     assert!(tokio::time::timeout(Duration::from_secs(5), wait).await.is_err());
 }
 
-/// The option `when_behind` decides if a node that is behind waits. Its level stays unpublished.
+/// If this node is behind another node, the option `when_behind` decides if it fails or waits.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_is_behind() {
     let (database, cluster) = waiting().await;
@@ -209,7 +212,8 @@ async fn trouble_while_waiting() {
     assert_eq!(ended.unwrap_err().to_string(), "failed to begin: the disk is gone");
 }
 
-/// The notified nodes, and the error that they return.
+/// A `Notify` that records the address of each notified node. Each call fails with the text in the
+/// second field, if there is one.
 struct Bell(Mutex<Vec<String>>, Option<&'static str>);
 
 impl Notify for Bell {
@@ -241,13 +245,13 @@ async fn the_others_are_told_of_a_migration() {
     assert_eq!(*bell.0.lock(), ["2", "3"]);
     assert_eq!(cluster.ensure_schema("1", dir()).await, Ok(Status::Ready));
     assert_eq!(bell.0.lock().len(), 2);
-    // A wait causes no notification.
+    // A node that must wait has not migrated, so it sends no notification.
     execute(&*database, "UPDATE quire_nodes SET schema = 2 WHERE address = '2'").await;
     assert_eq!(cluster.ensure_schema("1", dir()).await, Ok(Status::Waiting(1)));
     assert_eq!(bell.0.lock().len(), 2);
 }
 
-/// Without a watch that reports changes, the node polls the database.
+/// A program without notifications uses the watch `Polling`, which reads the database at intervals.
 #[tokio::test(start_paused = true)]
 async fn polling() {
     let trio = Trio::start().await;
@@ -271,7 +275,7 @@ async fn polling() {
     trio.stop_all().await;
 }
 
-/// The futures are `Send`.
+/// The futures of `Cluster` are `Send`, so a caller can spawn them.
 #[tokio::test]
 async fn everything_can_be_spawned() {
     let (database, _) = waiting().await;

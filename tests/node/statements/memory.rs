@@ -34,13 +34,14 @@ fn is_out_of_memory(failure: &Failure) -> bool {
         Failure::Sql(error) => {
             error.code == ffi::SQLITE_NOMEM && error.message.contains("limits.memory (33554432 ")
         }
-        // Inside a transaction, which the error has ended.
+        // Inside a transaction, running out of memory ends the transaction and is reported so.
         Failure::TransactionEnded(why) => why.contains("limits.memory (33554432 "),
         _ => false,
     }
 }
 
-/// Past bug: a client filled a database in memory, and the kernel killed each leader in turn.
+/// Past bug: a client filled an attached `:memory:` database until the kernel killed the leader.
+/// The same then happened to each new leader.
 #[tokio::test(start_paused = true)]
 async fn a_greedy_client_is_refused_and_the_others_write_on() {
     let (trio, mut modest) = small().await;
@@ -77,8 +78,8 @@ async fn a_greedy_client_is_refused_and_the_others_write_on() {
     assert!(used < 16 << 20, "{used} bytes are in use without a client");
 }
 
-/// Past bug: a connection kept its last 64 statements, whatever their size. Forty texts of 10 MB
-/// used 1.2 GB, even after the client had gone.
+/// Past bug: a connection cached its last 64 prepared statements, whatever their size. Forty
+/// statements of 10 MB each used 1.2 GB, even after the client had gone.
 #[tokio::test(start_paused = true)]
 async fn large_texts_are_not_kept() {
     let (trio, mut session) = small().await;
@@ -105,7 +106,7 @@ async fn without_each_allocation(
 ) {
     for nth in 1.. {
         fail_allocation(nth);
-        // A new text each time makes SQLite prepare it again.
+        // The SQL comment makes each text new, so the statement never comes from the cache.
         let ran = exec(session, &format!("{statement} /* {nth} */")).await;
         let left = fail_allocation(0);
         check(session, nth, ran.map(drop)).await;
@@ -134,7 +135,8 @@ async fn a_statement_without_memory_is_done_or_refused() {
     let mut sum = 0;
     let update = "UPDATE t SET b = b + 1 WHERE a = 'x' RETURNING a";
     without_each_allocation(&mut session, update, async |session, nth, ran| {
-        // `exec` refuses the returned row after all changes, so the statement is undone.
+        // `exec` fails if a statement returns a row. So the UPDATE is always undone, even if no
+        // allocation fails.
         assert!(ran.is_err(), "{nth}");
         let b = ask(session, "SELECT b FROM t WHERE a = 'x'").await.unwrap();
         assert_eq!(b, sum.to_string(), "{nth}: {ran:?}");
@@ -150,8 +152,9 @@ async fn a_statement_without_memory_is_done_or_refused() {
     assert_eq!(ask(&mut session, "PRAGMA integrity_check").await.unwrap(), "ok");
 }
 
-/// Without memory, SQLite may roll the whole transaction back, even for a read. Past bug: later
-/// statements of the client were then committed one by one.
+/// When an allocation fails, SQLite may roll the whole transaction back, even during a read. Past
+/// bug: the client's later statements then ran outside a transaction, and were committed one by
+/// one.
 #[tokio::test(start_paused = true)]
 async fn a_transaction_without_memory_is_whole_or_gone() {
     let (_trio, mut session) = session().await;
@@ -197,7 +200,8 @@ async fn a_transaction_without_memory_is_whole_or_gone() {
     assert_eq!(ask(&mut session, "PRAGMA integrity_check").await.unwrap(), "ok");
 }
 
-/// Past bug: a blob of 50 MiB was in memory seven times. Here one client may use 64 of 128 MiB.
+/// Past bug: a blob of 50 MiB was in memory seven times. Here one client may use 64 MiB, half of
+/// `limits.memory`, so a second copy would fail.
 #[tokio::test(start_paused = true)]
 async fn a_large_parameter_is_in_memory_once() {
     let configure = |config: &mut Config| config.limits.memory = Some(128 << 20);

@@ -77,7 +77,8 @@ mod tests {
         committed.applied(2, 1, 6).unwrap_err();
         committed.before = 6;
         committed.takes_writes(1, 2, 6).unwrap();
-        // Node 1 already took writes in this term. Other nodes have applied more since.
+        // Node 1 has applied only 6 of 7 entries. That is allowed, because only its first check in
+        // a term counts. Node 2 begins a new term with 6 of 7, which is a violation.
         committed.before = 7;
         committed.takes_writes(1, 2, 6).unwrap();
         committed.takes_writes(2, 3, 6).unwrap_err();

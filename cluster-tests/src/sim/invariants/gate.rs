@@ -1,4 +1,5 @@
-//! A node lets clients in only while its database has the schema of its program.
+//! A node admits clients only while its database has the schema version that the node's program
+//! expects.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,10 +15,10 @@ use quire_fake_disk::FakeDisk;
 use super::{Invariant, Look};
 use crate::check::Violation;
 
-/// Interval of the checks, which run SQL.
+/// Interval between two checks. A check runs SQL, so it does not run at every step.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// Time of the next check.
+/// The invariant of this file. Holds the time of its next check.
 #[derive(Default)]
 pub struct Gate(Duration);
 
@@ -71,7 +72,8 @@ fn version(member: &Member) -> Result<Option<u64>, String> {
     };
     let mut found = Found(None);
     let connection = Connection::open(store, &options).map_err(|error| error.to_string())?;
-    // The table has one column after the first update, and two after the second.
+    // The table `words` has one column after the first schema update, and two after the second. So
+    // its number of columns is the schema version.
     let sql = "SELECT count(*) FROM pragma_table_info('words')";
     match connection.run(sql, &[], Surplus::Refused, &Cancel::default(), &mut found) {
         Ok(_) => Ok(found.0),
@@ -79,7 +81,7 @@ fn version(member: &Member) -> Result<Option<u64>, String> {
     }
 }
 
-/// Integer in the only row.
+/// Receives the result of a query that returns one integer.
 struct Found(Option<u64>);
 
 impl RowSink for Found {

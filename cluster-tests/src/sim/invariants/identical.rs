@@ -10,7 +10,7 @@ use crate::check::Violation;
 use crate::sim::load::Histories;
 use crate::sim::place::Place;
 
-/// First digest of each version of each database, with the node that had it.
+/// For each pair of database id and version: the first digest seen, and the node that had it.
 #[derive(Default)]
 pub struct Identical(BTreeMap<(u64, u64), (u128, NodeId)>);
 

@@ -1,7 +1,8 @@
-//! The cluster never loses its quorum by its own changes. If a majority of the old voters is
+//! A membership change never costs the cluster its quorum. If a majority of the old voters is
 //! available when the voters change, a majority of the new voters is available, too.
 //!
-//! A node that went down a moment ago counts as available, because no member can know it yet.
+//! A node that stopped less than `KNOWN_AFTER` ago counts as available, because the leader may not
+//! have noticed the stop yet.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use crate::check::Violation;
 /// Time after which a stopped node counts as down.
 const KNOWN_AFTER: Duration = Duration::from_secs(5);
 
-/// Last voters of the leader with the newest term.
+/// The last set of voters that a leader reported, and that leader's term.
 #[derive(Default)]
 pub struct Membership {
     term: u64,
@@ -64,7 +65,8 @@ impl Membership {
         Ok(())
     }
 
-    /// Returns the unavailable ids: no node has the id, or its node counts as down.
+    /// Returns the ids up to 100 that are unavailable: no node has the id, or its node counts as
+    /// down.
     fn missing(&self, look: &Look<'_>) -> impl Iterator<Item = NodeId> {
         let there: BTreeSet<NodeId> = look
             .places
@@ -86,7 +88,7 @@ mod tests {
         let mut members = Membership::default();
         members.became(1, ids(&[1, 2, 3]), &ids(&[3])).unwrap();
         members.became(1, ids(&[1, 2, 4]), &ids(&[3])).unwrap();
-        // The quorum was lost before, so this change is not the cause.
+        // The old voters 1, 2 and 4 already lack a majority, so this change is no violation.
         members.became(2, ids(&[2, 4, 5]), &ids(&[1, 2])).unwrap();
         members.became(2, ids(&[2, 4, 3, 6, 7]), &ids(&[3, 6, 7])).unwrap_err();
     }

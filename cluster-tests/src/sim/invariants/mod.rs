@@ -1,4 +1,5 @@
-//! The properties that every simulation must keep during the run and at its end, one file each.
+//! The properties that every simulation must keep, during the run and at its end. Each property has
+//! its own file.
 
 mod bank;
 mod committed;

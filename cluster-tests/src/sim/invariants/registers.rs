@@ -1,4 +1,4 @@
-//! Registers are linearizable.
+//! The clients' operations on registers (rows that each hold one value) are linearizable.
 
 use std::rc::Rc;
 

@@ -1,4 +1,4 @@
-//! The set holds the added elements and nothing else.
+//! The table that the clients use as a set holds the elements that they added, and nothing else.
 
 use std::rc::Rc;
 

@@ -1,4 +1,5 @@
-//! No reader on any member sees an uncommitted page: each element that was read exists at the end.
+//! No reader on any member sees uncommitted data. The clients only add elements to their set. So
+//! each element that a reader saw must also be in the last read of the set.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;

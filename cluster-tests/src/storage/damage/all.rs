@@ -1,12 +1,13 @@
 //! Test R4 of docs/reliability.md, without an undamaged node: each of three stopped nodes has a
 //! damaged file.
 //!
-//! Each node starts, refuses to start and says why, or waits for a peer to repair its log. A
-//! database with damaged copies is refused with an error that says so, or the copies repair each
-//! other. The other databases are read and written, also after a change of leader.
+//! Each node must do one of three things: start, refuse to start and say why, or wait for a peer to
+//! repair its log. If copies of a database are damaged, the nodes repair them from each other, or
+//! refuse reads with an error that names the damage. The undamaged databases must stay readable and
+//! writable, also after a change of leader.
 //!
-//! The end of a log stays undamaged: [`super::alone`] tests such damage, which looks like a torn
-//! write.
+//! This test skips damage to the end of a log, which looks like a write that a power failure
+//! interrupted. [`super::alone`] tests such damage.
 //!
 //! *Invariant*: a database that the leader serves contains every write that the ledger lists as
 //! acknowledged.
@@ -69,7 +70,8 @@ pub fn all_three(seed: u64, damages: u64) -> Result<Counts> {
     Ok(counts)
 }
 
-/// Damages a file of each node. Returns `None` if a file is unchanged, or a log lost its end.
+/// Damages a file of each node. Returns `None` to skip the case if a file stayed the same, or if
+/// the damage hit the end of a log.
 fn inflict_on_all(
     run: &Run,
     disks: &BTreeMap<NodeId, FakeDisk>,
@@ -83,7 +85,8 @@ fn inflict_on_all(
     for (id, disk) in disks {
         end_the_log(disk)?;
         let dice = Dice::nth(seed ^ if same { 0xa11 } else { 0xa11 + id }, nth);
-        // Segments differ between nodes.
+        // `path` was chosen on node 1. If it is a log file, or missing on this node, pick one of
+        // this node's log segments instead: each node has its own segments.
         let path = if path.starts_with("log/") || !disk.exists(&path)? {
             let mut paths = disk.paths();
             paths.retain(|path| path.starts_with("log/") && path.ends_with(".seg"));
@@ -106,8 +109,8 @@ fn inflict_on_all(
     Ok(Some((damages, if same { "the same place" } else { "other places" })))
 }
 
-/// Returns the databases that may be refused: those with damaged files. An older checkpoint record
-/// states wrong versions for all databases.
+/// Returns the databases that may be refused: those with damaged files. If a checkpoint record is
+/// damaged, returns all databases, because that record holds the versions of all of them.
 fn hurt_by(damages: &Damages) -> Vec<&'static str> {
     let hurts = |damage: &Damage, name: &str| {
         let of = damage.path.strip_prefix("databases/").and_then(|file| file.split('.').next());
@@ -117,7 +120,8 @@ fn hurt_by(damages: &Damages) -> Vec<&'static str> {
     all.filter(|name| damages.values().any(|damage| hurts(damage, name))).collect()
 }
 
-/// Returns how the test ended. A wrong answer is an error, as is refusing an undamaged database.
+/// Starts the three damaged nodes and returns how the test ended. Fails if a node gives a wrong
+/// answer, or if the leader refuses an undamaged database.
 async fn judge(
     mut nodes: Trio,
     ledger: &Ledger,
@@ -143,7 +147,8 @@ async fn judge(
     for node in nodes.nodes.values() {
         told(&Reader::local(node.member()), ledger).await?;
     }
-    // Silent nodes wait until the others have removed their votes.
+    // A silent node takes no part until the other members have removed its vote. That needs a
+    // quorum, so the case ends here if fewer than two running nodes can take part.
     let forgot = |wrong: String| wrong.contains("forgotten");
     let speaks = |node: &&quire::node::Node| !node.member().status().wrong.is_some_and(forgot);
     if nodes.nodes.len() >= 2 && nodes.nodes.values().filter(speaks).count() < 2 {
@@ -176,8 +181,8 @@ fn names_what(error: &NodeError, damage: &Damage) -> Result<&'static str> {
     Ok(what)
 }
 
-/// Checks that a member answers from some earlier state, or not at all. Returns true if the member
-/// reports damage.
+/// Checks that a member answers with current or older content, or not at all. Returns true if the
+/// member reports damage.
 async fn told(reader: &Reader<'_>, ledger: &Ledger) -> Result<bool> {
     match reader.compare(ledger, &ledger.at_least_nothing()).await {
         Ok(found) => Ok(found.contains(&Found::Damaged)),
@@ -225,7 +230,8 @@ async fn served(
     })
 }
 
-/// Reads everything from the leader.
+/// Reads all databases from the leader and compares them with the ledger. Only the databases in
+/// `hurt` may be refused.
 async fn compare(
     nodes: &Trio,
     ledger: &Ledger,
@@ -234,7 +240,8 @@ async fn compare(
 ) -> Result<Vec<Found>> {
     let mut why = anyhow!("no attempt was made");
     for _ in 0..100 {
-        // Leadership may be moving to a member with a better copy.
+        // Look for the leader in each attempt: a leader with a damaged copy may hand over to
+        // another member.
         let member = run::leader(nodes).await;
         match Reader::linearizable(&member).compare(ledger, bounds).await {
             Ok(found) => {

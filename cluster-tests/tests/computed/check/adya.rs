@@ -237,7 +237,8 @@ proptest::proptest! {
     }
 }
 
-/// Changes the answer to one read: shorter, longer, or equal to another read's.
+/// Changes the lists that one random transaction has read. Each list loses its last value, gains a
+/// value, has two values swapped, or is replaced by the result of a read of the same key.
 fn change(dice: &mut Dice, history: &mut [Event<Transaction>]) {
     let lists: Vec<(u32, Vec<i64>)> = history
         .iter()
@@ -290,7 +291,8 @@ fn it_agrees_with_a_search_through_all_orders() {
     agreement.assert_both(5_000);
 }
 
-/// Makes one change in each of many correct histories. The checker must find at least 98 %.
+/// Generates `changes` correct histories and calls `change` on each. `change` returns false if it
+/// changed nothing. `check` must reject at least 98 % of the changed histories.
 fn found_of(
     changes: u64,
     change: impl Fn(&mut Dice, &mut Vec<Event<Transaction>>) -> bool,
@@ -315,7 +317,7 @@ fn what_changes_a_history_is_found_nearly_always() {
     let appends = |event: &Event<Transaction>| {
         event.op.iter().any(|part| matches!(part, ListOp::Append { .. }))
     };
-    // An acknowledged transaction without any effect.
+    // An acknowledged transaction is lost: its values are removed from all reads.
     let lost = found_of(200, |_, history| {
         let at = (100..200).find(|at| done(&history[*at]) && appends(&history[*at]));
         let values: Vec<ListOp> = at.map(|at| history[at].op.clone()).unwrap_or_default();
@@ -356,7 +358,9 @@ fn a_hundred_thousand_transactions_take_seconds() {
     let began = Instant::now();
     assert_eq!(check(&history), Ok(()));
     eprintln!("right: {:?}", began.elapsed());
-    // The last read returns the initial state, so nearly all transactions are on cycles with it.
+    // Add a stale read to the last acknowledged transaction: it sees list 8 empty, though early
+    // transactions appended to it. So it must come both before and after them. That puts nearly all
+    // transactions on dependency cycles, which is much work for the checker.
     let last = history.iter().rposition(|event| event.outcome == Outcome::Done).unwrap();
     history[last].op.insert(0, read(8, &[]));
     let checked = check(&history);

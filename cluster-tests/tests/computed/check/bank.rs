@@ -137,9 +137,9 @@ proptest::proptest! {
     }
 }
 
-/// The checker must accept every valid history. It may miss a violation among overlapping reads,
-/// because it does not search for their order. So the checker and the full search must agree only
-/// if the history has one read.
+/// The checker must accept every history that the full search (`has_order`) accepts. The checker
+/// does not search for the order of overlapping reads, so it may miss a violation among them.
+/// Therefore it must reject an invalid history only if that history has a single read.
 #[test]
 fn it_agrees_with_a_search_through_all_orders() {
     let (mut right, mut wrong) = (0, 0);

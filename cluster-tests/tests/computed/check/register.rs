@@ -152,7 +152,8 @@ fn keys_are_registers_of_their_own() {
 
 #[test]
 fn what_cannot_be_decided_is_neither_right_nor_wrong() {
-    // Very many orders of the writes explain the reads.
+    // These 26 writes and 26 reads all overlap. They have so many possible orders that the checker
+    // gives up before it can reject the last read.
     let mut history: Vec<_> =
         (1..=26).map(|value| event(value, 0, 100, write(value.into()))).collect();
     for (client, value) in (27..).zip(1..=26) {
@@ -219,7 +220,7 @@ fn what_changes_a_history_is_found_nearly_always() {
             .filter(|at| history[*at].outcome == Outcome::Done)
             .filter(|at| matches!(history[*at].op, RegisterOp::Read { .. }))
             .collect();
-        // A read returns the result of a much older one.
+        // Makes a late read stale: it gets the result of a much earlier read.
         let (old, new) = (reads[reads.len() / 4], reads[reads.len() * 3 / 4]);
         if history[old].op == history[new].op {
             continue;

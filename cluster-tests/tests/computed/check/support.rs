@@ -1,4 +1,5 @@
-//! Test helpers: generate correct histories, and check a history by trying all operation orders.
+//! Test helpers: generate correct histories, and check a history by trying all operation orders. A
+//! history lists the clients' operations, each with its times and its outcome.
 
 use cluster_tests::check::{Event, Outcome, Violation};
 
@@ -35,8 +36,9 @@ pub struct Run {
     pub refused_percent: u64,
 }
 
-/// Generates the history of a correct store. `ask` creates each operation. `answer` executes it
-/// between its call and its return. An operation with an unknown outcome may run later, or never.
+/// Generates the history of a correct store. `ask` creates each operation, and `answer` executes
+/// it. An operation takes effect between its call and its return. If its outcome is unknown, it may
+/// also take effect later, or never. A refused operation is never executed.
 pub fn run<Op>(
     dice: &mut Dice,
     run: Run,
@@ -71,8 +73,8 @@ pub fn run<Op>(
     history
 }
 
-/// Returns true when some order explains a history, by trying all. `fits` executes an operation on
-/// a state and returns false for a wrong answer.
+/// Tries all orders of the operations, and returns true if one order gives the recorded answers.
+/// `fits` executes an operation on a state, and returns false if the recorded answer is wrong.
 pub fn explained<Op, State: Clone>(
     history: &[Event<Op>],
     state: &State,
@@ -137,7 +139,8 @@ impl Agreement {
         *if explained { &mut self.right } else { &mut self.wrong } += 1;
     }
 
-    /// Both results must occur, or the comparison proves nothing.
+    /// Asserts that `at_least` valid and `at_least` invalid histories were compared. With only one
+    /// kind, the comparison would prove nothing.
     #[track_caller]
     pub fn assert_both(&self, at_least: usize) {
         assert!(self.right >= at_least && self.wrong >= at_least, "{self:?}");

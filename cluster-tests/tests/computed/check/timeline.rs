@@ -1,4 +1,4 @@
-//! The picture of a run.
+//! Tests of the SVG timeline that shows the operations, leaders and faults of a test run.
 
 use cluster_tests::check::{Event, Outcome, RegisterOp};
 use cluster_tests::timeline::{BARS_MAX, Bar, Fault, Led, Timeline};

@@ -1,8 +1,10 @@
-//! Transactions that the node ends, for each reason and through each client. The clients continue
-//! after errors, as programs do. Then the database must match the answers that each client got.
+//! Tests each reason for which a node ends a transaction, with each kind of client. The clients
+//! continue after errors, as programs do. Then the database must match the answers that each client
+//! got.
 //!
-//! To add a reason, define a [`Way`] and pass it to [`Stage::play`]. Also pass the event that
-//! happens while all clients pause.
+//! To add a reason, define a [`Way`] and pass it to [`Stage::play`]. Each client pauses after the
+//! first statement of its transaction. The `event` argument of `play` runs during that pause, and
+//! can make the node end the transactions.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -27,7 +29,7 @@ const INSERTS: [&str; 4] = [
     "INSERT INTO t VALUES(4)",
 ];
 
-/// Statement of another client, which waits for the transaction.
+/// A write by a second client, which competes with the transaction under test.
 const CONTENDER: &str = "INSERT INTO t VALUES(100)";
 
 const TABLES: &str = "CREATE TABLE t(n INTEGER); CREATE TABLE p(id INTEGER PRIMARY KEY); \
@@ -35,12 +37,14 @@ const TABLES: &str = "CREATE TABLE t(n INTEGER); CREATE TABLE p(id INTEGER PRIMA
     CREATE TABLE large(x); \
     INSERT INTO large SELECT randomblob(3000) FROM generate_series(1, 200)";
 
-/// Adds more rows than the rollback journal holds in memory.
+/// Makes the table `large` so big that the rollback journal of an UPDATE of all its rows does not
+/// fit in memory.
 const MORE: &str = "INSERT INTO large SELECT randomblob(3000) FROM generate_series(1, 1000)";
 
 const TABLES_AT_ONCE: usize = 4;
 
-/// Clients that run in this process or by `quire sql`.
+/// Kinds of client that Quire itself provides. The first two use the Rust client in this process.
+/// The last two run `quire sql`, with a file or with standard input.
 const OURS: &[&str] = &["transaction", "session", "script", "piped"];
 const GO: &[&str] = &["pool", "connection"];
 const PYTHON: &[&str] = &["dbapi", "sqlalchemy"];
@@ -70,12 +74,12 @@ const SNAPSHOT: Way = Way { first: "SELECT n FROM t WHERE n < 0", ..Way::new("sn
 const FAILED_COMMIT: Way = Way { second: "INSERT INTO c VALUES(7)", ..Way::new("failed-commit") };
 const REWIND: Way = Way::new("rewind");
 const MOVED: Way = Way::new("moved");
-/// Needs a file for its rollback journal: see [`MORE`].
+/// The disk is full, and the UPDATE needs a file for its rollback journal: see [`MORE`].
 const FULL: Way = Way { second: "UPDATE large SET x = randomblob(3000)", ..Way::new("full") };
 const NO_MEMORY: Way =
     Way { second: "INSERT INTO t VALUES(randomblob(66000000))", ..Way::new("no-memory") };
 const OPERATOR: Way = Way::new("operator");
-/// A checkpoint has no space to keep the pages of the transaction's snapshot.
+/// The disk is nearly full, so a checkpoint drops the old pages that the transaction still reads.
 const GIVEN_UP: Way =
     Way { name: "given-up", second: "SELECT x FROM large WHERE length(x) < 0", ..SNAPSHOT };
 const REPAIRED: Way = Way::new("repaired");
@@ -86,13 +90,15 @@ struct Row {
     way: &'static str,
     client: &'static str,
     database: String,
-    /// SQL statements. The first runs before the pause, and the last after the transaction ends.
+    /// SQL statements. The first runs before the client pauses, the next two after the pause. The
+    /// last runs after COMMIT or ROLLBACK.
     statements: [&'static str; 4],
     repeats: bool,
     commits: bool,
 }
 
-/// Error texts, empty on success: statements 1 to 3, COMMIT or ROLLBACK, and statement 4.
+/// The error text of each step, empty on success. The steps are statements 1 to 3, then COMMIT or
+/// ROLLBACK, then statement 4.
 type Told = [String; 5];
 
 /// One of the clients in [`OURS`], paused after its first statement.
@@ -126,12 +132,14 @@ impl Paused {
         })
     }
 
-    /// Starts `quire sql`, which pauses until a named pipe is closed.
+    /// Starts `quire sql` with a script. After its first statement, the script reads a named pipe.
+    /// So the script pauses until this test closes the pipe.
     async fn script(row: &Row, servers: &str, dir: &Path) -> Result<Paused> {
         let (pipe, file) = (dir.join(format!("{}.pipe", row.database)), dir.join(&row.database));
         ensure!(std::process::Command::new("mkfifo").arg(&pipe).status()?.success());
         let [first, second, third, last] = row.statements;
-        // A script has no loops. This line runs for much longer than a transaction may.
+        // A script cannot loop until it gets an error. So its line repeats the statement 10,000
+        // times, which takes much longer than `timeouts.transaction`.
         let repeats = format!("; SELECT count(*) FROM generate_series(1, 100000); {second}");
         let second = second.to_owned() + &repeats.repeat(if row.repeats { 10_000 } else { 0 });
         let end = if row.commits { "COMMIT" } else { "ROLLBACK" };
@@ -193,7 +201,8 @@ impl Paused {
     }
 }
 
-/// Returns the errors of a script, which stops at its first error and names the line.
+/// Derives the result of each step from the output of `quire sql`. That command stops at the first
+/// error and prints the number of the failed line.
 fn script_told(output: &std::process::Output) -> Result<Told> {
     let error = String::from_utf8_lossy(&output.stderr);
     if output.status.success() {
@@ -208,8 +217,9 @@ fn script_told(output: &std::process::Output) -> Result<Told> {
     }))
 }
 
-/// A client program in Go or Python. It reads a line of rows, and prints "waiting" when all its
-/// clients pause. After the next input line, it prints their errors.
+/// A client program in Go or Python. It reads test cases (`Row`) as one line of JSON, and prints
+/// "waiting" when all its clients have paused. After the next input line, the clients continue, and
+/// the program prints their errors.
 struct Program {
     clients: &'static [&'static str],
     child: Child,
@@ -295,7 +305,8 @@ impl Stage {
         rows
     }
 
-    /// Runs all clients to their pause, then `event`, then the rest, and compares the results.
+    /// Runs each client until it pauses, then runs `event`, then lets the clients finish. Compares
+    /// each database with the answers that its client got.
     async fn play(
         &mut self,
         ways: &[Way],
@@ -362,7 +373,8 @@ async fn compare(client: &Client, row: &Row, told: &Told) -> Result<Option<Strin
         "snapshot" => !second && !third,
         _ => !second && !third && !kept,
     };
-    // A client can continue if its node still serves it. A script stops at an error.
+    // The statement after the transaction must succeed, with two exceptions. A script stops at its
+    // first error. And after the four ways listed here, the node may refuse that statement.
     let goes_on = last
         || ["script", "piped"].contains(&row.client)
         || ["rewind", "moved", "full", "repaired"].contains(&row.way);
@@ -370,7 +382,8 @@ async fn compare(client: &Client, row: &Row, told: &Told) -> Result<Option<Strin
     Ok((!is_right).then(|| format!("{}: told {told:?}, there is {there:?}", row.database)))
 }
 
-/// Starts a writer for each database, which must wait for the open transaction.
+/// Starts a competing writer in each database of `way`. The writer waits if the transaction under
+/// test holds the write slot.
 fn contend(client: &Client, rows: &[Row], way: &Way) -> JoinSet<Result<(), DriverError>> {
     let mut waiting = JoinSet::new();
     for row in rows.iter().filter(|row| row.way == way.name) {
@@ -438,7 +451,8 @@ async fn move_and_return(cluster: &Cluster, client: &Client) -> Result<()> {
     Ok(())
 }
 
-/// Changes a byte in the leader's file of each database, and makes the leader find it.
+/// Changes a byte in the leader's file of each database, and makes the leader find the damage. Then
+/// waits for a new leader and for the repair.
 async fn damage(cluster: &Cluster, rows: &[Row]) -> Result<()> {
     use std::os::unix::fs::FileExt;
     let leader = cluster.wait_for_leader().await?;
@@ -465,9 +479,9 @@ async fn damage(cluster: &Cluster, rows: &[Row]) -> Result<()> {
     .await
 }
 
-/// Past bugs after the node had ended a transaction: later statements were committed one by one.
-/// With Go, a failed COMMIT left the transaction open, so later acknowledged writes were lost. With
-/// Python, `commit()` succeeded without a request to the node.
+/// Past bugs: after the node had ended a transaction, later statements were committed one by one.
+/// With the Go client, a failed COMMIT left the transaction open, so later acknowledged writes were
+/// lost. With the Python client, `commit()` succeeded without a request to the node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_there_is_what_the_client_was_told() -> Result<()> {
     let dir = tempfile::tempdir()?;
@@ -522,7 +536,8 @@ async fn what_is_there_is_what_the_client_was_told() -> Result<()> {
             for row in rows {
                 client.database(&row.database).execute(CONTENDER, ()).await?;
             }
-            // Less free space than the reserve, but enough for the checkpoint.
+            // Leaves about 4 MiB free. The node then counts its disk as nearly full, but the
+            // checkpoint still fits.
             let used = bytes_in(cluster.dir(cluster.wait_for_leader().await?));
             resize(&format!("{} MiB", (used >> 20) + 4)).await?;
             client.checkpoint("probe").await?;

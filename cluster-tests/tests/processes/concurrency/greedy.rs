@@ -19,8 +19,9 @@ fn count_to(limit: i64) -> String {
     format!("{NUMBERS} SELECT count(*) FROM (SELECT x FROM c LIMIT {limit})")
 }
 
-/// Past bug: 24 endless queries took all threads for queries. Every read that was not tiny waited
-/// without an end, in all databases. An Interrupt did not reach the waiting queries.
+/// Past bug: 24 endless queries took all threads for queries. All other reads, except very short
+/// ones, then waited without an end, in all databases. An Interrupt did not stop the waiting
+/// queries.
 #[tokio::test]
 async fn endless_queries_leave_threads_to_other_clients() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -37,8 +38,8 @@ async fn endless_queries_leave_threads_to_other_clients() -> Result<()> {
     assert_eq!(other.integer(&count_to(5_000)).await?, 5_000);
     let large = other.query(&format!("{NUMBERS} SELECT zeroblob(9000) FROM c LIMIT 50")).await?;
     ensure!(matches!(&large, Said::Rows(rows, 2..) if rows.len() == 50), "{:?}", large.failure());
-    // Only the first queries run. The last ones still wait for a thread, so they are interrupted
-    // first.
+    // Only the first queries run; the last ones still wait for a thread. The loop goes backwards,
+    // so that it interrupts those queries while they still wait.
     for raw in endless.iter_mut().rev() {
         assert_eq!(raw.ask(&INTERRUPT).await?, Said::Message(Response::Empty));
     }
@@ -99,8 +100,8 @@ async fn wait_for_holder(cluster: &Cluster, database: &str) -> Result<()> {
     .map(drop)
 }
 
-/// Past bug: the node checked the time limit only between two requests. So one text with a whole
-/// transaction kept the write slot without a limit.
+/// Past bug: the node checked `timeouts.transaction` only between two requests. So a single request
+/// with a whole transaction in its SQL text kept the write slot without a time limit.
 #[tokio::test]
 async fn a_transaction_in_one_text_reaches_its_time_limit() -> Result<()> {
     let cluster = HASTY.get().await?;

@@ -1,4 +1,5 @@
-//! Transactions that can no longer write, because another one has committed since their read (517).
+//! Transactions that have read, and cannot write because another transaction has committed since.
+//! The node refuses their writes with code 517 (`SQLITE_BUSY_SNAPSHOT`).
 
 use std::time::Instant;
 

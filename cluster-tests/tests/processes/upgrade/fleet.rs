@@ -1,7 +1,8 @@
 //! Helpers of the upgrade tests: builds, three nodes with a schema gate, and a client that writes.
 //!
-//! A build is a schema directory for `quire serve --schema`. Quire's own module has two updates. So
-//! one more update and two extensions mean level (3,2).
+//! A build stands for a release of an application. Here it is a schema directory for
+//! `quire serve --schema`. A level is written as (schema updates, API extensions). Quire adds two
+//! updates of its own, so a build with one update and two extensions has the level (3, 2).
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,7 +14,7 @@ use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
 use quire_client::{Client, Database, Options as ClientOptions, ReadLevel, SchemaStatus, Value};
 use tokio::task::JoinHandle;
 
-/// Database that gets the schema. This is the default, because `schema.database` is not set.
+/// Database to which the updates are applied. The tests leave `schema.database` at its default.
 pub const DATABASE: &str = "main";
 
 pub const OPEN: &str = "Database is online";
@@ -26,7 +27,7 @@ pub fn waits_for(behind: usize) -> String {
     )
 }
 
-/// Update of the new build. It cannot run twice, because the table exists then.
+/// Schema update of the new build. A second run would fail, because the table already exists.
 pub const WORDS: &str = "-- Words get a table of their own.\n\
     CREATE TABLE words(n INTEGER PRIMARY KEY, word TEXT NOT NULL);\n\
     INSERT INTO words(word) VALUES ('first');\n";
@@ -69,7 +70,7 @@ pub struct Fleet {
     pub new: PathBuf,
 }
 
-/// One line of the operator's view: id, status, level.
+/// One node in a schema status report: the node's id, status and level.
 pub type Seen = (u64, String, (u64, u64));
 
 pub fn seen(id: u64, status: &str, level: (u64, u64)) -> Seen {
@@ -120,7 +121,7 @@ impl Fleet {
         Ok(self.at(id)?.database(DATABASE).read_level(ReadLevel::Local))
     }
 
-    /// Sets a node's build from its next start on.
+    /// Makes a node use `build` from its next start.
     pub fn install(&mut self, id: usize, build: &Path) {
         self.cluster.flag(id, &["--set", &format!("schema.dir={}", build.display())]);
     }
@@ -165,7 +166,8 @@ impl Fleet {
         Ok(())
     }
 
-    /// Waits until each running node shows these lines.
+    /// Waits until each running node reports the `expected` nodes. Then checks that
+    /// `quire cluster list` shows the same statuses.
     pub async fn wait_seen(&self, expected: &[Seen]) -> Result<()> {
         for id in self.cluster.running() {
             let mut last = Vec::new();
@@ -202,7 +204,7 @@ impl Fleet {
         self.wait_seen(&all).await
     }
 
-    /// Checks the applied updates, and that the nodes' copies are equal.
+    /// Checks that `quire_schema` lists exactly `versions`, and that all nodes have the same data.
     pub async fn check_migrated(&self, versions: &[u64]) -> Result<()> {
         let db = self.database()?;
         let found: Vec<u64> =
@@ -219,7 +221,7 @@ impl Fleet {
         .await
     }
 
-    /// Returns the words of the new build's table. Each run of the update adds one.
+    /// Returns the words in the table `words`. Each run of the update [`WORDS`] inserts one word.
     pub async fn words(&self) -> Result<Vec<String>> {
         Ok(self.database()?.query_as("SELECT word FROM words ORDER BY n", vec![]).await?)
     }
@@ -238,7 +240,7 @@ impl Fleet {
         log.get(start.unwrap_or(0)..).unwrap_or_default().to_owned()
     }
 
-    /// Waits until a node has ended with an error, and returns its last line.
+    /// Waits until a node has exited with code 1, and returns its error message.
     pub async fn gives_up(&mut self, id: usize) -> Result<String> {
         let code = self.cluster.wait_for_end(id).await?;
         let life = self.last_life(id);
@@ -255,7 +257,8 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Starts the writer. The client retries each call for [`PATIENCE`], so any error is real.
+    /// Starts a task that keeps inserting rows. `db` retries each call for up to [`PATIENCE`], so
+    /// any error fails the test.
     pub async fn start(db: Database) -> Result<Writer> {
         db.execute("CREATE TABLE IF NOT EXISTS written(n INTEGER PRIMARY KEY)", vec![]).await?;
         let acknowledged = Arc::new(Mutex::new(Vec::new()));

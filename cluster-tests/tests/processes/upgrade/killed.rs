@@ -21,7 +21,8 @@ fn kill(cluster: &Shared, id: usize) -> Result<()> {
     cluster.as_mut().context("a cluster")?.kill(id)
 }
 
-/// Returns an update with a row for each step. Its first run kills the leader at `point`.
+/// Returns a module with one update, which inserts a row in each of `STEPS` steps. The update's
+/// first run kills the leader before step `point`, or near COMMIT if `point >= STEPS`.
 fn migration(shared: &Shared, leader: usize, point: u64, runs: &Arc<AtomicU64>) -> Module {
     let (shared, runs) = (shared.clone(), runs.clone());
     let mut module = Module::new("app");
@@ -39,7 +40,8 @@ fn migration(shared: &Shared, leader: usize, point: u64, runs: &Arc<AtomicU64>) 
                 tx.execute("INSERT INTO step VALUES (?)", params![n]).await?;
             }
             if first && point >= STEPS {
-                // Kills the leader between the last statement and the answer to COMMIT.
+                // The delay differs for each point, so the kill comes before, during or after
+                // COMMIT.
                 let delay = Duration::from_millis(point - STEPS);
                 std::thread::spawn(move || {
                     std::thread::sleep(delay);

@@ -1,4 +1,4 @@
-//! Tools for operators and authors of applications: `quire schema`, and the list of running nodes.
+//! Tests of the `quire schema` commands: `check`, `new`, `status` and `dump`.
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -83,7 +83,7 @@ fn new_makes_the_next_file_and_never_overwrites_one() -> Result<()> {
     // The new file is an update without statements.
     ensure!(good(schema(&["check"], &dir)?)?.contains("level (4, 0)"));
 
-    // With a gap in the numbers, there is no next number.
+    // Without file 0001 the numbering has a gap, so `schema new` refuses to add a file.
     std::fs::remove_file(&first)?;
     let said = bad(schema(&["new", "third"], &dir)?)?;
     ensure!(said.contains("0002_add_email.sql"), "{said}");
@@ -101,7 +101,8 @@ fn field<'a>(lines: &'a [serde_json::Value], key: &str) -> Vec<&'a str> {
     lines.iter().map(|line| line[key].as_str().unwrap_or("-")).collect()
 }
 
-/// `status` and `dump` ask a cluster. `status` also shows a killed node.
+/// `schema status` and `schema dump` work on a running cluster that keeps its schema in the
+/// database `shop`. `schema status` shows a killed node as offline.
 #[tokio::test(flavor = "multi_thread")]
 async fn status_and_dump_of_another_database_and_who_is_alive() -> Result<()> {
     let builds = Builds::new()?;
@@ -139,7 +140,7 @@ async fn status_and_dump_of_another_database_and_who_is_alive() -> Result<()> {
     let dump = ["schema", "dump", "--dir", &dir, "--database"];
     let of_cluster = good(cluster.quire(&[&dump[..], &["shop"]].concat())?)?;
     assert_eq!(of_dir, of_cluster);
-    // The dump is complete: it works on an empty database.
+    // The dump is complete: it runs on a database that has only the table `quire_schema`.
     rusqlite::Connection::open_in_memory()?.execute_batch(&format!(
         "CREATE TABLE quire_schema(id INTEGER PRIMARY KEY, version INTEGER, updated_at TEXT); {of_dir}"
     ))?;

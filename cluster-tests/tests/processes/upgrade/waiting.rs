@@ -1,4 +1,5 @@
-//! Nodes that wait for a slow update, for disk space, or for the removal of a row.
+//! Upgrades in which nodes wait at the schema gate: for a slow update, for disk space, or until a
+//! removed node's row in `quire_nodes` is deleted.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -10,11 +11,12 @@ use tokio::task::JoinHandle;
 
 use super::fleet::{DATABASE, Fleet, OPEN, seen, waits_for};
 
-/// Time limit for waking a node. The node polls every 30 s, so only a notification is this fast.
+/// Time within which a node at the gate must notice a change. The node polls only every 30 s, so a
+/// faster reaction shows that a notification woke it.
 const WAKE_MAX: Duration = Duration::from_secs(10);
 
-/// Reads the new table on one node until the node accepts clients. The first answer must have the
-/// new schema. Returns the time of that answer.
+/// Starts a task that queries the new table `words` on node `id` until the node accepts clients.
+/// The first answer must come from the new schema. The task returns the time of that answer.
 fn first_read(cluster: &Cluster, id: usize) -> Result<JoinHandle<Result<Instant>>> {
     let client = cluster.client()?.at(cluster.address(id))?;
     let db = client.database(DATABASE).read_level(ReadLevel::Local);
@@ -55,7 +57,8 @@ async fn nodes_that_wait_are_woken_and_a_node_is_replaced_at_its_address() -> Re
         fleet.upgrade(id, &new)?;
         fleet.wait_gate(id, &waits_for(id - 1)).await?;
     }
-    // Node 1 leads all the time, so only the changed row can wake node 3.
+    // Node 1 leads all the time, so no change of leader wakes node 3. Only the new level in node
+    // 2's row of `quire_nodes` can wake it.
     let published = Instant::now();
     fleet.wait_gate(3, &waits_for(1)).await?;
     ensure!(published.elapsed() < WAKE_MAX, "node 3 was not woken by node 2's new level");
@@ -81,7 +84,8 @@ async fn nodes_that_wait_are_woken_and_a_node_is_replaced_at_its_address() -> Re
 
 async fn replaced_at_its_address(fleet: &mut Fleet, build: &Path) -> Result<()> {
     let db = fleet.database()?;
-    // The leader never removes a row that an application has changed, so this one stays.
+    // The leader deletes a removed node's row only if the row has its default name (`node-3`). So
+    // the renamed row stays until this test restores the name.
     let rename = "UPDATE quire_nodes SET name = ? WHERE id = 3";
     db.execute(rename, vec![Value::from("kept")]).await?;
     fleet.cluster.kill(3)?;
@@ -151,7 +155,8 @@ async fn a_full_disk_is_waited_for_and_the_old_leader_is_removed() -> Result<()>
         fleet.wait_gate(id, &waits_for(1)).await?;
     }
 
-    // The other nodes wait at their gates, so they pass the leadership on to node 1.
+    // Nodes 2 and 3 wait at their gates and serve no clients. If either leads, it hands the
+    // leadership over to node 1.
     wait_for(
         "node 1 to lead",
         async || Ok((fleet.cluster.leader().await == Some(1)).then_some(())),
@@ -178,7 +183,7 @@ async fn a_full_disk_is_waited_for_and_the_old_leader_is_removed() -> Result<()>
     Ok(())
 }
 
-/// Returns the number of counting steps that take SQLite about this time.
+/// Returns the `rounds` for which the query of `count` runs for about `time`.
 fn rounds(time: Duration) -> Result<u64> {
     const SAMPLE: u64 = 2_000_000;
     let sqlite = rusqlite::Connection::open_in_memory()?;
@@ -199,7 +204,8 @@ fn count(rounds: u64) -> String {
     )
 }
 
-/// One statement takes longer than the client's usual time limit. It must run only once.
+/// A statement of an update takes longer than the client's default `call_timeout`. The update must
+/// still run only once.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_update_runs_once() -> Result<()> {
     let call = quire_client::Options::default().call_timeout;
@@ -249,7 +255,8 @@ async fn a_slow_update_runs_once() -> Result<()> {
     fleet.check_migrated(&[2, 3]).await
 }
 
-/// Past bug: the SQL dump of a database with a gate and request ids was refused in its second line.
+/// Past bug: the output of `sqlite3 .dump` could not be loaded into a cluster if clients had used
+/// request ids. The node refused the statement that creates its own table `_quire_requests`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dump_with_a_gate_and_request_ids_loads_again() -> Result<()> {
     let fleet = Fleet::old().await?;

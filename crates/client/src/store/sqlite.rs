@@ -1,6 +1,7 @@
-//! The list of servers in a table `servers` of an SQLite file. The table is go-dqlite's (`address
-//! TEXT`, unique) with two more columns. A table made by go-dqlite stays as it is and keeps only
-//! addresses. go-dqlite reads and writes both kinds.
+//! The list of servers in a table `servers` of an SQLite file. go-dqlite, the Go client of dqlite,
+//! makes this table with one unique column, `address TEXT`. This store makes the table with two
+//! more columns, `id` and `role`. In a table that go-dqlite made, this store adds no columns and
+//! saves only addresses. go-dqlite can read and write both kinds of table.
 //!
 //! *Invariant*: the list is replaced in one transaction.
 
@@ -15,7 +16,7 @@ use rusqlite::Connection;
 
 use super::{Role, SERVERS_MAX, Server, ServerStore, blocking};
 
-/// Time limit for a lock that another program holds.
+/// Longest wait for a lock that another program holds.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A list of servers in an SQLite file. The table is created if it is missing.

@@ -129,7 +129,7 @@ mod tests {
         assert_eq!(names, [path], "no other file is left");
     }
 
-    /// The file's text is what gopkg.in/yaml.v2 writes for go-dqlite's list.
+    /// `theirs` is the text that go-dqlite writes, with its YAML library gopkg.in/yaml.v2.
     #[tokio::test]
     async fn go_dqlites_files_are_read_and_ours_look_like_them() {
         let dir = tempfile::tempdir().unwrap();
@@ -140,7 +140,8 @@ mod tests {
         fs::write(&path, theirs).unwrap();
         let store = YamlStore::new(&path);
         assert_eq!(store.get().await.unwrap(), servers());
-        // The first versions had no roles. Unknown keys of later versions are ignored.
+        // The first versions of go-dqlite wrote no `Role`. Keys that a later version may add are
+        // ignored.
         fs::write(&path, "- {ID: 1, Address: 'a:1'}\n- Address: b:2\n  ID: 2\n  More: x\n")
             .unwrap();
         let old = store.get().await.unwrap();

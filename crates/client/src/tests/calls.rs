@@ -1,4 +1,5 @@
-//! Abandoned and late calls, a full pool, a closed client, counters and traces.
+//! Tests of calls that are dropped or time out, and of a full pool, a closed client, counters and
+//! traces.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +18,8 @@ use quire_base::Fate;
 
 const SOON: Duration = Duration::from_millis(200);
 
-/// After a drop or a timeout the client interrupts the statement and keeps the connection.
+/// When a call is dropped or times out, the client interrupts the statement and keeps the
+/// connection.
 #[tokio::test]
 async fn a_statement_that_is_given_up_is_interrupted() {
     let interrupted = Response::failure(crate::wire::code::INTERRUPT, "interrupted");
@@ -56,7 +58,8 @@ async fn what_cannot_be_interrupted_is_closed_in_time() {
     // The pool's only place is free again.
     assert_eq!(db.query("SELECT n", vec![]).await.unwrap().rows, counted(1));
     until("one connection is open", || client.metrics().connections_open == 1).await;
-    // Within a transaction the connection closes at once, and the server rolls back.
+    // A call that is dropped within a transaction closes the connection at once, and the server
+    // rolls back.
     let mut tx = db.begin().await.unwrap();
     fake.next(kind::EXEC_SQL, Reply::Stall(None));
     let call = tx.execute("INSERT INTO t VALUES (1)", vec![]);
@@ -158,7 +161,8 @@ async fn what_happens_is_counted() {
     let metrics = client.metrics();
     assert_eq!((metrics.calls, metrics.retries, metrics.outcomes_unknown), (2, 1, 1));
     assert_eq!((metrics.searches, metrics.redirects, metrics.searches_failed), (2, 2, 0));
-    // Two searches of two addresses, and one connection for each attempt of the first call.
+    // Two searches for the leader made two connections each. The first call made one connection for
+    // each of its two attempts.
     assert_eq!(metrics.dials, 6);
 }
 
@@ -215,8 +219,8 @@ async fn a_caller_can_tell_a_taken_name_from_other_errors() {
     }
 }
 
-/// The pool and the search for the leader need a runtime. A program without one uses the client's
-/// own runtime.
+/// The pool and the search for the leader need a runtime. For a program without a runtime,
+/// `blocking::Database` provides one.
 #[cfg(feature = "blocking")]
 #[test]
 fn a_program_without_a_runtime_has_its_answers() {

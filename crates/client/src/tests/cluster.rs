@@ -1,4 +1,5 @@
-//! Members that change, searches, lists of servers, and the reasons for a missing leader.
+//! Tests of changing members, the search for the leader, the stored list of servers, the error for
+//! a missing leader, and reads on followers.
 
 use std::io;
 use std::sync::Arc;
@@ -47,8 +48,9 @@ async fn read(client: &Client) {
     client.database("db").query("SELECT n FROM t", vec![]).await.unwrap();
 }
 
-/// A client knows one old address, and follows while the members are replaced one by one. A new
-/// client with the same store finds the cluster, too, although no member has the old address.
+/// A client starts with one address, and keeps finding the leader while all members are replaced. A
+/// new client with the same store finds the cluster, too, although no member has the first address
+/// any more.
 #[tokio::test]
 async fn the_client_follows_members_that_all_move() {
     use Role::{Spare, Standby, Voter};
@@ -108,7 +110,8 @@ async fn the_first_addresses_are_asked_when_no_member_leads() {
     let first = Fake::tcp().await;
     let gone = Fake::tcp().await.stop().await;
     let (store, client) = of(&first.address, options());
-    // The first address may be a DNS name that the members do not know.
+    // The list of members lacks the address that the client started with. This happens when that
+    // address is a DNS name that the members do not know.
     first.list(&[(&gone, Role::Voter)]);
     write(&client).await;
     stored(&store, &servers(&[(&gone, Role::Voter)])).await;
@@ -125,7 +128,8 @@ async fn who_is_named_is_asked_once_and_remembered() {
     let (_, client) = of(&a.address, options());
     write(&client).await;
     assert_eq!(c.sql().len(), 1);
-    // One round asks a, and b because a names it. The next round asks c.
+    // The first round of the search asks `a`, and then `b`, which `a` names as leader. A round
+    // follows only one redirect, so only the second round reaches `c`.
     assert_eq!((a.count(kind::LEADER), b.count(kind::LEADER)), (2, 2));
     assert!(client.metrics().redirects >= 2);
 }
@@ -168,7 +172,8 @@ async fn a_store_that_fails_stops_no_call() {
     assert_eq!(error.to_string(), "no leader: 0 of 0 addresses answer");
 }
 
-/// The error counts the votes of the voters, and contains the members' reasons.
+/// The "no leader" error says how many votes are missing. It also quotes a member's own explanation
+/// of why there is no leader.
 #[tokio::test]
 async fn the_error_counts_votes_and_passes_on_what_members_say() {
     let (one, other) = (Fake::tcp().await, Fake::tcp().await);
@@ -200,7 +205,8 @@ async fn the_error_counts_votes_and_passes_on_what_members_say() {
     );
     assert_eq!(error.to_string(), expected);
 
-    // All voters answer this client, so only the members know the reason.
+    // Now all voters answer this client, so the client cannot tell why there is no leader. The
+    // error quotes a member's explanation.
     other.follow("");
     members.truncate(1);
     members.push(member(2, &other.address, Role::Voter));

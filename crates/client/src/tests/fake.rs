@@ -1,4 +1,5 @@
-//! A server for tests. It gives prepared answers and records its requests.
+//! A server for tests. It gives the answers that a test has queued, and records the requests that
+//! it receives.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -40,16 +41,17 @@ pub(crate) struct Fake {
 #[derive(Default)]
 struct Shared {
     leader: Mutex<String>,
-    /// Prepared answers by request type. Without one, the server gives the usual answer.
+    /// Queued answers by request type. If none is queued, the function `usual` makes the answer.
     replies: Mutex<HashMap<u8, VecDeque<Reply>>>,
     log: Mutex<Vec<Request>>,
     members: Mutex<Vec<NodeInfo>>,
     status: Mutex<Option<Status>>,
     accepted: AtomicUsize,
     open: AtomicUsize,
-    /// Dropping it closes all connections.
+    /// Dropping this sender closes all open connections.
     cut: Mutex<Option<tokio::sync::broadcast::Sender<()>>>,
-    /// Version of Quire's own requests that the server knows.
+    /// Version of Quire's extension of the dqlite protocol that the server supports. With `None`
+    /// the server refuses Hello, as dqlite does.
     extension: Mutex<Option<u64>>,
 }
 
@@ -113,12 +115,12 @@ impl Fake {
         self.extend_to(1);
     }
 
-    /// Makes the server support this version of Quire's own requests.
+    /// Makes the server support this version of Quire's extension of the dqlite protocol.
     pub(crate) fn extend_to(&self, version: u64) {
         *self.shared.extension.lock() = Some(version);
     }
 
-    /// Sets the answer to the next request of this type.
+    /// Queues the answer to one request of this type. Queued answers are used in order.
     pub(crate) fn next(&self, kind: u8, reply: Reply) {
         self.shared.replies.lock().entry(kind).or_default().push_back(reply);
     }
@@ -127,7 +129,7 @@ impl Fake {
         self.next(kind, Reply::One(Response::failure(code, text)));
     }
 
-    /// Closes all connections. New ones are possible.
+    /// Closes all connections. The server still accepts new connections.
     pub(crate) fn cut(&self) {
         *self.shared.cut.lock() = Some(tokio::sync::broadcast::channel(1).0);
     }

@@ -158,7 +158,8 @@ async fn a_script_that_met_a_change_of_leader_has_an_unknown_outcome() {
     let error = db.execute_batch(script).await.unwrap_err();
     assert_eq!(error.fate(), Fate::OutcomeUnknown);
     assert_eq!(fake.sql(), [script]);
-    // After a script that contains a transaction, the client always closes the connection.
+    // After `execute_batch` with a BEGIN in its text, the client closes the connection, even on
+    // success.
     let before = fake.accepted();
     db.execute_batch("BEGIN; INSERT INTO t VALUES(1); COMMIT").await.unwrap();
     db.execute("INSERT INTO t VALUES(1)", vec![]).await.unwrap();
@@ -175,7 +176,7 @@ async fn calls_that_cannot_be_right_are_refused_here() {
     }
     for error in [
         db.execute("SELECT '\0'", vec![]).await.unwrap_err(),
-        // Past bug: these two deleted all rows.
+        // Past bug: the NUL cut off the WHERE clause, so the next two calls deleted all rows.
         db.prepare("DELETE FROM t\0 WHERE id = 2").await.unwrap_err(),
         db.batch([("DELETE FROM t\0 WHERE id = 2", ())]).await.unwrap_err(),
         db.execute("SELECT ?", params![vec![0_u8; 64 << 20]]).await.unwrap_err(),
@@ -202,7 +203,7 @@ async fn one_search_serves_all_callers() {
     assert_eq!(leader.count(kind::EXEC_SQL), 50);
     assert_eq!(leader.count(kind::LEADER), 1);
     assert!(follower.count(kind::LEADER) <= 1);
-    // The pool's limit, and one connection for the search.
+    // At most 4 connections for the pool (`connections_max`), and one for the search.
     assert!(leader.accepted() <= 4 + 1, "{}", leader.accepted());
 }
 
@@ -233,7 +234,7 @@ async fn without_a_leader_the_error_says_who_did_what() {
     ] {
         assert!(text.contains(&part), "{text}\nlacks {part}");
     }
-    // A later leader is found within the deadline.
+    // A call succeeds if a leader appears before the call's deadline.
     let db = client.database("db");
     let call = tokio::spawn(async move { db.execute("INSERT INTO t VALUES(1)", vec![]).await });
     tokio::time::sleep(Duration::from_millis(300)).await;
@@ -443,7 +444,8 @@ async fn statements_are_prepared_again_on_a_new_connection() {
     insert.execute(params![4]).await.unwrap();
     assert_eq!(fake.count(kind::PREPARE), 3);
     assert_eq!(fake.count(kind::EXEC), 4, "the closed connection was noticed before its use");
-    // More statements than a connection keeps prepared.
+    // A connection keeps at most 64 prepared statements, so preparing 100 more finalizes the
+    // oldest.
     for n in 0..100 {
         db.prepare(&format!("SELECT {n}")).await.unwrap();
     }

@@ -1,5 +1,5 @@
-//! Calls with a request id. They are repeated after any failure, and never sent to a server that
-//! does not know ids. A repeat returns the saved result.
+//! Calls with a request id. They are repeated even if their outcome is unknown, and never sent to a
+//! server that does not know ids. A repeat returns the saved result.
 
 use super::*;
 use crate::request_id::Sending;
@@ -106,7 +106,7 @@ async fn a_closure_with_an_executed_commit_is_not_run_again() {
 }
 
 /// Past bug: the first attempt lost its answer, and the second failed before it sent anything. The
-/// client then forgot the first one, and reported that nothing had been executed.
+/// client then forgot the first attempt, and reported that nothing had been executed.
 #[tokio::test]
 async fn an_attempt_that_sends_nothing_tells_nothing_of_those_before_it() {
     let id = RequestId::given([1; 16], Duration::ZERO);
@@ -155,9 +155,9 @@ async fn a_repeat_of_a_prepared_statement_is_not_prepared_again() {
     assert_eq!(fake.sql(), [sql]);
 }
 
-/// A server assumes that an id is as old as the last answer on the connection. Past bug: on an idle
-/// connection a new id looked old enough to be forgotten. Now the client first sends a Leader
-/// request, to get a recent answer.
+/// A request may be delayed on its way. So the server adds the time since its last answer on the
+/// connection to the age of an id. Past bug: after a long idle time, the server refused a new id as
+/// too old. Now the client first sends a Leader request, so that the last answer is recent.
 #[tokio::test]
 async fn an_id_on_an_idle_connection_goes_behind_a_fresh_answer() {
     let fake = knowing().await;
@@ -177,9 +177,9 @@ async fn an_id_on_an_idle_connection_goes_behind_a_fresh_answer() {
     assert_eq!(ids(&fake).len(), 3);
 }
 
-/// Past bug: Alice dropped her INSERT .. RETURNING, and Bob read her rows. The server sends a
-/// separate answer to RequestId. The pool treated that as the end of Alice's answer, and lent the
-/// connection to Bob too early.
+/// Past bug: one caller dropped an INSERT .. RETURNING with an id, and the next caller read its
+/// rows. The server answers the RequestId request and the statement separately. The pool took the
+/// first answer for the last, and lent the connection to the next caller too early.
 #[tokio::test]
 async fn no_caller_gets_the_answer_to_a_request_that_was_given_up() {
     let fake = knowing().await;

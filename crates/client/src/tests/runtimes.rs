@@ -1,4 +1,5 @@
-//! One client in several runtimes that end or stop, and without any runtime.
+//! Tests of one client that is used from several tokio runtimes, or without a runtime. A runtime
+//! may be dropped, or may stay alive and no longer run its tasks.
 
 use futures::executor::block_on;
 use futures_util::FutureExt;
@@ -20,8 +21,8 @@ fn caller() -> Runtime {
 }
 
 /// Past bug: two tests shared a `static` client. The second test borrowed the first one's
-/// connection after the first runtime had stopped. Its write waited until the deadline and had an
-/// unknown outcome.
+/// connection after the first runtime had stopped. The second test's write waited until the
+/// deadline and had an unknown outcome.
 #[test]
 fn a_client_outlives_the_runtimes_of_its_callers() {
     let (_server, fake) = server();
@@ -33,7 +34,7 @@ fn a_client_outlives_the_runtimes_of_its_callers() {
             let reply = runtime.block_on(db.execute(INSERT, vec![]));
             assert!(reply.is_ok(), "runtime {n}: {reply:?}");
         }
-        // Half of the runtimes end, the other half only stop running.
+        // Half of the runtimes are dropped. The others stay alive in `stopped`, but run no tasks.
         if n % 2 == 0 {
             stopped.push(runtime);
         }
@@ -54,8 +55,8 @@ fn a_search_goes_on_when_its_first_caller_has_stopped() {
     assert!(reply.is_ok(), "{reply:?}");
 }
 
-/// Past bug: a caller abandoned a statement, and its runtime stopped. The interrupt did not
-/// continue and kept its place in the pool.
+/// Past bug: a caller abandoned a statement, and its runtime stopped. The task that interrupts the
+/// statement stopped with that runtime, and never released its place in the pool.
 #[test]
 fn a_place_in_the_pool_does_not_depend_on_the_runtime_that_had_it() {
     let (_server, fake) = server();

@@ -1,4 +1,5 @@
-//! Closures, savepoints and batches: sent texts, kept changes and retries.
+//! Tests of transaction closures, savepoints and batches: the SQL that the client sends, when it
+//! commits, and when it retries.
 
 use futures_util::FutureExt;
 
@@ -56,7 +57,7 @@ async fn a_closure_is_committed_or_rolled_back() {
     assert_eq!(fake.sql().last().map(String::as_str), Some(INSERT));
 }
 
-/// The closure's future is spawned, which needs it to be `Send`.
+/// The test spawns the call, and so also checks that the future of `transaction_with` is `Send`.
 #[tokio::test]
 async fn a_closure_is_run_again_only_where_that_is_allowed_and_nothing_was_kept() {
     let busy = Response::failure(code::BUSY_SNAPSHOT, code::LOCKED);
@@ -218,13 +219,15 @@ async fn a_batch_is_one_message_and_one_transaction() {
     assert_eq!(db.batch(statements.clone()).await.unwrap().rows_affected, 1);
     let text = format!("BEGIN IMMEDIATE;\n{INSERT}\n;\nDELETE FROM t;\nCOMMIT");
     assert_eq!(fake.sql(), std::slice::from_ref(&text));
-    // The batch was not executed, so the client retries all of it. The connection is used again.
+    // "Not leader" means that the batch was not executed, so the client retries all of it on a new
+    // connection. The next batch reuses that connection.
     fake.fail_next(kind::EXEC_SQL, code::NOT_LEADER, code::NOT_LEADER_TEXT);
     db.batch(statements.clone()).await.unwrap();
     db.batch(statements.clone()).await.unwrap();
     assert_eq!(fake.sql(), [&*text, &text, &text, &text]);
     assert_eq!(fake.accepted(), 4, "two searches, a connection for each leadership");
-    // After a failure in the middle the transaction is open, so its connection is closed.
+    // If a statement of the batch fails, the transaction stays open on the server. So the client
+    // closes the connection.
     fake.fail_next(kind::EXEC_SQL, 2067, "UNIQUE constraint failed: t.a");
     let error = db.batch(statements.clone()).await.unwrap_err();
     assert_eq!(error.fate(), Fate::Reject);
@@ -352,7 +355,8 @@ async fn a_savepoint_that_began_a_lost_transaction_ends_it() {
     session.execute(INSERT, params![1]).await.unwrap();
 }
 
-/// A transaction that the server rolled back cannot be committed. Ending it cleans up.
+/// A transaction that the server rolled back cannot be committed. Both `commit` and `rollback` then
+/// send nothing, and no connection stays open.
 #[tokio::test]
 async fn a_transaction_that_the_server_ended_is_not_committed() {
     let fake = Fake::tcp().await;

@@ -1,5 +1,6 @@
-//! Errors in received bytes, and the server's reaction to each. Most often the server closes the
-//! connection without an answer. After a malformed body the server cannot trust the next request.
+//! Errors in received bytes, and the server's reaction to each. For most errors the server closes
+//! the connection without an answer. After a malformed frame, the bytes that follow may be wrong
+//! too.
 //!
 //! *Invariant*: every error has a [`WireError::answer`] and a [`WireError::fate`].
 
@@ -34,7 +35,7 @@ pub enum WireError {
     /// Frame without a body.
     #[error("a frame without a body")]
     EmptyBody,
-    /// Body that ends within this field.
+    /// Body that ends in the middle of a field. The string names the field.
     #[error("the body ends within {0}")]
     Truncated(&'static str),
     /// Field with an impossible value.
@@ -43,7 +44,7 @@ pub enum WireError {
     /// Request type that this build does not know.
     #[error("unknown request type {0}")]
     UnknownRequest(u8),
-    /// Known request type in a schema that this build does not know.
+    /// Known request type with a schema (version of the layout) that this build does not know.
     #[error("unknown schema {schema} of request type {kind}")]
     UnknownSchema {
         /// Request type.
@@ -83,7 +84,8 @@ impl WireError {
         }
     }
 
-    /// Returns [`Fate::Reject`]: every server refuses such bytes.
+    /// Always returns [`Fate::Reject`]: a retry cannot help, because every server would refuse the
+    /// same bytes.
     pub fn fate(&self) -> Fate {
         Fate::Reject
     }

@@ -1,8 +1,9 @@
-//! Fields of a body: integers, texts and blobs. A text ends with a NUL and is padded to whole
-//! words. A blob follows its length. [`Fields`] reads a body; `put_*` append to a message.
+//! Fields of a message's body: integers, texts and blobs. A text ends with a NUL. A blob begins
+//! with its length. Both are padded to whole words of eight bytes. [`Fields`] reads a body; the
+//! `put_*` functions append to a message.
 //!
-//! *Invariant*: [`Fields`] never reads beyond its bytes. A length found in them is checked
-//! against the bytes that are there before it is used.
+//! *Invariant*: [`Fields`] never reads beyond the body. Each length in the body is checked against
+//! the number of remaining bytes before it is used.
 
 use bytes::{BufMut, BytesMut};
 
@@ -12,7 +13,8 @@ use quire_base::codec::Reader;
 /// Length of a word in bytes. Texts and blobs are padded to whole words.
 pub(super) const WORD: usize = 8;
 
-/// Unread fields of a body. An error names the field, for the author of the client.
+/// Reader of the fields of a body. The `field` argument of a method names the field in errors,
+/// which helps to debug a client.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Fields<'a>(Reader<&'a [u8]>);
 
@@ -57,8 +59,9 @@ impl<'a> Fields<'a> {
         self.0.take(len).map_err(|_| WireError::Truncated(field))
     }
 
-    /// Reads `len` bytes and the padding that fills their last word. `before` is the number of
-    /// bytes of their first word that were already read.
+    /// Reads `len` bytes, and skips the padding up to the next word boundary. The bytes may start
+    /// in the middle of a word: `before` is the number of bytes of that word that were already
+    /// read.
     pub(super) fn padded(
         &mut self,
         len: usize,
@@ -96,7 +99,8 @@ pub(super) fn len_u64(len: usize) -> u64 {
     u64::try_from(len).unwrap_or(u64::MAX)
 }
 
-/// Appends a text up to its first NUL, as dqlite does: texts have no length field.
+/// Appends a text, a NUL and padding. A text has no length field, so it cannot contain a NUL. Like
+/// dqlite, this function cuts `text` at its first NUL.
 pub(super) fn put_text(out: &mut BytesMut, text: &[u8]) {
     let text = text.split(|&b| b == 0).next().unwrap_or_default();
     out.put_slice(text);

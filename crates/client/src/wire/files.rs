@@ -1,10 +1,11 @@
-//! Files messages, written and read piece by piece: a dumped database may exceed the memory. The
-//! server writes as it reads the database ([`put_files_head`], [`put_file_head`]). The client reads
-//! as bytes arrive ([`FilesDecoder`]). [`super::Response::Files`] has the same bytes, but holds a
-//! small message whole.
+//! The Files message, which is the answer to Dump. It is written and read piece by piece, because a
+//! database may not fit in memory. The server writes the message while it reads the database
+//! ([`put_files_head`], [`put_file_head`]). The client decodes the bytes as they arrive
+//! ([`FilesDecoder`]). [`super::Response::Files`] has the same encoding, but holds the whole
+//! message in memory.
 //!
-//! *Invariant*: the decoder returns exactly the announced bytes. The decoder holds only received
-//! bytes that it has not returned yet.
+//! *Invariant*: for each file, the decoder returns exactly as many bytes as the file's size field
+//! says. The decoder holds only received bytes that it has not returned yet.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -17,12 +18,13 @@ use crate::value::Text;
 /// Most bytes that the decoder buffers while it waits for the end of a file's name and size.
 const NAME_BYTES_MAX: usize = 4 << 10;
 
-/// Longest possible message with its header: the length field counts words in 32 bits.
+/// Size in bytes of the longest possible message, including its header. The limit comes from the
+/// header, which stores the number of eight-byte words in 32 bits.
 pub const FILES_BYTES_MAX: u64 = 32 << 30;
 
 /// Begins a Files message with its header and the count of files. `files` has a name and a size for
-/// each file; the size is a multiple of 8. The caller then appends [`put_file_head`] and the bytes
-/// of each file.
+/// each file; the size must be a multiple of 8. For each file, the caller then calls
+/// [`put_file_head`] and appends the file's bytes.
 pub fn put_files_head(out: &mut BytesMut, files: &[(&[u8], u64)]) -> Result<(), WireError> {
     let mut bytes = len_u64(WORD);
     for (name, size) in files {
@@ -39,7 +41,8 @@ pub fn put_files_head(out: &mut BytesMut, files: &[(&[u8], u64)]) -> Result<(), 
     Ok(())
 }
 
-/// Begins one file of a Files message. The caller then appends its bytes, without padding.
+/// Appends the name and size of one file. The caller then appends the file's bytes, without
+/// padding.
 pub fn put_file_head(out: &mut BytesMut, name: &[u8], size: u64) {
     put_text(out, name);
     out.put_u64_le(size);
@@ -67,7 +70,7 @@ pub struct FilesDecoder {
     buffer: BytesMut,
     /// Bytes of the body that were not read yet, including those that have not arrived.
     body_left: u64,
-    /// Files that have not begun; `None` before the count was read.
+    /// Number of files that the decoder has not begun to read; `None` until it has read the count.
     files_left: Option<u64>,
     /// Bytes of the current file that were not returned yet.
     file_left: u64,
@@ -117,7 +120,7 @@ impl FilesDecoder {
             return Ok(None);
         };
         self.take(WORD)?;
-        // Each file has a name and a size of at least one word each.
+        // A file takes at least two words, for its name and size. So the body limits the count.
         if count > self.body_left / len_u64(2 * WORD) {
             return Err(WireError::Truncated("a file name"));
         }

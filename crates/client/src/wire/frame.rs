@@ -1,9 +1,10 @@
-//! Frames: a header (u32 words, u8 type, u8 schema, u16 zero) and a body of `8 * words` bytes.
-//! [`FrameDecoder`] turns a stream of bytes into whole frames.
+//! Frames: a header and a body. The header has the body's length in eight-byte words (u32), the
+//! type (u8), the schema (u8) and two zero bytes. [`FrameDecoder`] turns a stream of bytes into
+//! whole frames.
 //!
-//! The decoder allocates for bytes that have arrived, not for the announced length. The announced
-//! length is checked as soon as the header is there. The limit can change within a connection: it
-//! is small until the client sends Open.
+//! The decoder allocates for bytes that have arrived, not for the length that the header announces.
+//! That length is checked against a limit as soon as the header has arrived. The limit can change
+//! during a connection: the server uses a small limit until the client sends Open.
 //!
 //! *Invariant*: the buffer's capacity is at most twice the arrived bytes plus
 //! [`FrameDecoder::READ_BYTES`]. The decoder does not keep the memory of a large frame after
@@ -22,7 +23,7 @@ pub struct Header {
     pub words: u32,
     /// Request type from a client, response type from a server.
     pub kind: u8,
-    /// Revision of the type's layout.
+    /// Version of the body's layout for this message type. Unrelated to the SQL schema.
     pub schema: u8,
 }
 
@@ -47,7 +48,7 @@ impl Header {
         (u64::from(self.words) + 1) * len_u64(WORD)
     }
 
-    /// Refuses a frame without a body and one longer than `bytes_max`.
+    /// Fails if the frame has no body, or if header and body together exceed `bytes_max`.
     pub fn check(self, bytes_max: usize) -> Result<(), WireError> {
         if self.words == 0 {
             return Err(WireError::EmptyBody);
@@ -90,7 +91,7 @@ impl FrameDecoder {
         self.frame_bytes_max = frame_bytes_max;
     }
 
-    /// Returns the buffer's capacity after the next [`FrameDecoder::space`].
+    /// Returns the capacity that the buffer will have after the next [`FrameDecoder::space`] call.
     pub fn next_capacity(&self) -> usize {
         let (len, capacity) = (self.buffer.len(), self.buffer.capacity());
         let header = self.buffer.first_chunk().copied().map(Header::from_bytes);
@@ -100,7 +101,7 @@ impl FrameDecoder {
         if ends_here || capacity - len >= FrameDecoder::READ_BYTES / 4 {
             return capacity;
         }
-        // The capacity doubles up to the frame's length, so that a large frame is copied few times.
+        // Each growth copies the buffer. Doubling, up to the frame's length, keeps the copies few.
         len.saturating_mul(2).min(frame).max(len + FrameDecoder::READ_BYTES)
     }
 
@@ -108,7 +109,8 @@ impl FrameDecoder {
     pub fn space(&mut self) -> &mut BytesMut {
         let capacity = self.next_capacity();
         if capacity > self.buffer.capacity() {
-            // `BytesMut::reserve` may allocate more, and keep the memory of earlier frames.
+            // Use a new buffer. `BytesMut::reserve` could allocate more than `capacity`, and could
+            // keep the memory of earlier frames.
             let mut larger = BytesMut::with_capacity(capacity);
             larger.put_slice(&self.buffer);
             self.buffer = larger;
@@ -126,7 +128,8 @@ impl FrameDecoder {
         self.buffer.len()
     }
 
-    /// Takes the handshake word; `None` until all of it has arrived.
+    /// Consumes the first eight bytes of a connection, which select the protocol, and returns them
+    /// as an integer. Returns `None` until all eight have arrived.
     pub fn handshake_word(&mut self) -> Option<u64> {
         let word = u64::from_le_bytes(*self.buffer.first_chunk()?);
         drop(self.buffer.split_to(Handshake::BYTES));
@@ -149,7 +152,8 @@ impl FrameDecoder {
         }
         let mut frame = self.buffer.split_to(bytes).freeze();
         if bytes > FrameDecoder::READ_BYTES {
-            // Without this copy the remaining bytes would keep the frame's memory.
+            // The remaining bytes share one allocation with the large frame. Copy them, so that
+            // dropping the frame frees that allocation.
             self.buffer = BytesMut::from(&*self.buffer);
         }
         let body = frame.split_off(Header::BYTES);
@@ -163,7 +167,8 @@ impl Frame {
     }
 }
 
-/// Appends room for a header. The caller then appends the fields and calls [`close`].
+/// Appends room for a header and returns its offset. The caller then appends the fields and passes
+/// the offset to [`close`].
 pub(super) fn open(out: &mut BytesMut) -> usize {
     let start = out.len();
     out.put_bytes(0, Header::BYTES);

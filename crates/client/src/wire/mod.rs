@@ -3,8 +3,8 @@
 //! A connection starts with eight bytes from the client, the [`Handshake`] word. The server does
 //! not answer the word. After that both sides send frames: a header of eight bytes and a body of
 //! whole eight-byte words ([`frame`]). A client sends one [`Request`] and reads its [`Response`].
-//! Only Rows may come in several messages ([`rows`]). Integers are little-endian. docs/format.md,
-//! "The client protocol", draws every message.
+//! Only the response Rows may span several frames ([`rows`]). Integers are little-endian. The
+//! section "The client protocol" of docs/format.md has the layout of the messages.
 //!
 //! | file | content |
 //! |---|---|
@@ -12,15 +12,15 @@
 //! | `error` | errors in received bytes, and the server's answer to each |
 //! | `field` | integers, texts and blobs in a body |
 //! | `frame` | headers, and whole frames out of a stream of bytes |
-//! | `value` | values and parameters; parameters are decoded later than their request |
+//! | `value` | values and parameters; parameters stay encoded until a statement needs them |
 //! | `request`, `response` | the messages |
 //! | `schema`, `sessions` | the bodies of the responses SchemaOk and SessionsOk |
-//! | `files` | a dumped database, the one message that may exceed the memory |
+//! | `files` | the answer to Dump: the only message that may be too large to hold in memory |
 //! | `rows` | result rows, encoded without an allocation per value |
 //!
-//! This module opens no socket, never waits, and knows neither SQLite nor the leader. Decoding
-//! never panics. Decoding allocates at most a small multiple of the bytes that arrived, whatever
-//! lengths they claim.
+//! This module opens no socket, never waits, and knows nothing about SQLite or leadership. Decoding
+//! never panics. Decoding allocates at most a small multiple of the bytes that arrived, even if a
+//! length field claims more.
 //!
 //! *Invariant*: `wire` does no I/O and imports neither tokio nor rusqlite. `as` casts, indexing and
 //! `unwrap` are forbidden here.
@@ -58,7 +58,8 @@ pub use value::{BadParameter, Declared, Params};
 pub enum Handshake {
     /// Current client protocol.
     Current,
-    /// Client protocol before its version 1. Only the answer to Leader differs.
+    /// Old client protocol from before dqlite's protocol version 1. The only difference from the
+    /// current protocol is that the answer to Leader has no node id.
     Legacy,
     /// Protocol between the nodes of a cluster, which this module does not decode.
     Peer,
@@ -68,7 +69,8 @@ impl Handshake {
     /// Length of the word in bytes.
     pub const BYTES: usize = 8;
 
-    /// Returns the handshake with this word. After `None` the server closes the connection.
+    /// Returns the handshake that `word` selects. Returns `None` for an unknown word; the server
+    /// then closes the connection.
     pub fn from_word(word: u64) -> Option<Handshake> {
         [Handshake::Current, Handshake::Legacy, Handshake::Peer]
             .into_iter()
@@ -90,14 +92,16 @@ impl Handshake {
     }
 }
 
-/// Version of Quire's own requests (types from 128 on) that this build announces in Hello.
+/// Extension version of this build: the version of Quire's own requests (types from 128 on). The
+/// client announces it in the request Hello.
 pub const EXTENSION_VERSION: u64 = 4;
 
-/// First version in which a server knows RequestId and Outcome.
+/// First extension version in which a server knows the requests RequestId and Outcome. With them, a
+/// repeated write is executed only once.
 pub const EXTENSION_VERSION_ONCE: u64 = 2;
 
-/// First version in which a client accepts rows with a NUL in a text.
+/// First extension version in which a client accepts rows with a NUL in a text.
 pub const EXTENSION_VERSION_NUL: u64 = 3;
 
-/// First version in which a server knows Batch.
+/// First extension version in which a server knows the request Batch.
 pub const EXTENSION_VERSION_BATCH: u64 = 4;

@@ -2,11 +2,12 @@
 //! Quire answer an unknown type with Failure 1005, `unrecognized request type`. Quire does not know
 //! type 2 (Heartbeat), which dqlite removed.
 //!
-//! Decoding checks type, schema (the version of the layout) and body in this order, as clients
-//! expect. Words after the last field are ignored.
+//! Decoding checks the type, then the schema (the version of the layout), then the body. The order
+//! decides which error a client gets. Any eight-byte words after the last field are ignored.
 //!
-//! *Invariant*: [`Request::decode`] returns the value that [`Request::encode`] wrote, if its texts
-//! hold no NUL. The parameters of a Batch always come back in schema 1.
+//! *Invariant*: [`Request::decode`] returns the request that [`Request::encode`] wrote, if its
+//! texts hold no NUL. One exception: the parameters of a Batch are always encoded and decoded in
+//! schema 1, where their count has 32 bits.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -91,8 +92,8 @@ pub mod kind {
 /// Flag of Hello: the connection may use Open and Query on a node that does not lead.
 pub const HELLO_FOLLOWER_READS: u64 = 1;
 
-/// Flag of Hello: the connection's open transaction is exempt from the time limits. Migrations need
-/// this flag.
+/// Flag of Hello: the server's time limits for transactions do not apply to the transaction that is
+/// now open on this connection. Schema migrations need this flag, because they can take long.
 pub const HELLO_NO_TIME_LIMIT: u64 = 2;
 
 /// Flag of Digest: read and check the pages themselves, not only their stored hashes.
@@ -112,14 +113,15 @@ pub struct BatchItem {
 /// Encoding of `None` in [`BatchItem::changes`].
 const ANY_CHANGES: u64 = u64::MAX;
 
-/// Request of a client. Variants from [`Request::Hello`] on are Quire's own.
+/// Request of a client. Variants from [`Request::Hello`] on are Quire's own. Names such as Node, Db
+/// and Stmt in the comments below are variants of `Response`.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
     /// Asks for the leader. Answered by Node.
     Leader,
     /// Registers a client. Answered by Welcome.
     Client {
-        /// Any number.
+        /// Id that the client chooses for itself. The server ignores it.
         id: u64,
     },
     /// Opens a database. Answered by Db.
@@ -137,11 +139,11 @@ pub enum Request {
         database: u64,
         /// SQL text.
         sql: Text,
-        /// True when more statements may follow the first; the answer then has the offset of the
-        /// next statement (schema 1).
+        /// True when `sql` may hold more than one statement. Only the first is prepared, and the
+        /// answer has the offset of the next one. On the wire, true is sent as schema 1.
         tail: bool,
     },
-    /// Runs a prepared statement for its effect. Answered by Result.
+    /// Runs a prepared statement that returns no rows. Answered by Result.
     Exec {
         /// Database id from Db.
         database: u32,
@@ -150,7 +152,7 @@ pub enum Request {
         /// Parameters of the statement.
         params: Params,
     },
-    /// Runs a prepared statement for its rows. Answered by Rows.
+    /// Runs a prepared statement and returns its rows. Answered by Rows.
     Query {
         /// Database id from Db.
         database: u32,
@@ -166,7 +168,7 @@ pub enum Request {
         /// Statement id from Stmt.
         statement: u32,
     },
-    /// Runs any number of statements for their effect. Answered by Result.
+    /// Runs any number of statements that return no rows. Answered by Result.
     ExecSql {
         /// Database id from Db.
         database: u64,
@@ -175,7 +177,7 @@ pub enum Request {
         /// Parameters of all statements, in order.
         params: Params,
     },
-    /// Runs one statement for its rows. Answered by Rows.
+    /// Runs one statement and returns its rows. Answered by Rows.
     QuerySql {
         /// Database id from Db.
         database: u64,
@@ -196,7 +198,7 @@ pub enum Request {
         /// Address of the sender.
         address: Text,
     },
-    /// Adds a node as a spare. Answered by Empty.
+    /// Adds a node to the cluster with the role [`Role::Spare`]. Answered by Empty.
     Add {
         /// Id of the node.
         id: u64,
@@ -207,7 +209,7 @@ pub enum Request {
     Assign {
         /// Id of the node.
         id: u64,
-        /// Number of a [`Role`]. The older layout has none, which means voter.
+        /// Code of a [`Role`]. Older clients omit this field; `None` means voter.
         role: Option<u64>,
     },
     /// Removes a node. Answered by Empty.
@@ -230,14 +232,14 @@ pub enum Request {
         /// Id of the new leader; 0 for any voter.
         id: u64,
     },
-    /// Describes this node. Answered by Metadata.
+    /// Asks for this node's failure domain and weight. Answered by Metadata.
     Describe {
-        /// Always 0.
+        /// Format of the answer. The only valid format is 0.
         format: u64,
     },
     /// Sets this node's weight. Answered by Empty.
     Weight {
-        /// Weight of the node.
+        /// Weight of the node. A node with a lower weight is preferred as a voter.
         weight: u64,
     },
     /// Agrees on the version of Quire's own requests. Answered by HelloOk.
@@ -247,11 +249,11 @@ pub enum Request {
         /// Bits [`HELLO_FOLLOWER_READS`] and [`HELLO_NO_TIME_LIMIT`]; unknown bits are ignored.
         flags: u64,
     },
-    /// Sets the level of the connection's later reads. Answered by Empty.
+    /// Sets the read level for the connection's later reads. Answered by Empty.
     ReadLevel {
         /// Number of a [`ReadLevel`](quire_base::ReadLevel).
         level: u64,
-        /// Greatest age of the data in milliseconds; 0 for no limit.
+        /// Maximum age in milliseconds of the data that a local read may return; 0 for no limit.
         max_staleness_ms: u64,
     },
     /// Asks for the digest of a database on this node. Answered by DigestOk.
@@ -280,15 +282,16 @@ pub enum Request {
         /// Session id from SessionsOk.
         id: u64,
     },
-    /// Removes a member and lets another one vote instead. Answered by Empty.
+    /// Removes a member and makes another member a voter in its place. Answered by Empty.
     Replace {
         /// Id of the member to remove.
         old: u64,
-        /// Id of the new voter; 0 for the best member that does not vote yet.
+        /// Id of the new voter. With 0 the leader chooses among the members that do not vote yet.
         new: u64,
     },
-    /// Executes the next statement, or the transaction that it begins, only once. The client may
-    /// repeat it with the same id. Answered by Empty.
+    /// Gives a request id to the next statement or Batch. If the statement is BEGIN, the id covers
+    /// the whole transaction. The server executes a write only once for each id, so the client can
+    /// safely retry with the same id. Answered by Empty.
     RequestId {
         /// Database id from Db.
         database: u64,
@@ -297,16 +300,17 @@ pub enum Request {
         /// Milliseconds since the id was first sent; 0 for the first time.
         age_ms: u64,
     },
-    /// Saves data with the open transaction. A retry gets the data back in AlreadyExecuted. The
-    /// transaction must have a request id. Answered by Empty.
+    /// Stores bytes of the client with the open transaction, which must have a request id. If the
+    /// client repeats the transaction after it was committed, the response AlreadyExecuted returns
+    /// these bytes. Answered by Empty.
     Outcome {
         /// Database id from Db.
         database: u64,
         /// Any bytes.
         outcome: Bytes,
     },
-    /// Runs statements as one transaction, or as a part of the open one. Answered by Rows: for each
-    /// statement the last insert row id and the number of changed rows.
+    /// Runs statements as one transaction, or as a part of the open transaction. Answered by Rows,
+    /// with one row for each statement: the last insert row id and the number of changed rows.
     Batch {
         /// Database id from Db.
         database: u64,
@@ -573,8 +577,8 @@ impl Request {
         Ok(())
     }
 
-    /// Returns an upper bound of the bytes that [`Request::encode`] appends. With it a client
-    /// refuses a request that is too long before copying any byte.
+    /// Returns an upper bound on the number of bytes that [`Request::encode`] appends. The client
+    /// uses this bound to refuse a request that is too long, before encoding it.
     pub fn encoded_bytes_max(&self) -> u64 {
         const FIXED: u64 = 64;
         let text = |text: &Text| len_u64(text.as_bytes().len());

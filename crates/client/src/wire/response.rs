@@ -1,7 +1,8 @@
 //! Responses of servers. Types 0 to 10 are dqlite's, types from 128 on are Quire's own.
 //!
-//! Two layouts depend on the request. Node has no id after the legacy handshake. Nodes has roles
-//! only if the request asked for format 1. The reader passes the expected layouts as a [`Dialect`].
+//! The layout of two responses depends on what the client sent before. The response Node has no id
+//! after the legacy handshake. The response Nodes has roles only if the request Cluster asked for
+//! format 1. The caller of the decoder passes the expected layouts as a [`Dialect`].
 //!
 //! *Invariant*: the body of a Failure is its code and then its text.
 
@@ -57,17 +58,17 @@ pub mod kind {
     pub const ALREADY_EXECUTED: u8 = 133;
 }
 
-/// State of a copy in DigestOk: healthy.
+/// Value of [`Digest::state`]: the member's copy of the database is healthy.
 pub const DIGEST_HEALTHY: u64 = 0;
-/// State of a copy in DigestOk: damaged, so that it serves no client.
+/// Value of [`Digest::state`]: the member's copy is damaged, and is not served to clients.
 pub const DIGEST_DAMAGED: u64 = 1;
 
-/// Layouts that the reader expects.
+/// Layouts that the decoder expects for the responses Node and Nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Dialect {
-    /// True after the legacy handshake: Node then has no id.
+    /// True if the connection began with the legacy handshake. The response Node then has no id.
     pub legacy: bool,
-    /// True after Cluster with format 1: Nodes then has roles.
+    /// True if the request Cluster asked for format 1. The response Nodes then has roles.
     pub roles: bool,
 }
 
@@ -84,7 +85,7 @@ pub struct NodeInfo {
     pub id: u64,
     /// Address where the node listens.
     pub address: Text,
-    /// Number of a [`quire_base::Role`], in format 1.
+    /// Code of the node's [`quire_base::Role`]; `None` unless the request asked for format 1.
     pub role: Option<u64>,
 }
 
@@ -129,16 +130,16 @@ pub struct StatusMember {
     pub id: u64,
     /// Address of the member.
     pub address: Text,
-    /// Number of the member's [`quire_base::Role`].
+    /// Code of the member's [`quire_base::Role`].
     pub role: u64,
-    /// Milliseconds since the member last answered the reporting node. The value is 0 for that node
-    /// itself, and [`NEVER_MS`] without any answer.
+    /// Milliseconds since the member last answered the node that sends this status. The value is 0
+    /// for that node itself, and [`NEVER_MS`] if the member has never answered.
     pub answered_ms: u64,
     /// Error of the last contact; empty if the member answered or was never asked.
     pub last_error: Text,
-    /// Log entries that the member lacks; [`UNKNOWN`] unless the leader answers.
+    /// Number of log entries that the member lacks; [`UNKNOWN`] unless the leader sent this status.
     pub missing_entries: u64,
-    /// Free space on the member's disk in bytes; [`UNKNOWN`] unless the leader answers.
+    /// Free bytes on the member's disk; [`UNKNOWN`] unless the leader sent this status.
     pub room_bytes: u64,
 }
 
@@ -151,13 +152,15 @@ pub struct Status {
     pub term: u64,
     /// Last known leader; 0 for none.
     pub leader: u64,
-    /// Milliseconds since the node last heard of that leader; 0 if it leads, or [`NEVER_MS`].
+    /// Milliseconds since the node last heard from `leader`. The value is 0 if the node itself
+    /// leads, and [`NEVER_MS`] if it has never heard from a leader.
     pub heard_ms: u64,
     /// Members of the cluster.
     pub members: Vec<StatusMember>,
-    /// Reason why there is no leader, as a sentence; empty if there is one.
+    /// Reason why there is no leader, as a sentence; empty if there is a leader.
     pub why: Text,
-    /// Reason why the node does not serve, other than a missing leader, as a sentence; or empty.
+    /// Reason why the node does not serve clients, as a sentence; empty if there is no such
+    /// problem. A missing leader is reported in `why` instead.
     pub wrong: Text,
 }
 
@@ -185,7 +188,7 @@ pub enum Response {
     },
     /// Answer to Client.
     Welcome {
-        /// Timeout that no server enforces; dqlite sends 15000.
+        /// Heartbeat timeout in milliseconds. dqlite and Quire send 15000, but neither enforces it.
         heartbeat_timeout_ms: u64,
     },
     /// Answer to Cluster.
@@ -204,16 +207,16 @@ pub enum Response {
         database: u32,
         /// Id of the statement on this connection.
         statement: u32,
-        /// Highest parameter number.
+        /// Number of parameters, as SQLite counts them: the highest parameter index in the SQL.
         params: u64,
-        /// Offset of the next statement, if the request asked for it (schema 1).
+        /// Byte offset of the next statement in the SQL text; `None` unless Prepare set `tail`.
         tail: Option<u64>,
     },
     /// Answer to Exec and ExecSql.
     Result {
         /// Last insert row id of the connection.
         last_insert_id: i64,
-        /// Rows changed by the last statement that changes rows.
+        /// Number of rows changed by the last INSERT, UPDATE or DELETE.
         rows_affected: u64,
     },
     /// Encoded rows, read with [`super::RowsDecoder`] and written with [`super::RowsEncoder`].
@@ -227,9 +230,9 @@ pub enum Response {
     },
     /// Answer to Describe.
     Metadata {
-        /// Failure domain of the node.
+        /// Number shared by nodes that may fail together, such as the nodes of one rack.
         failure_domain: u64,
-        /// Weight of the node.
+        /// Weight of the node. A node with a lower weight is preferred as a voter.
         weight: u64,
     },
     /// Answer to Hello.
@@ -254,16 +257,18 @@ pub enum Response {
     SessionsOk(Sessions),
     /// Answer to EndSession.
     SessionEnded {
-        /// Result, such as [`sessions::ENDED_TRANSACTION`].
+        /// Says what was ended: the connection, a statement, or a transaction
+        /// ([`sessions::ENDED_TRANSACTION`]).
         what: u64,
     },
-    /// Answer to BEGIN with the request id of a committed transaction. No transaction was begun.
+    /// Answer to a BEGIN that repeats the request id of a committed transaction. The server has not
+    /// begun a new transaction.
     AlreadyExecuted {
         /// Last insert row id after the earlier commit.
         last_insert_id: i64,
         /// Rows changed by the transaction's last INSERT, UPDATE or DELETE.
         rows_affected: u64,
-        /// Bytes that the client set with Outcome.
+        /// Bytes that the client stored in the committed transaction with the request Outcome.
         outcome: Bytes,
     },
 }
@@ -312,7 +317,7 @@ impl Response {
         u8::from(matches!(self, Response::Stmt { tail: Some(_), .. }))
     }
 
-    /// Reads a response with the current layouts.
+    /// Reads a response with the default [`Dialect`]: Node has an id, and Nodes has roles.
     pub fn decode(frame: &Frame) -> Result<Response, WireError> {
         Response::decode_as(frame, Dialect::default())
     }

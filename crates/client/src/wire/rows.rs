@@ -1,6 +1,7 @@
-//! Rows messages: the column count and names, then rows, then a marker word. The marker tells
-//! whether another message follows. A row is its type codes, four bits each, padded to whole words,
-//! and then its values.
+//! Encoding of query results. A result is sent as one or more Rows messages. Each message has the
+//! column count and names, then rows, then a marker word (a *word* is 8 bytes). The marker tells
+//! whether another message follows. A row has the type codes of its values, four bits each and
+//! padded to whole words, and then the values.
 //!
 //! [`RowsEncoder`] writes values from SQLite's memory directly into the connection's buffer.
 //! [`RowsDecoder`] returns borrowed values. Neither allocates per value or per row. Clients rely on
@@ -8,7 +9,7 @@
 //!
 //! *Invariant*: from [`RowsEncoder::begin`] to [`RowsEncoder::finish`] the buffer ends with an
 //! unfinished message, which only the encoder may change. [`RowsEncoder::abandon`] removes that
-//! message, so that a Failure can replace it.
+//! message, so that the server can send an error response instead.
 
 use bytes::{BufMut, BytesMut};
 
@@ -33,7 +34,7 @@ pub enum End {
 }
 
 impl End {
-    /// Reads the end of a message's body without reading its rows.
+    /// Reads the marker at the end of a message's body, without decoding the rows.
     pub fn of(body: &[u8]) -> Result<End, WireError> {
         match body.last_chunk().map(|word| u64::from_le_bytes(*word)) {
             Some(DONE) => Ok(End::Done),
@@ -60,7 +61,7 @@ pub struct RowsEncoder {
     columns: usize,
     batch_bytes: usize,
     message_bytes_max: usize,
-    /// Offset of the unfinished message.
+    /// Offset of the unfinished message in the output buffer.
     start: usize,
     rows: usize,
 }
@@ -91,8 +92,8 @@ impl RowsEncoder {
         }
     }
 
-    /// Sets the size at which a message is full, and the size that it must never exceed. The
-    /// difference limits the size of a row.
+    /// Sets the two size limits. A message is full when it reaches `batch_bytes`, and never exceeds
+    /// `message_bytes_max`. So a row must fit into the difference between the two.
     pub fn with_limits(mut self, batch_bytes: usize, message_bytes_max: usize) -> RowsEncoder {
         self.batch_bytes = batch_bytes;
         self.message_bytes_max = message_bytes_max;
@@ -117,9 +118,10 @@ impl RowsEncoder {
     }
 
     /// Appends a row with one value for each column. The message may grow beyond `batch_bytes`.
-    /// Fails with [`WireError::TooLong`] if row, column names and `batch_bytes` together exceed
-    /// `message_bytes_max`. Even the first row of a message has this limit. After an error the
-    /// message is unchanged.
+    ///
+    /// Fails with [`WireError::TooLong`] if the row would exceed `message_bytes_max` in a message
+    /// that is nearly full. So the limit of a row is the same at every position in a message. After
+    /// an error the message is unchanged.
     pub fn row(&mut self, out: &mut BytesMut, values: &[ValueRef<'_>]) -> Result<Batch, WireError> {
         if values.len() != self.columns || self.columns == 0 {
             return Err(WireError::Malformed("number of values in a row"));
@@ -200,7 +202,7 @@ impl<'a> RowsDecoder<'a> {
         &self.names
     }
 
-    /// Reads the next row into `row` and replaces its content.
+    /// Clears `row`, and fills it with the values of the next row.
     pub fn next_row(&mut self, row: &mut Vec<ValueRef<'a>>) -> Result<Step, WireError> {
         row.clear();
         match self.reader.peek() {

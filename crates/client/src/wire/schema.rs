@@ -1,4 +1,4 @@
-//! State of a node's schema gate, in SchemaOk.
+//! Encoding of the response SchemaOk, which reports the state of a node's schema gate.
 //!
 //! *Invariant*: this module does no I/O; `read` returns what `put` wrote.
 
@@ -27,12 +27,12 @@ pub struct SchemaNode {
     pub message: Text,
 }
 
-/// State of a node's schema gate, in SchemaOk.
+/// State of a node's schema gate: the body of the response SchemaOk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SchemaStatus {
-    /// Node that answers.
+    /// Id of the node that answers.
     pub node: u64,
-    /// Name of the shared database.
+    /// Name of the database that holds the table `quire_nodes`.
     pub database: Text,
     /// Number of schema updates in the answering node's program.
     pub schema: u64,
@@ -40,11 +40,11 @@ pub struct SchemaStatus {
     pub api_extensions: u64,
     /// State of the gate, as a sentence.
     pub gate: Text,
-    /// Flag of the gate: 1 when it is open, else 0.
+    /// 1 when the gate is open, so that clients may use the node; else 0.
     pub open: u64,
-    /// Nodes in the leader's table.
+    /// Rows of the table `quire_nodes`, as read from the leader.
     pub nodes: Vec<SchemaNode>,
-    /// Reason why the table could not be read, or empty.
+    /// Reason why `quire_nodes` could not be read. Empty if the read succeeded.
     pub trouble: Text,
 }
 

@@ -1,4 +1,5 @@
-//! Sessions of a node's clients, in SessionsOk.
+//! Encoding of the response SessionsOk, which lists the sessions of a node's clients. Also defines
+//! the result codes of the request EndSession.
 //!
 //! *Invariant*: this module does no I/O; `read` returns what `encode_sessions` wrote.
 
@@ -14,13 +15,14 @@ use crate::value::Text;
 /// Session flag: a statement is running.
 pub const SESSION_RUNNING: u64 = 1;
 
-/// Session flag: the transaction is exempt from the time limits.
+/// Session flag: the transaction is exempt from the node's time limits for transactions.
 pub const SESSION_NO_TIME_LIMIT: u64 = 2;
 
 /// Session flag: the client is a member of the cluster.
 pub const SESSION_MEMBER: u64 = 4;
 
-/// Result of EndSession: the connection was closed, because it had no statement or transaction.
+/// Result of EndSession: the session had no running statement and no open transaction, so the node
+/// closed its connection.
 pub const ENDED_CONNECTION: u64 = 1;
 
 /// Result of EndSession: the running statement was interrupted.
@@ -41,7 +43,8 @@ pub struct SessionInfo {
     pub from: Text,
     /// Open database, or empty.
     pub database: Text,
-    /// Beginning of the running or last statement, on one line; or empty.
+    /// First part of the SQL text of the running statement, or else of the last statement. The text
+    /// is on one line. Empty if the session has run no statement.
     pub statement: Text,
     /// Bits [`SESSION_RUNNING`], [`SESSION_NO_TIME_LIMIT`] and [`SESSION_MEMBER`].
     pub flags: u64,
@@ -60,9 +63,16 @@ pub struct SessionInfo {
 }
 
 impl SessionInfo {
-    /// Returns a sort key. Sessions that others wait for come first, then waiting sessions, then
-    /// holders of a write slot. Running statements, open transactions and idle sessions follow. In
-    /// each group the longest time is first.
+    /// Returns a key that sorts sessions into these groups, in this order:
+    ///
+    /// 1. holders of a write slot that other sessions have waited for;
+    /// 2. sessions that wait for a write slot;
+    /// 3. other holders of a write slot;
+    /// 4. sessions with a running statement;
+    /// 5. sessions with an open transaction;
+    /// 6. idle sessions.
+    ///
+    /// Within a group, the session with the longest time in that state is first.
     pub fn order(&self) -> (u8, Reverse<u64>) {
         if self.others_waited_ms > 0 {
             (0, Reverse(self.others_waited_ms))
@@ -80,14 +90,14 @@ impl SessionInfo {
     }
 }
 
-/// Sessions of a node, in SessionsOk.
+/// Sessions of a node: the body of the response SessionsOk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sessions {
-    /// Node that answers.
+    /// Id of the node that answers.
     pub node: u64,
     /// Number of sessions on the node; the answer may list fewer.
     pub total: u64,
-    /// First sessions in the order of [`SessionInfo::order`].
+    /// Sessions, sorted by [`SessionInfo::order`]. If there are too many, the last are left out.
     pub sessions: Vec<SessionInfo>,
 }
 

@@ -1,4 +1,5 @@
-//! Tests of the codec with captured frames, golden bytes, round trips and random bytes.
+//! Tests of encoding and decoding. They use frames captured from dqlite, expected bytes that are
+//! stored in `testdata/`, round trips of generated messages, and random bytes.
 
 mod golden;
 
@@ -68,7 +69,7 @@ fn encode_response(response: &Response) -> BytesMut {
     out
 }
 
-/// Decodes a request with all its parameters and encodes the decoded values.
+/// Decodes a request and all its parameters, and encodes the request again.
 fn request_again(bytes: &[u8]) -> BytesMut {
     let mut request = Request::decode(&frame(bytes)).unwrap();
     if let Request::Exec { params, .. }
@@ -220,7 +221,7 @@ fn parameters_are_decoded_one_by_one() {
 
 #[test]
 fn a_bad_parameter_is_not_a_bad_frame() {
-    // A good integer, then a text without its NUL.
+    // Builds a frame with a valid integer and an invalid text: the text's final NUL is overwritten.
     let mut frame = frame(&encode_request(&Request::ExecSql {
         database: 0,
         sql: "x".into(),
@@ -343,15 +344,15 @@ fn files_that_break_the_rules_are_not_read() {
     let read = |words, body: &[u64]| files_in_pieces(&head(words, body), 8);
     assert_eq!(read(4, &[1, name, 8, 7]).unwrap()[0].content.len(), 8);
     for (words, body) in [
-        // More files, or larger ones, than the message can hold.
+        // The file count or a file size claims more than the message holds.
         (1, &[u64::MAX][..]),
         (4, &[2, name, 8, 7]),
         (4, &[1, name, 16, 7, 7]),
         (4, &[1, name, u64::MAX, 7]),
-        // A size that is not a multiple of 8, and words after the last file.
+        // A file size that is not a multiple of 8; then a message with a word after its last file.
         (4, &[1, name, 7, 7]),
         (5, &[1, name, 8, 7, 0]),
-        // A name without a NUL.
+        // A file name without its final NUL.
         (4, &[1, u64::MAX, u64::MAX, u64::MAX]),
     ] {
         assert!(read(words, body).is_err(), "{body:x?}");

@@ -1,8 +1,9 @@
 //! Encoding of values: their type codes, and the parameters of a request ([`Params`]).
 //!
-//! Decoding a request leaves its parameters encoded, until the server runs the statement. So a bad
-//! value is an error of that statement ([`BadParameter`]), not of the frame. But a frame that ends
-//! within the type codes is malformed.
+//! Decoding a request leaves the values of its parameters encoded. The server decodes them when it
+//! runs the statement. So a bad value fails only that statement ([`BadParameter`]). The type codes
+//! precede the values and are read with the request: a frame that ends within the type codes is
+//! malformed.
 //!
 //! *Invariant*: a text may be any bytes and need not be UTF-8, as in SQLite.
 
@@ -22,11 +23,12 @@ pub(super) const NULL: u8 = 5;
 pub(super) const UNIXTIME: u8 = 9;
 pub(super) const ISO8601: u8 = 10;
 pub(super) const BOOLEAN: u8 = 11;
-/// Text with a NUL, encoded as a blob. This code is Quire's own: dqlite cuts the text at the NUL.
+/// Type code of a text that contains a NUL. Such a text is encoded like a blob. Only Quire has this
+/// code: dqlite cuts the text off at the NUL.
 pub(super) const TEXT_WITH_NUL: u8 = 12;
 
 impl<'a> ValueRef<'a> {
-    /// Returns the value for a client of dqlite: a text ends at its first NUL.
+    /// Cuts a text off at its first NUL, as clients of dqlite expect. Other values stay unchanged.
     pub fn cut(self) -> ValueRef<'a> {
         let cut = |text: &'a [u8]| text.split(|byte| *byte == 0).next().unwrap_or_default();
         match self {
@@ -95,10 +97,11 @@ impl<'a> ValueRef<'a> {
     }
 }
 
-/// Effect of a column's declared type on the values that are sent.
+/// Class of the type that a column has in `CREATE TABLE`. The class decides with which type code
+/// the column's values are sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Declared {
-    /// Values keep the type of their storage class.
+    /// Any other declared type, or none. Values are sent with the type that SQLite stored.
     #[default]
     Plain,
     /// Declared type DATETIME, DATE or TIMESTAMP.
@@ -108,7 +111,8 @@ pub enum Declared {
 }
 
 impl Declared {
-    /// Returns the variant for a declared type. Case is ignored; `DATETIME(6)` is plain.
+    /// Returns the variant for a declared type. The whole name must match, ignoring case. So
+    /// `DATETIME(6)` gives `Plain`.
     pub fn of(declared: Option<&str>) -> Declared {
         let Some(declared) = declared else { return Declared::Plain };
         if ["DATETIME", "DATE", "TIMESTAMP"].iter().any(|t| t.eq_ignore_ascii_case(declared)) {
@@ -120,7 +124,8 @@ impl Declared {
         }
     }
 
-    /// Converts a value to the column's declared type. A value that does not fit stays unchanged.
+    /// Converts an integer or a text in a `Time` column to a time, and an integer in a `Boolean`
+    /// column to a boolean. All other values stay unchanged.
     pub fn convert(self, value: ValueRef<'_>) -> ValueRef<'_> {
         match (self, value) {
             (Declared::Time, ValueRef::Integer(seconds)) => ValueRef::UnixTime(seconds),
@@ -137,7 +142,7 @@ impl Declared {
 pub struct BadParameter;
 
 impl BadParameter {
-    /// Returns the server's answer.
+    /// Returns the failure that the server sends to the client for this error.
     pub fn answer(self) -> Answer {
         Answer::Failure { code: code::ERROR, text: code::BIND_PARAMETERS }
     }
@@ -149,10 +154,12 @@ impl BadParameter {
 }
 
 /// Encoded parameters of a request. Cloning them is cheap. `Debug` shows their number only.
+///
+/// The protocol has two layouts of parameters, and calls them *schema* 0 and 1. The number of
+/// parameters has 8 bits in schema 0, and 32 bits in schema 1.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Params {
-    /// True for schema 1, false for schema 0. Here a schema is the layout of a request. The number
-    /// of parameters has 32 bits in schema 1, and 8 bits in schema 0.
+    /// True for schema 1, false for schema 0.
     wide: bool,
     codes: Bytes,
     values: Bytes,
@@ -173,7 +180,7 @@ impl Params {
         let mut codes = BytesMut::new();
         let mut bytes = BytesMut::new();
         for value in values {
-            // Servers refuse UNIXTIME as a parameter.
+            // Servers refuse a parameter of type `UNIXTIME`, so the time is sent as an integer.
             let value = match value {
                 ValueRef::UnixTime(seconds) => ValueRef::Integer(seconds),
                 value => value,
@@ -206,7 +213,8 @@ impl Params {
         u8::from(self.wide)
     }
 
-    /// Decodes all values. Texts and blobs are not copied: they keep the request's frame in memory.
+    /// Decodes all values. Texts and blobs are not copied, but point into the request's frame. So
+    /// the frame stays in memory until they are dropped.
     pub fn to_values(&self) -> Result<Vec<Value>, BadParameter> {
         let share = |part: &[u8]| self.values.slice_ref(part);
         let value = |value| match value {
@@ -218,7 +226,7 @@ impl Params {
         self.iter().map(|param| param.map(value)).collect()
     }
 
-    /// Decodes the values one by one and stops after a bad one.
+    /// Returns an iterator that decodes the values. The iterator ends after its first error.
     pub fn iter(&self) -> ParamsIter<'_> {
         ParamsIter { codes: self.codes.iter(), reader: Fields::new(&self.values), failed: false }
     }
@@ -239,7 +247,7 @@ impl Params {
         };
         let codes = reader.padded(count, before, field)?;
         if codes.is_empty() {
-            // Bytes after a count of 0 belong to no parameter.
+            // The request has 0 parameters. Any remaining bytes of the body are ignored.
             return Ok(Params { wide, ..Params::default() });
         }
         Ok(Params { wide, codes: body.slice_ref(codes), values: body.slice_ref(reader.rest()) })
@@ -264,7 +272,7 @@ impl Params {
         Ok(())
     }
 
-    /// Appends the length in bytes, then the parameters in schema 1.
+    /// Appends the size of the encoded parameters in bytes, then the parameters in schema 1.
     pub(super) fn put_sized(&self, out: &mut BytesMut) -> Result<(), WireError> {
         let start = out.len();
         out.put_u64_le(0);

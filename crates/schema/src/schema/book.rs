@@ -1,5 +1,8 @@
-//! Tables of the engine, described in docs/format.md: applied updates, their digests, the version
-//! of each module, and the patches that ran.
+//! Tables of the schema engine, described in docs/format.md. They record the applied updates, their
+//! digests, the version of each module, and the patch files that ran.
+//!
+//! A *module* is a named list of updates. Here the *version* of a module or a database is its
+//! number of applied updates. A *digest* is the hash of an SQL text.
 //!
 //! *Invariant*: the versions in `quire_schema` have no gap. The modules' versions add up to the
 //! last version in `quire_schema`.
@@ -51,7 +54,7 @@ pub(super) async fn ensure_tables(tx: &mut dyn Tx) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the version of a database: the last row's, or 0 without rows.
+/// Returns the version of a database: the highest version in `quire_schema`, or 0 without rows.
 pub(super) async fn current(tx: &mut dyn Tx) -> Result<u64, Error> {
     let versions: Vec<u64> =
         rows(tx, "SELECT version FROM quire_schema ORDER BY version", params![]).await?;
@@ -109,7 +112,7 @@ pub(super) async fn insert_digests(tx: &mut dyn Tx, digests: Vec<DigestRow>) -> 
 
 pub(super) struct Versions {
     versions: BTreeMap<String, u64>,
-    /// Versions as they are in the table.
+    /// Versions as they were read from `quire_schema_modules`.
     stored: BTreeMap<String, u64>,
 }
 
@@ -117,8 +120,9 @@ impl Versions {
     /// Reads the modules' versions in a database with `current` updates in all.
     ///
     /// If `quire_schema_modules` is empty, the versions are derived from `current`. If the database
-    /// was new before this transaction (`fresh`), the updates are assigned to the modules in their
-    /// order. Otherwise all updates belong to the first module.
+    /// was new before this transaction (`fresh`), the first module gets as many of the `current`
+    /// updates as it has, then the second, and so on. If the database was not new, all updates
+    /// belong to the first module.
     pub(super) async fn read(
         tx: &mut dyn Tx,
         modules: &[Module],
@@ -163,7 +167,7 @@ impl Versions {
         self.versions.insert(module.to_owned(), version);
     }
 
-    /// Writes the versions that differ from the table.
+    /// Writes the changed versions into `quire_schema_modules`.
     pub(super) async fn write(&self, tx: &mut dyn Tx) -> Result<(), Error> {
         let sql = "INSERT INTO quire_schema_modules(module, version) VALUES (?, ?) \
                    ON CONFLICT(module) DO UPDATE SET version = excluded.version";

@@ -20,7 +20,8 @@ impl Schema {
     ///
     /// # Errors
     ///
-    /// [`Error::UpdateLevel`]: the database has another version. [`Error::MissingUpdates`].
+    /// [`Error::UpdateLevel`]: the database has more or fewer updates than this schema.
+    /// [`Error::MissingUpdates`]: the updates recorded in the database have a gap.
     pub async fn dump(&self, database: &dyn Database) -> Result<String, Error> {
         let mut tx = database.begin().await.within("failed to begin")?;
         let text = dump(&mut *tx, self.len()).await;
@@ -39,12 +40,14 @@ async fn dump(tx: &mut dyn Tx, expected: u64) -> Result<String, Error> {
     if current != expected {
         return Err(Error::UpdateLevel { current, expected });
     }
-    // Indices without a definition (sqlite_autoindex_..) come with their table.
+    // The query skips indices without SQL (`sqlite_autoindex_*`): SQLite creates them with their
+    // table.
     let sql = "SELECT type, name, tbl_name, sql FROM sqlite_master \
                WHERE sql IS NOT NULL AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' \
                AND name NOT LIKE '\\_quire\\_%' ESCAPE '\\' ORDER BY name";
     let found: Vec<(String, String, String, String)> = rows(tx, sql, params![]).await?;
-    // A virtual table creates its shadow tables itself.
+    // Shadow tables, which hold the data of a virtual table, are left out: the virtual table
+    // creates them itself.
     let shadows: Vec<String> =
         rows(tx, "SELECT name FROM pragma_table_list WHERE type = 'shadow'", params![]).await?;
     let mut text = String::new();
@@ -64,7 +67,7 @@ async fn dump(tx: &mut dyn Tx, expected: u64) -> Result<String, Error> {
     Ok(text)
 }
 
-/// Breaks lines after commas, except in lines with UNIQUE, in quotes and in comments.
+/// Breaks lines after commas. Skips commas in quotes, in comments, and in lines with `UNIQUE`.
 fn format_table(sql: &str) -> String {
     let mut out = String::new();
     let mut quote: Option<char> = None;
@@ -101,7 +104,7 @@ fn format_table(sql: &str) -> String {
 mod tests {
     use super::format_table;
 
-    /// Earlier, lines were broken at every ", ", even in a column's default text.
+    /// A line break at every ", " would change quoted text, such as a column's default value.
     #[test]
     fn lines_are_broken_where_it_changes_nothing() {
         for (sql, expected) in [

@@ -1,4 +1,4 @@
-//! Test of one update on a database with the updates before it.
+//! Helper for testing one update, on a database that has all earlier updates.
 //!
 //! *Invariant*: everything happens in memory.
 
@@ -10,8 +10,9 @@ use crate::error::{Context, Error};
 use crate::local::Local;
 
 impl Schema {
-    /// Applies the updates before `version` to an empty database in memory and lets `prepare` fill
-    /// it. Then applies only the update `version`, and returns the database.
+    /// Applies the updates before number `version` to an empty database in memory, and lets
+    /// `prepare` fill the database. Then applies only update number `version`, and returns the
+    /// database.
     ///
     /// # Errors
     ///

@@ -1,16 +1,20 @@
 //! Schema engine: applies ordered updates, each once, and all missing ones in one transaction.
 //!
+//! Here the *version* of a database is its number of applied updates. A *module* is a named list of
+//! updates. The *patch file* holds an operator's SQL, which runs once before the updates.
+//!
 //! | file | content |
 //! |---|---|
 //! | `update` | one update; a module of updates |
-//! | `files` | updates as numbered SQL files, with errors that name the place |
+//! | `files` | updates as numbered SQL files, with errors that name the file and line |
 //! | `book` | the tables that record updates and patches |
 //! | `patch` | the patch file, which runs once |
 //! | `dump` | a whole schema as one text |
 //! | `exercise` | one update alone, for tests |
 //!
 //! *Invariant*: an error leaves the database unchanged, the engine's own tables included. The
-//! engine does not know nodes.
+//! exception is [`Error::GracefulAbort`], see [`Check`]. The engine knows nothing about nodes: the
+//! gate adds that logic through callbacks.
 
 mod book;
 mod dump;
@@ -39,19 +43,21 @@ pub use update::{Module, Update};
 /// Name of the module with Quire's own updates.
 pub(super) const OWN_MODULE: &str = "quire";
 
-/// Timeout of a statement in or after an update. An update may build the index of a large table.
+/// Timeout of a statement in or after an update. It is long, because an update may build the index
+/// of a large table.
 const STATEMENT_MAX: Duration = Duration::from_secs(3600);
 
 /// Timeout of a statement before any update. Such statements are fast, so a long wait means that
 /// the answer was lost.
 const BOOKKEEPING_MAX: Duration = Duration::from_secs(10);
 
-/// Check after the patch file and before the updates, called with the database's version.
-/// [`Error::GracefulAbort`] ends the work and commits what was done. Another error rolls it back.
+/// Function that is called after the patch file and before the updates, with the database's
+/// version. If it returns [`Error::GracefulAbort`], no update runs, but the transaction is
+/// committed. Any other error rolls the transaction back.
 pub type Check =
     Arc<dyn for<'t> Fn(u64, &'t mut dyn Tx) -> BoxFuture<'t, Result<(), Error>> + Send + Sync>;
 
-/// Function that is called before each change.
+/// Function that is called before each [`Change`] of the schema.
 pub type Hook =
     Arc<dyn for<'t> Fn(Change, &'t mut dyn Tx) -> BoxFuture<'t, Result<(), Error>> + Send + Sync>;
 
@@ -111,8 +117,8 @@ impl Schema {
     ///
     /// # Errors
     ///
-    /// Another module has the same name, the baseline is too high, or an update redefines a table
-    /// of the gate.
+    /// Another module has the same name, the module's baseline ([`Module::with_baseline`]) exceeds
+    /// its number of updates, or an update redefines a table of the gate.
     pub fn add_module(&mut self, module: Module) -> Result<(), Error> {
         if self.modules.iter().any(|known| known.name() == module.name()) {
             let text = format!("there are two modules of updates named {}", module.name());
@@ -135,7 +141,8 @@ impl Schema {
         Ok(())
     }
 
-    /// True when one of the first `version` updates of an application's module contains `name`.
+    /// True when one of the first `version` updates of the application's module `module` has the
+    /// word `name` in its SQL.
     pub(super) fn mentions(&self, module: &str, version: usize, name: &str) -> bool {
         let modules =
             self.modules.iter().filter(|one| one.name() == module && module != OWN_MODULE);
@@ -191,8 +198,8 @@ impl Schema {
         self.fresh = Some(text.into());
     }
 
-    /// Sets the patch file: `path` on `disk`, called `shown` in errors. The file runs once, before
-    /// everything else, and is then removed. A missing file is fine.
+    /// Sets the patch file to `path` on `disk`. Error messages use `shown` as the file's name. The
+    /// file runs once, before everything else, and is then removed. A missing file is fine.
     pub fn file(&mut self, disk: Arc<dyn Disk>, path: &str, shown: impl Into<String>) {
         self.patch = Some(PatchFile { disk, path: path.to_owned(), shown: shown.into() });
     }
@@ -216,9 +223,10 @@ impl Schema {
     ///
     /// # Errors
     ///
-    /// [`Error::GracefulAbort`]: the check ended the work, and everything before it is committed.
-    /// After another error the database is unchanged, unless the outcome of the commit is unknown.
-    /// Then call this function again: it applies only missing updates.
+    /// [`Error::GracefulAbort`]: the [`Check`] stopped the updates. The changes of the patch file
+    /// and of the check are committed. After another error the database is unchanged, unless the
+    /// outcome of the commit is unknown. If the outcome is unknown, call this function again: it
+    /// applies only missing updates.
     pub async fn ensure(&self, database: &dyn Database) -> Result<u64, Error> {
         self.ensure_in(Schema::begin(database).await?).await
     }
@@ -245,7 +253,8 @@ impl Schema {
                 end(tx, Err(error)).await?
             }
         };
-        // If a crash prevents the removal, the stored digest keeps the file from running again.
+        // The transaction has stored a hash of the patch file. So the file does not run again, even
+        // if a crash prevents this removal.
         if let Some(patch) = patch {
             patch.remove();
         }
@@ -336,8 +345,9 @@ impl Schema {
     }
 }
 
-/// Relaxes the time limits before a change of the schema. A check without changes keeps the limits,
-/// so that a node that crashes during its check does not block all other writers.
+/// Lifts the transaction's time limits and raises the statement timeout, before a change of the
+/// schema. A transaction that changes no schema keeps its limits. So if a node crashes in such a
+/// transaction, the database ends the transaction, and other writers can continue.
 async fn allow_long_change(tx: &mut dyn Tx) -> Result<(), Error> {
     tx.exempt().await?;
     tx.set_statement_timeout(STATEMENT_MAX);

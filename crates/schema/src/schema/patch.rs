@@ -1,9 +1,9 @@
 //! Patch file: SQL that an operator puts into a database's directory. The file runs once, before
 //! everything else at the next start.
 //!
-//! The transaction also stores the file's digest. The file is removed after the commit. So the
-//! file runs once even after a crash, or when two nodes have it. To run the same text again, change
-//! a comment in it.
+//! The transaction that runs the file also stores the file's hash (`digest`), and a file with a
+//! stored hash is skipped. So the file runs only once, even if two nodes have it, or if a crash
+//! prevents its removal after the commit. To run the same text again, change a comment in it.
 //!
 //! *Invariant*: a file is removed only after its content was committed.
 
@@ -97,11 +97,12 @@ impl Patch {
         Ok(count(tx, sql, params![&self.digest]).await? > 0)
     }
 
-    /// Removes the file. After an error the next start removes it without running it again.
+    /// Removes the file. If the removal fails, the next start removes the file without running it
+    /// again.
     pub(super) fn remove(&self) {
         let PatchFile { disk, path, shown } = &self.file;
         let removed = match quire_disk::read_all(&**disk, path) {
-            // The operator has put another file there.
+            // The operator has replaced the file since it was read. The new file must stay.
             Ok(bytes) if digest(&bytes) != self.digest => return,
             Ok(_) => disk.remove(path),
             Err(error) => Err(error),

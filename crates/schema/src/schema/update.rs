@@ -14,7 +14,7 @@ use crate::error::Error;
 type Function =
     Arc<dyn for<'t> Fn(&'t mut dyn Tx) -> BoxFuture<'t, Result<(), Error>> + Send + Sync>;
 
-/// Step from one version to the next.
+/// Step from one schema version to the next.
 #[derive(Clone)]
 pub struct Update {
     name: String,
@@ -46,9 +46,9 @@ impl Update {
     /// });
     /// ```
     ///
-    /// The function may run more than once, each time in a new transaction. Only one is committed.
-    /// So its effects outside of the transaction must be repeatable. The function has no time
-    /// limit, and other writers wait for it.
+    /// The function may run more than once, each time in a new transaction. Only one of these
+    /// transactions is committed. So the function's effects outside of the transaction must be safe
+    /// to repeat. The function has no time limit, and other writers wait for it.
     pub fn function(
         name: &str,
         work: impl for<'t> Fn(&'t mut dyn Tx) -> BoxFuture<'t, Result<(), Error>>
@@ -72,8 +72,8 @@ impl Update {
         }
     }
 
-    /// Returns the digest of the SQL. CRLF counts as LF, because checkouts may change line ends.
-    /// White space at the end of the text is ignored.
+    /// Returns a hash of the SQL; `None` for a function. CRLF counts as LF, because a Git checkout
+    /// may change line ends. White space at the end of the text is ignored.
     pub(super) fn digest(&self) -> Option<String> {
         let text = self.text()?.trim_end().replace("\r\n", "\n");
         Some(format!("{:032x}", xxh3_128(text.as_bytes())))
@@ -152,10 +152,12 @@ impl Module {
         Ok(module)
     }
 
-    /// Sets the number of updates that a database already contains before it first uses the gate.
+    /// Sets the *baseline*: the number of this module's updates that an existing database already
+    /// contains when it first uses the gate.
     ///
-    /// These updates are recorded and not run, if the database has tables but no update of this
-    /// module. An empty database still gets all updates.
+    /// The baseline counts only if the database has tables of an application, but no recorded
+    /// update of this module. Then these updates are recorded as applied, without being run. An
+    /// empty database still gets all updates.
     #[must_use]
     pub fn with_baseline(self, updates: u64) -> Module {
         Module { baseline: updates, ..self }

@@ -14,8 +14,8 @@ use quire_disk::{self, Disk};
 
 pub(super) const PATH: &str = "log.end";
 
-/// Writes the file. If that fails, the log still works. The old content stays valid, but the loss
-/// of a newer segment is then not detected.
+/// Writes `log.end`. If that fails, the log still works. The file's old content stays valid, but
+/// the loss of a newer segment is then not detected.
 pub(super) fn note(disk: &dyn Disk, segment: u64, bytes: u64) {
     let mut content = [segment.to_le_bytes(), bytes.to_le_bytes()].concat();
     content.extend(crc32c::crc32c(&content).to_le_bytes());
@@ -24,12 +24,14 @@ pub(super) fn note(disk: &dyn Disk, segment: u64, bytes: u64) {
     }
 }
 
-/// Fails when the newest segment is older or shorter than the file says, or has a damaged tail.
-/// Without the file, any end is accepted.
+/// Fails when the newest segment is older or shorter than `log.end` says. Also fails when the last
+/// records of that segment are damaged, and no interrupted write explains the damage. Without
+/// `log.end`, any end is accepted.
 pub(super) fn check(disk: &dyn Disk, recovered: &Recovered) -> Result<(), LogError> {
     let Some((segment, bytes)) = read(disk)? else { return Ok(()) };
     let found = match recovered.newest {
-        // Nothing in a newer segment was acknowledged, unless writing this file failed.
+        // A segment newer than `log.end` is accepted. `log.end` is written before any
+        // acknowledgement, so that segment has no acknowledged record, unless that write failed.
         Some((number, _)) if number > segment => return Ok(()),
         Some((number, found)) if number == segment => found,
         _ => 0,
@@ -40,7 +42,8 @@ pub(super) fn check(disk: &dyn Disk, recovered: &Recovered) -> Result<(), LogErr
     recovered.damaged_tail.map_or(Ok(()), |offset| Err(LogError::EndDamaged { segment, offset }))
 }
 
-/// Removes the file, so that the log may end earlier. Called when an operator accepts the loss.
+/// Removes `log.end`, so that the log opens even if its newest segment is shortened, missing or has
+/// damaged last records. Called, for example, when an operator accepts the loss of those records.
 pub fn forget_end(disk: &dyn Disk) -> io::Result<()> {
     if disk.exists(PATH)? {
         disk.remove(PATH)?;
@@ -49,7 +52,8 @@ pub fn forget_end(disk: &dyn Disk) -> io::Result<()> {
     Ok(())
 }
 
-/// Reads the file. `None` when it is damaged or missing. Earlier Quire versions wrote no such file.
+/// Reads the segment's number and length from `log.end`. `None` when the file is damaged or
+/// missing. Earlier Quire versions wrote no such file.
 fn read(disk: &dyn Disk) -> io::Result<Option<(u64, u64)>> {
     if !disk.exists(PATH)? {
         return Ok(None);

@@ -39,7 +39,7 @@ pub struct Vote {
     pub committed: bool,
 }
 
-/// Called once, when the record is durable or could not be made durable.
+/// Callback of a call that changes the log. Runs once, when the change is durable or has failed.
 pub type Done = Box<dyn FnOnce(std::io::Result<()>) + Send>;
 
 /// Content of a log without its entries.
@@ -72,7 +72,8 @@ pub(super) fn index_of(id: Option<LogId>) -> Option<u64> {
 
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// A record is bad, although later ones were acknowledged.
+    /// A record is unreadable or missing. An interrupted write is not the cause, because later
+    /// records were written after its sync.
     #[error(
         "segment {segment:016x} of the Raft log is damaged at byte {offset}, so entries \
          {first_index} to {last_index} and the votes there are lost on this node: remove this \

@@ -1,6 +1,6 @@
-//! State that callers share with the lane, under one lock that is held briefly. Contains the queue,
-//! the newest entries, and the positions of older ones. A call changes this state at once, before
-//! the call is durable.
+//! State that callers of the log share with the writer's lane (`writer.rs`), under one lock that is
+//! held briefly. Contains the queue of calls, a cache of the newest entries, and the disk positions
+//! of the written entries. A call changes this state at once, before the call is durable.
 //!
 //! *Invariant*: an entry that is not yet written is in the cache.
 
@@ -58,7 +58,8 @@ struct Cached {
     call: u64,
 }
 
-/// Entries of a read: positions of the older ones, then the newer ones from memory.
+/// Result of [`Front::find`]: the disk positions of the entries that are not cached, and the cached
+/// entries that follow them.
 #[derive(Default)]
 pub(super) struct Found {
     pub places: Vec<(u64, Location, Arc<dyn DiskFile>)>,
@@ -68,7 +69,7 @@ pub(super) struct Found {
 pub(super) struct Front {
     pub state: LogState,
     pub queue: Vec<Call>,
-    /// True when the lane does not yet know `state.committed`.
+    /// True when `state.committed` has changed since the lane last took it for writing.
     pub committed_is_new: bool,
     pub failed: Option<Ended>,
     pub stopped: bool,
@@ -76,7 +77,7 @@ pub(super) struct Front {
     pub index: Index,
     pub segments: BTreeMap<u64, Arc<dyn DiskFile>>,
     calls: u64,
-    /// Last call that is written and synced.
+    /// Number of the last call that is written and synced.
     calls_written: u64,
     cache: VecDeque<Cached>,
     cache_bytes: usize,
@@ -229,7 +230,8 @@ impl Front {
         }
     }
 
-    /// Finds the entries from `from` on, of about `bytes_max` bytes, but at least one if it exists.
+    /// Finds the entries in `from..to_exclusive`, up to `bytes_max` bytes of records. If entry
+    /// `from` exists, it is included even when it alone exceeds `bytes_max`.
     pub(super) fn find(&self, from: u64, to_exclusive: u64, bytes_max: usize) -> Found {
         let mut found = Found::default();
         let purged = index_of(self.state.purged);

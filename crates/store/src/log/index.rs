@@ -1,6 +1,6 @@
 //! Position of each entry on the disk: segment, offset and length. Takes 16 bytes for each entry.
 //!
-//! *Invariant*: the index has only entries that are written to the disk, and it has no gaps.
+//! *Invariant*: [`Index`] lists only entries that are written to the disk, without gaps.
 
 use std::collections::VecDeque;
 
@@ -15,7 +15,8 @@ pub(super) struct Location {
 struct IndexEntry {
     segment: u32,
     offset: u32,
-    /// Bytes of all earlier records that were not truncated.
+    /// Total size of the records of all earlier entries, without the truncated entries. The size of
+    /// this entry's record is the difference to the next entry's `bytes_before`.
     bytes_before: u64,
 }
 

@@ -18,14 +18,16 @@ pub struct ReadOnlyLog {
     state: LogState,
     index: Index,
     segments: BTreeMap<u64, Arc<dyn DiskFile>>,
-    /// Records that `Log::open` would copy into a new segment. `fresh` is that segment's number.
+    /// The records of the last sync, which `Log::open` would copy into a new segment. `fresh` is
+    /// that segment's number.
     last_group: Vec<u8>,
     fresh: u64,
 }
 
 impl ReadOnlyLog {
-    /// Reads a log. Entries up to `covered` are not needed. Fails on damage as `Log::open` does,
-    /// but does not check the file `log.end`.
+    /// Reads a log. `covered` is the last entry that the checkpoint contains, so the entries up to
+    /// `covered` may be missing. Fails on damage as `Log::open` does, but does not check the file
+    /// `log.end`.
     pub fn at(disk: &dyn Disk, covered: Option<LogId>) -> Result<ReadOnlyLog, LogError> {
         let mut recovered = recover(disk, covered)?;
         let (fresh, start) = (recovered.next_segment, SEGMENT_HEADER_BYTES as u64);

@@ -1,15 +1,16 @@
-//! Raft log on disk: one append-only stream of records in preallocated segments.
+//! Raft log on disk: one append-only stream of records in *segments* (preallocated files).
 //!
 //! This log is the only write-ahead log of the node. Its records are entries, votes, truncations,
-//! purges and the committed index. Calls are queued. One lane writes all queued records at once,
-//! syncs them once (a *sync group*), and then calls back. A [`Done`] with `Ok` means: this record
-//! *and every record before it* are durable.
+//! purges and the committed index. Calls are queued. One lane writes all queued records as one
+//! *group*, syncs the group once, and then calls the [`Done`] callback of each call. A [`Done`]
+//! with `Ok` means: this record *and every record before it* are durable.
 //!
 //! Written bytes are never overwritten. After a power cut the last group may be incomplete (a "torn
-//! tail"). It is cut off, because nothing in it was acknowledged. A bad record before later groups
-//! is damage: [`Log::open`] refuses it, and [`repair`] repairs it if the hash chain confirms the
-//! restored records. After an error of a write or a sync, every later call fails, because the state
-//! of the disk is unknown.
+//! tail"). The torn tail is cut off, because no `Done` has reported its records as durable. A bad
+//! record before later groups is damage: [`Log::open`] then fails. Each record has a hash of itself
+//! and all records before it (the *hash chain*). [`repair`] restores damaged records if they fit
+//! that chain. After an error of a write or a sync, every later call fails, because the state of
+//! the disk is unknown.
 //!
 //! The log does not know Raft or the meaning of entries, and does not decide when to purge.
 //! `docs/format.md` describes the files byte by byte.

@@ -1,14 +1,14 @@
 //! Encodes and decodes records and segment headers. `docs/format.md` describes the bytes.
 //!
-//! A record is written in two steps. [`push`] appends it to a buffer, with its link in the hash
-//! chain. A *group* is the records that are synced together. [`seal`] completes all records of a
-//! group when the group's position is known. It adds the group number, a mark on the last record,
-//! and the checksums.
+//! A record is written in two steps. [`push`] appends it to a buffer, with its value of the *hash
+//! chain*: a hash of the record, seeded with the value of the record before it. A *group* is the
+//! records that are synced together. [`seal`] completes all records of a group when the group's
+//! position is known. It adds the group number, a mark on the last record, and the checksums.
 //!
-//! A checksum includes the position, so a record is valid only there. This rejects misplaced
-//! blocks, and client data that looks like a record.
+//! A record's checksum covers its segment number and offset, so the record is valid only at that
+//! position. This rejects misplaced blocks, and client data that looks like a record.
 //!
-//! *Invariant*: no I/O. Any bytes give a record or `None`, never a panic.
+//! *Invariant*: no I/O. Decoding never panics: invalid bytes give `None` or an error.
 
 use std::ops::Range;
 
@@ -31,7 +31,8 @@ pub(super) const ALIGN_BYTES: usize = 8;
 /// Largest payload of an entry.
 pub(super) const PAYLOAD_BYTES_MAX: usize = 1 << 30;
 
-/// Limit of indices and group numbers. No real log reaches it. Below it, adding 1 never overflows.
+/// Indices and group numbers must be below this limit, so that adding 1 never overflows. No real
+/// log reaches the limit.
 pub(super) const COUNT_END: u64 = 1 << 63;
 
 const FORMAT: u32 = 1;
@@ -172,7 +173,8 @@ fn optional(kind: u8, id: Option<LogId>) -> (u8, u8, u64, u64, &'static [u8]) {
     (kind, u8::from(id.is_some()), term, index, &[])
 }
 
-/// Completes the records of a whole group for `offset` of `segment`. Returns their count.
+/// Completes the records in `buf`, a whole group that will be written at `offset` of `segment`.
+/// Returns the number of records.
 pub(super) fn seal(buf: &mut [u8], group: u64, segment: u64, offset: u64) -> u64 {
     let mut at = 0;
     let mut records = 0;
@@ -187,7 +189,8 @@ pub(super) fn seal(buf: &mut [u8], group: u64, segment: u64, offset: u64) -> u64
     records
 }
 
-/// Completes one record for `offset` of `segment`. `last` marks the last one of a group.
+/// Completes one record that will be written at `offset` of `segment`. `last` is true for the last
+/// record of a group.
 pub(super) fn seal_one(record: &mut [u8], group: u64, last: bool, segment: u64, offset: u64) {
     put_u64(record, 8, group);
     record[26] = if last { LAST_OF_GROUP } else { 0 };
@@ -226,17 +229,20 @@ pub(super) fn decode(bytes: &[u8], segment: u64, offset: u64) -> Option<Decoded<
     })
 }
 
-/// True if an interrupted write explains why `segment` has no valid record at byte `at`. Records
-/// replace zeros. So a failed write leaves zeros after some byte, and a power cut leaves a sector
-/// of zeros.
+/// True if an interrupted write explains why `segment` has no valid record at byte `at`. A new
+/// segment contains only zeros. So a partial write leaves zeros from some byte of the record to the
+/// segment's end. A power cut leaves zeros in at least one sector of the record.
 pub(super) fn may_be_torn(segment: &[u8], at: usize) -> bool {
     let rest = segment.get(at..).unwrap_or_default();
     let Some(header) = rest.get(..RECORD_HEADER_BYTES) else { return true };
-    // One changed byte in the zeros after the last record is not a record.
+    // A header with at most one non-zero byte is unused space, perhaps with one changed byte. No
+    // record is lost there.
     if header.iter().filter(|byte| **byte != 0).count() <= 1 {
         return true;
     }
-    // A wrong magic or length must itself be torn, so the zeros must begin by the end of the magic.
+    // The zeros are searched within the record's first `bytes` bytes. If the magic or the length is
+    // wrong, the write must have been interrupted at or before the magic. Then only the header up
+    // to the end of the magic is searched.
     let claimed = RECORD_HEADER_BYTES + get_u32(header, 4) as usize;
     let is_plausible = header[MAGIC_AT] == RECORD_MAGIC && claimed <= rest.len();
     let bytes = if is_plausible { claimed } else { MAGIC_AT.end };
@@ -262,8 +268,10 @@ pub(super) fn single_changes(bytes: &[u8], segment: u64, offset: u64) -> Vec<(us
     let mut difference = get_u32(record, 0) ^ record_crc(record, segment, offset);
     // The stored checksum itself may have changed.
     changes.extend(difference.to_le_bytes().into_iter().enumerate());
-    // A CRC is linear, so `difference` is the CRC of the change alone. The loop undoes that CRC
-    // byte by byte from the end. At the changed byte, the remaining value is the XOR mask.
+    // A CRC is linear, so `difference` is the CRC of a record of zeros with only the XOR mask at
+    // the changed byte. The loop runs the CRC backwards, byte by byte from the record's end. At the
+    // changed byte, `difference` equals the mask. So each value that fits in one byte is a
+    // candidate.
     for at in (8..record.len()).rev() {
         for _ in 0..8 {
             let carry = difference >> 31;

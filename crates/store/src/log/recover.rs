@@ -4,17 +4,19 @@
 //! names the segment before it and the number of valid bytes there. All records before the head
 //! were acknowledged, so a bad record there is damage.
 //!
-//! A *group* is the records that share one sync. A *torn tail* is the rest of an interrupted write.
-//! In the head, the first bad record begins a torn tail, unless a later group was written. Then the
-//! bad record is damage. Each of these proves a later group: its record further on in the head, its
-//! record in a later segment with a bad header, or its number in the head's header. A record of the
-//! last group with one changed byte is restored. A bad record of the last group that no interrupted
-//! write explains is a *damaged tail*: the node may have acknowledged it.
+//! A *group* is the records that share one sync. A *torn tail* is what an interrupted write left at
+//! the end of the log. In the head, the first bad record begins a torn tail, unless a later group
+//! was written. Then the bad record is damage. A later group was written if one of its records is
+//! found, either further on in the head or in a later segment with a bad header. It was also
+//! written if the head's header has a higher group number than the bad record.
+//!
+//! A record of the last group with one changed byte is restored. A bad record of the last group
+//! that no interrupted write explains is a *damaged tail*: the node may have acknowledged it.
 //!
 //! The last group may exist only in the page cache, because the earlier process may have died
 //! before its sync. Earlier groups are durable: each was synced before the next was written. So the
-//! caller copies the last group into a new segment and syncs it. The header of the new segment says
-//! where the old one ends.
+//! caller (`writer::start`) copies the last group into a *new segment* and syncs that segment. The
+//! header of the new segment says where the valid bytes of the segment before it end.
 //!
 //! *Invariant*: changes nothing on the disk. The same bytes give the same result.
 
@@ -55,7 +57,7 @@ pub(super) struct Recovered {
     pub previous_end: u64,
     /// Records of the last group, to be copied.
     pub last_group: Vec<u8>,
-    /// Group number of the copy.
+    /// Group number that the copy of `last_group` gets.
     pub group: u64,
     /// Number of the new segment: higher than any existing one.
     pub next_segment: u64,
@@ -63,17 +65,18 @@ pub(super) struct Recovered {
     pub from_the_start: bool,
     /// Last entry that the checkpoint covers. Entries up to this one are not needed.
     covered: Option<LogId>,
-    /// Entry up to which the caller must purge. Set when lost entries are covered by a checkpoint.
+    /// Entry up to which the caller must purge. Set when the oldest entries are lost, but the
+    /// checkpoint contains their changes.
     pub purge_covered_to: Option<LogId>,
-    /// Segments that were never valid. They can be removed at once.
+    /// Segments after the head, which have no valid header. They can be removed at once.
     pub unused: Vec<u64>,
-    /// Segments that are not needed after the new one's header is durable.
+    /// Segments that are not needed after the new segment's header is durable.
     pub superseded: Vec<u64>,
     /// Files of the valid segments, each with the length to which the caller may truncate it.
     pub needed: Vec<(Arc<dyn DiskFile>, u64)>,
-    /// Number and length of the newest segment.
+    /// Segment number and file length of the head.
     pub newest: Option<(u64, u64)>,
-    /// Offset of the damaged tail in the newest segment, if there is one.
+    /// Offset of the damaged tail in the head, if there is one.
     pub damaged_tail: Option<u64>,
     /// File of the head, and the offset at which its valid records end.
     pub filled: Option<(Arc<dyn DiskFile>, u64)>,
@@ -90,7 +93,8 @@ fn is_covered(next: &SegmentHeader, covered: Option<LogId>) -> bool {
     next.state.last.is_some() && index_of(next.state.last) <= index_of(covered)
 }
 
-/// Reads the log's directory. Entries up to `covered` are not needed.
+/// Reads all segments of the log. `covered` is the last entry that the checkpoint contains, so the
+/// entries up to `covered` may be missing.
 pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recovered, LogError> {
     let numbers: BTreeSet<u64> =
         disk.list(DIR)?.iter().filter_map(|name| segment_number(name)).collect();
@@ -145,7 +149,8 @@ pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recover
 }
 
 impl Recovered {
-    /// Applies the last group, now at `offset` of `segment`. Fails if a needed entry is missing.
+    /// Adds the last group to `state`, `index` and `chain`. The group must be sealed for its new
+    /// position, `offset` of `segment`. Fails if a needed entry is missing.
     pub(super) fn apply_last_group(&mut self, segment: u64, offset: u64) -> Result<(), LogError> {
         let mut replay =
             Replay { state: self.state, index: std::mem::take(&mut self.index), chain: self.chain };
@@ -261,7 +266,8 @@ fn read_head(
     } else {
         recovered.previous = header.segment;
         recovered.previous_end = kept_end as u64;
-        // The file is cut after the last group, not before it, because the copy may get lost.
+        // The caller may shorten the head's file, but must keep the last group in it. If the new
+        // segment is lost later, the head has the only copy of that group.
         recovered.needed.push((file.clone(), tail.end as u64));
         recovered.segments.push((header.segment, file));
     }
@@ -269,7 +275,8 @@ fn read_head(
 }
 
 /// Restores the bad record at the end of `tail`, if one changed byte explains it. That record may
-/// have been acknowledged, so it must not be cut off as a torn tail. The hash chain is the proof.
+/// have been acknowledged, so it must not be cut off as a torn tail. A change is accepted only if
+/// the record then continues the hash chain.
 fn restore_byte(bytes: &mut [u8], segment: u64, tail: &Tail) -> bool {
     let (Some(rest), offset) = (bytes.get_mut(tail.end..), tail.end as u64) else { return false };
     single_changes(rest, segment, offset).into_iter().any(|(at, mask)| {
@@ -284,7 +291,8 @@ fn restore_byte(bytes: &mut [u8], segment: u64, tail: &Tail) -> bool {
     })
 }
 
-/// Fails if one of these segments with bad headers contains a record of a later group.
+/// Fails if one of `segments`, which have no valid header, contains a record of a group after
+/// `group`. `first_index` and `bad` (segment and offset of the bad record) go into the error.
 fn no_later_group(
     disk: &dyn Disk,
     segments: &[u64],
@@ -303,7 +311,8 @@ fn no_later_group(
     Ok(())
 }
 
-/// Finds a segment that a newer version wrote. Returns its name and format. Only reads.
+/// Finds a segment that a newer version of Quire wrote. Returns a text with the segment's path and
+/// format. Changes nothing on the disk.
 pub fn newer_format(disk: &dyn Disk) -> std::io::Result<Option<String>> {
     for number in disk.list(DIR)?.iter().filter_map(|name| segment_number(name)) {
         let file = disk.open(&segment_path(number))?;
@@ -371,8 +380,8 @@ pub(super) struct Tail {
     chain: u64,
 }
 
-/// Visits the valid records of a segment until `visit` returns `false`. A valid record that does
-/// not continue the one before it is damage.
+/// Visits the valid records of a segment until `visit` returns `false`. Fails if a record has a
+/// correct checksum, but its hash chain or group number does not follow from the record before it.
 pub(super) fn scan(
     header: &SegmentHeader,
     bytes: &[u8],
@@ -454,7 +463,8 @@ impl Replay {
         }
     }
 
-    /// Reads a segment before the head. Its records must be valid up to `end`, as `next` states.
+    /// Reads a segment before the head. Its records must be valid up to byte `end`. `next` is the
+    /// header of the following segment, and `end` comes from that header.
     fn whole_segment(
         &mut self,
         header: &SegmentHeader,

@@ -1,9 +1,10 @@
 //! Repairs a damaged log if the hash chain proves that the restored records are the original ones.
 //!
 //! A *gap* is the lost part of a segment, between a good record and the next good record or segment
-//! header. The hash chain covers every record, and the good part after the gap shows the value that
-//! the chain must reach. So records that fill the gap exactly *and* continue the chain are the
-//! original ones. The source of the records does not matter:
+//! header. Each record has a hash of itself and all records before it (the *hash chain*). So the
+//! good record or header after the gap also depends on every lost record. Records that fill the gap
+//! exactly *and* lead to that hash are the original ones. The source of the records does not
+//! matter:
 //!
 //! - a peer sends entries;
 //! - a search finds a single changed byte, a vote, or a record of the committed index.
@@ -11,13 +12,14 @@
 //! A search hashes at most [`SEARCH_BYTES_MAX`]. With so few attempts, wrong records are very
 //! unlikely to match the 64 bits of the chain.
 //!
-//! Content without a proof is not repaired: a node that forgets its vote could vote twice. See
+//! If no records fit the chain, the gap is neither skipped nor guessed. The gap may have contained
+//! a vote, and a node that forgets its vote could vote twice. See
 //! docs/decisions/0011-a-damaged-log-is-repaired-by-proof.md.
 //!
 //! A copy of the damaged segment is kept under [`KEPT_DIR`].
 //!
-//! *Invariant*: a segment is replaced as a whole, by one rename. The chain of the new one fits the
-//! good records on both sides of the gap.
+//! *Invariant*: a segment is replaced as a whole, by one rename. The hash chain of the new content
+//! fits the good records on both sides of the gap.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -45,7 +47,8 @@ const PATCH_BYTES_MAX: usize = SEGMENT_HEADER_BYTES;
 /// Approximate number of bytes that a search for the content of a gap may hash.
 const SEARCH_BYTES_MAX: u64 = 256 << 20;
 
-/// Greatest number of records without payload that a search puts in a gap. Peers send only entries.
+/// Greatest number of records without payload (votes and committed indices) that a search puts in a
+/// gap. Peers send only entries, so the search has to guess these records.
 const SHORT_RECORDS_MAX: usize = 4;
 
 pub enum Examined {
@@ -71,9 +74,10 @@ pub struct Gap {
     bytes: Vec<u8>,
     lost: Range<usize>,
     header: SegmentHeader,
-    /// State of the log before the gap. `group` is the group of the first lost record.
+    /// State of the log before the gap.
     state: LogState,
     chain: u64,
+    /// Group number of the first lost record. A group is the records that share one sync.
     group: u64,
     /// Entries before the gap that a lost record may have marked as committed.
     uncommitted: Vec<LogId>,
@@ -135,8 +139,8 @@ pub fn newest_membership(disk: &dyn Disk) -> Result<Option<Entry>, LogError> {
 }
 
 /// Reads consecutive entries from a damaged log, starting at `wanted.start`. Returns about
-/// `bytes_max` bytes. The entries may have been truncated later, so the receiver must check them
-/// against its hash chain.
+/// `bytes_max` bytes. The entries are sent to a peer that repairs its own log. A later record may
+/// have truncated them, so the peer must check them against its hash chain.
 pub fn readable(
     disk: &dyn Disk,
     mut wanted: Range<u64>,
@@ -221,8 +225,9 @@ fn each_patch(bytes: &[u8], good: impl Fn(&[u8]) -> bool) -> Vec<Vec<u8>> {
     found
 }
 
-/// Restores the first group of this segment. Opening the log copied that group from the end of the
-/// previous segment. Returns the repaired bytes only if nothing was written after the copy.
+/// Restores the first group of `segment` from the end of the previous segment. This is possible
+/// because `Log::open` copies the last group (the records of the last sync) into a new segment.
+/// Returns the repaired bytes of `segment`, but only if it contains nothing after that group.
 fn copied_again(disk: &dyn Disk, segment: u64) -> Result<Option<Vec<u8>>, LogError> {
     if !disk.exists(&segment_path(segment))? {
         return Ok(None);
@@ -346,7 +351,8 @@ impl Gap {
         self.lost.len()
     }
 
-    /// Repairs the log if these entries fill the gap. They begin at the start of [`Gap::needs`].
+    /// Repairs the log if `entries`, perhaps with guessed votes and committed indices, fill the
+    /// gap. `entries` must begin at the start of [`Gap::needs`].
     pub fn repair(&self, disk: &dyn Disk, entries: &[Entry]) -> io::Result<Option<Repaired>> {
         let Some(records) = self.search(entries) else { return Ok(None) };
         let (count, others) = records.iter().fold((0, 0), |(entries, others), record| {
@@ -375,7 +381,8 @@ impl Gap {
         Some([&self.bytes[..start], &record, &self.bytes[end..]].concat())
     }
 
-    /// True when the part after the gap continues this chain and state.
+    /// True when the record or segment header after the gap follows from `chain`, the hash chain at
+    /// the gap's end. A segment header must also contain `state`.
     fn leads_on(&self, chain: u64, state: LogState) -> bool {
         match &self.behind {
             Behind::Record { chain: after, .. } => {
@@ -385,7 +392,8 @@ impl Gap {
         }
     }
 
-    /// Finds the records that fill the gap: these entries, and records without payload.
+    /// Finds the records that fill the gap: the first few of `entries`, and guessed records without
+    /// payload.
     fn search<'a>(&'a self, entries: &'a [Entry]) -> Option<Vec<Record<'a>>> {
         let first = self.needs().start;
         if entries.iter().zip(first..).any(|(entry, index)| entry.id.index != index) {
@@ -418,8 +426,9 @@ impl Gap {
     fn filled(&self, records: &[Record<'_>]) -> Option<Vec<u8>> {
         let mut bytes = self.bytes.clone();
         let (mut at, mut chain, mut group) = (self.lost.start, self.chain, self.group);
-        // Only the number of groups must be right. The records may be split into groups in any way,
-        // because all these groups were synced.
+        // The hash chain does not show where the lost groups (the records of one sync) ended. Any
+        // split will do, because all these groups were synced. But the group numbers must lead to
+        // the group after the gap. So each of the last `ends` records ends a group.
         let next_group = |group: u64| group.max(self.header.group) + 1;
         let mut ends = match self.behind {
             Behind::Segment(_) => 1,
@@ -500,7 +509,8 @@ impl<'a> Search<'a> {
         Some(chain)
     }
 
-    /// Records without payload that may follow after `next` entries.
+    /// Lists the votes and committed indices that the log may have written just before
+    /// `entries[next]`.
     fn candidates(&self, next: usize, state: LogState) -> Vec<Record<'a>> {
         let lost = self.entries[..next].iter().map(|entry| entry.id);
         let committed = lost.rev().chain(self.gap.uncommitted.iter().rev().copied());
@@ -522,7 +532,8 @@ fn replace(disk: &dyn Disk, segment: u64, bytes: &[u8], what: &str) -> io::Resul
     Ok(Repaired { what: what.to_owned(), kept })
 }
 
-/// Moves the whole log to [`KEPT_DIR`]. Without the lost part, the rest cannot be trusted.
+/// Moves the whole log to [`KEPT_DIR`]. Used when damage cannot be repaired: the lost records may
+/// have changed the vote or truncated entries, so the rest cannot be trusted.
 pub fn set_aside(disk: &dyn Disk) -> io::Result<()> {
     disk.create_dir(KEPT_DIR)?;
     for name in disk.list(DIR)?.iter().filter(|name| segment_number(name).is_some()) {

@@ -43,13 +43,14 @@ impl Default for LogOptions {
 /// Counters since the log was opened.
 #[derive(Debug, Default)]
 pub struct LogMetrics {
-    /// Sync groups. Each is one write and one sync.
+    /// Number of written groups. A group is the records that share one write and one sync.
     pub groups: AtomicU64,
     pub records: AtomicU64,
     pub bytes: AtomicU64,
     /// Number of records in the largest group.
     pub group_records_max: AtomicU64,
-    /// Number of failures to create the next segment early.
+    /// Number of failures to create the *spare*: the next segment, which is created before it is
+    /// needed.
     pub spare_failures: AtomicU64,
     /// True while creating the next segment fails. The log can only fill its current segment.
     pub lacks_spare: AtomicBool,
@@ -76,7 +77,7 @@ impl Drop for Inner {
 impl Inner {
     fn stop(&self) {
         self.front.lock().stopped = true;
-        // Lets the lane write the queue. Nothing new is queued.
+        // Wakes the lane to write the calls that are still queued. `stopped` refuses new calls.
         self.lane.poke();
         self.lane.stop();
     }
@@ -100,7 +101,8 @@ impl Log {
         self.inner.front.lock().state
     }
 
-    /// Last entry that is on the disk; `None` when it is unknown at the moment.
+    /// Last entry that is written and synced. While calls are still unwritten, the result can be
+    /// `None` although older entries are durable.
     pub fn durable_last(&self) -> Option<LogId> {
         self.inner.front.lock().durable_last()
     }
@@ -126,7 +128,7 @@ impl Log {
     }
 
     /// Drops all entries up to `upto`. When `upto` is beyond the last entry, the log continues
-    /// after `upto`. Refused above the purge limit.
+    /// after `upto`. Fails if `upto` is above the limit of [`Log::set_purge_limit`].
     pub fn purge(&self, upto: LogId, done: Done) {
         self.call(Request::Purge(upto), done);
     }
@@ -140,8 +142,8 @@ impl Log {
         front.committed_is_new |= front.state.committed != before;
     }
 
-    /// Reads consecutive entries from `from`, before `to_exclusive`, of about `bytes_max` bytes.
-    /// Returns at least one if entry `from` exists. Blocks when the entries are not in memory.
+    /// Reads consecutive entries in `from..to_exclusive`, up to about `bytes_max` bytes. Returns at
+    /// least one entry if entry `from` exists. Blocks when the entries are not in memory.
     pub fn read(&self, from: u64, to_exclusive: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let Found { places, cached } = self.inner.front.lock().find(from, to_exclusive, bytes_max);
         if places.is_empty() {
@@ -169,8 +171,8 @@ impl Log {
         places.is_empty().then_some(cached)
     }
 
-    /// Sets the highest index that may be purged: that of the durable checkpoint record. Before the
-    /// first call, nothing may be purged.
+    /// Sets the highest index that may be purged: the last entry that the durable checkpoint
+    /// covers. Until this method is called, nothing may be purged.
     pub fn set_purge_limit(&self, index_max: Option<u64>) {
         self.inner.front.lock().purge_limit = index_max;
     }
@@ -220,7 +222,7 @@ fn read_run(run: &[(u64, Location, Arc<dyn DiskFile>)], out: &mut Vec<Entry>) ->
     let mut buf = vec![0; bytes];
     let got = file.read_at(&mut buf, first.offset)?;
     buf.truncate(got);
-    // The payloads share this buffer, so a run needs one allocation.
+    // The payloads share this buffer, so all entries of `run` need only one allocation.
     let buf = Bytes::from(buf);
     for (index, place, _) in run {
         let at = usize::try_from(place.offset - first.offset).unwrap_or(usize::MAX);

@@ -1,5 +1,5 @@
 //! Tests of the log's interface. `cuts` tests power cuts and failing calls, `damage` and `repair`
-//! test damage, `random` compares with a model.
+//! test damage, `random` compares with a model, and `golden` checks the exact bytes of the format.
 
 mod cuts;
 mod damage;
@@ -340,8 +340,10 @@ fn log_speed() {
     }
 }
 
-/// Zeros are written ahead of small groups only. The zeros must not overwrite a large group that
-/// lies between small ones. They must not make the segment longer.
+/// After a small write, the writer fills the next blocks of the segment with zeros
+/// (`Segment::zero_ahead`). After a large write it does not. The zeros must not overwrite the
+/// records of a large write between two small writes. The zeros also must not make the segment
+/// longer.
 #[test]
 fn zeros_ahead_of_small_groups_overwrite_nothing() {
     let disk = FakeDisk::unrecorded();

@@ -1,8 +1,9 @@
-//! Lane that takes queued calls, writes them in sync groups, and calls back.
+//! Lane that takes the queued calls, writes their records, and runs their callbacks. A *group* is
+//! the records that share one write and one sync.
 //!
 //! A group never spans two segments. A group that does not fit begins the next segment: one write
-//! and one sync cover the segment's header and the group. The next segment is created early, so
-//! that groups do not wait for it and a full disk is noticed early.
+//! and one sync cover the segment's header and the group. The next segment (the *spare*) is created
+//! early, so that groups do not wait for it and a full disk is noticed early.
 //!
 //! *Invariant*: after [`start`], only this module writes segment files.
 
@@ -26,13 +27,14 @@ use quire_disk::{Disk, DiskFile};
 /// A group ends when it fills this part of a segment (1/4), even if more is queued.
 const SEGMENT_PART_PER_GROUP: u64 = 4;
 
-/// On a full disk, the log opens with a segment of 1/256 of the usual size, mostly for votes.
+/// On a full disk, the log opens with a segment of 1/256 of the usual size. That leaves room for
+/// small records such as votes.
 const SEGMENT_PART_OF_FULL_DISK: u64 = 256;
 
 /// Usual size of a file system's block.
 const BLOCK_BYTES: u64 = 4096;
 
-/// Part of a segment (1/64) that is filled with zeros ahead of small groups.
+/// Part of a segment (1/64) that [`Segment::zero_ahead`] fills with zeros at a time.
 const SEGMENT_PART_ZEROED: u64 = 64;
 
 struct Segment {
@@ -44,17 +46,18 @@ struct Segment {
 }
 
 impl Segment {
-    /// Writes zeros after `end`, the end of the records, if the earlier zeros are used up. The
-    /// first write to an allocated block changes the file system's metadata, which makes its sync
-    /// slow. With the zeros, one slow sync covers many blocks.
+    /// Writes zeros after `end`, the end of the records, if the records have passed the zeros
+    /// written earlier. The first write to an allocated block changes the file system's metadata,
+    /// which makes the next sync slow. The zeros are the first write to many blocks at once, so
+    /// only one sync is slow.
     fn zero_ahead(&mut self, end: u64) -> io::Result<()> {
         if end <= self.zeroed {
             return Ok(());
         }
         self.zeroed = end.next_multiple_of(BLOCK_BYTES);
         let until = self.bytes.min(self.zeroed + self.bytes / SEGMENT_PART_ZEROED);
-        // One block per call. The kernel caches a large write as one unit, and then each small
-        // write into that unit takes longer to sync.
+        // Writes one block at a time. The kernel caches a large write as one unit, and then each
+        // small write into that unit takes longer to sync.
         while self.zeroed + BLOCK_BYTES <= until {
             self.file.write_at(&[0; BLOCK_BYTES as usize], self.zeroed)?;
             self.zeroed += BLOCK_BYTES;
@@ -72,7 +75,7 @@ pub(super) struct Writer {
     /// Position of the next group.
     offset: u64,
     spare: Option<Segment>,
-    /// Number of the segment for which a failure was already logged.
+    /// Number of the last spare segment that could not be created. Avoids repeating the warning.
     spare_failed_for: u64,
     group: u64,
     /// State and hash chain after all written groups. The next segment header repeats them.
@@ -87,10 +90,11 @@ struct Group {
     buf: Vec<u8>,
     state: LogState,
     chain: u64,
-    /// Changes of the index. Offsets count from the group's start.
+    /// Changes for `Front::index`, applied after the sync. Their offsets count from the group's
+    /// start.
     changes: Vec<Change>,
     done: Vec<Done>,
-    /// Last call that is completely in the group.
+    /// Number of the last call that has all its records in this group or in earlier groups.
     call: u64,
     purges: bool,
 }
@@ -158,8 +162,9 @@ pub(super) fn start(
     Ok((front, writer))
 }
 
-/// Copies the last group to the start of a new segment. The header is written only when the copy is
-/// durable. Recovery uses the old group until the header is written, and the copy after that.
+/// Copies the log's last group to the start of a new segment, because the earlier process may have
+/// died before syncing that group. The segment's header is written only when the copy is durable.
+/// After a crash, recovery uses the copy if the header exists, and else the original.
 fn begin_fresh(
     disk: &dyn Disk,
     options: LogOptions,
@@ -206,7 +211,8 @@ fn create_segment(disk: &dyn Disk, number: u64, bytes: u64) -> io::Result<Segmen
     let file = disk.create(&path)?;
     let made = file.allocate(bytes).and_then(|()| file.sync()).and_then(|()| disk.sync_dir(DIR));
     if let Err(error) = made {
-        // Frees the space at once, as the disk may be full. The next start also removes the file.
+        // Frees the space at once, as the disk may be full. If this fails, the next start removes
+        // the file.
         if let Err(error) = disk.remove(&path) {
             tracing::warn!(%error, path, "cannot remove an unfinished segment");
         }
@@ -327,7 +333,8 @@ impl Writer {
         self.end_group();
     }
 
-    /// Ends the group if a record of `bytes` would make it too large.
+    /// Writes the current group and begins a new one, if a record of `bytes` would make the current
+    /// group too large.
     fn make_room(&mut self, bytes: u64) {
         let bytes_max = self.options.segment_bytes / SEGMENT_PART_PER_GROUP;
         let have = self.building.bytes();
@@ -336,7 +343,8 @@ impl Writer {
         }
     }
 
-    /// Writes and syncs the group, then calls back. After a failure, only calls back.
+    /// Writes and syncs the group, then runs the callbacks of its calls. If the log has already
+    /// failed, writes nothing and passes the error to the callbacks.
     fn end_group(&mut self) {
         let mut ended = self.front.lock().failed.clone();
         if ended.is_none()
@@ -444,10 +452,11 @@ impl Writer {
         Ok(())
     }
 
-    /// Creates the next segment when a quarter of the present one is full. On a full disk this is
-    /// retried with each group, until the segment is needed.
+    /// Creates the next segment when a quarter of the current segment is full. On a full disk this
+    /// is retried with each group, until the segment is needed.
     fn make_spare(&mut self) {
-        // A group may fill another quarter, so the spare exists when the segment is half full.
+        // This check runs after each group, and a group usually fills at most a quarter of a
+        // segment. So the spare is created before the current segment is much more than half full.
         if self.spare.is_some() || self.offset < self.segment.bytes / SEGMENT_PART_PER_GROUP {
             return;
         }

@@ -1,12 +1,14 @@
-//! Applies committed deltas on every member, whole or in parts.
+//! Applies committed deltas on every member. A large delta arrives in *parts*, in several log
+//! entries.
 //!
-//! If the delta is this node's own and still pending, applied moves up without reading the bytes.
-//! Any other delta is patched into new page images. Parts are patched as they arrive and gathered
-//! in the *stage* of the database. The stage depends only on the log, and a replay builds it again.
-//! Any other log entry for this database discards the stage.
+//! If the delta is this node's own and still pending, its pages exist already, and only `applied`
+//! moves up. Any other delta is patched into new page images. Parts are patched as they arrive and
+//! gathered in the *stage* of the database. The stage is not durable: after a restart, replaying
+//! the log builds the stage again. Any other log entry for this database discards the stage.
 //!
-//! *Invariant*: `applied` moves only over a delta with matching database, base version, parent and
-//! digests. A stage is invisible until its last part is applied.
+//! *Invariant*: `applied` moves only over a delta that was made on the applied version of this
+//! database: the delta's `base_version`, `parent` and digests must match. Readers see nothing of a
+//! stage until its last part is applied.
 
 use std::sync::Arc;
 
@@ -32,7 +34,8 @@ pub struct Part<'a> {
     pub number: u32,
     /// True for the last part, which completes the delta.
     pub last: bool,
-    /// Encoded changed pages; none is split. The first part begins with the delta's header.
+    /// Encoded changed pages. No page is split between two parts. The first part begins with the
+    /// delta's header.
     pub bytes: &'a [u8],
 }
 
@@ -40,7 +43,8 @@ pub struct Part<'a> {
 pub(super) struct Stage {
     id: DeltaId,
     next: u32,
-    /// Applied state before the first part. Replay must begin there.
+    /// Applied state before the first part. To build the stage again, the log must be replayed from
+    /// there.
     before: Applied,
     gathered: Gathered,
 }
@@ -77,7 +81,9 @@ impl Store {
         self.catch_up(header, bytes, place)
     }
 
-    /// Applies a delta even while [`Store::apply`] skips deltas, so a repaired copy can catch up.
+    /// Applies a delta even while the copy is marked as damaged, when [`Store::apply`] skips
+    /// deltas. A repaired copy keeps that mark until it has caught up with the log through this
+    /// method.
     pub fn catch_up(
         &self,
         header: &DeltaHeader,
@@ -101,9 +107,10 @@ impl Store {
         Ok(ApplyOutcome::Applied)
     }
 
-    /// Moves applied over all `deltas` of the entry at `index`, if they are the oldest pending
-    /// deltas. Never waits: if a lock is taken, changes nothing and returns `false`. Also returns
-    /// `false` for deltas that were sent in parts, because dropping them may close a file.
+    /// Moves `applied` over all `deltas` of the entry at `index`, if they are the oldest pending
+    /// deltas. Never waits: if another thread holds a lock, changes nothing and returns `false`.
+    /// Also returns `false` for deltas that were sent in parts, because dropping their parts may
+    /// close a file, which can block.
     pub fn advance_own_at_once(&self, deltas: &[DeltaHeader], index: u64) -> bool {
         if self.damage().is_some() || self.stage.try_lock().is_none_or(|stage| stage.is_some()) {
             return false;
@@ -128,8 +135,8 @@ impl Store {
     }
 
     /// Marks the copy as damaged because a committed delta could not be applied. Later deltas are
-    /// then skipped. Without the mark, the fence would refuse them, though other members apply
-    /// them.
+    /// then skipped. Without the mark, the fence would report later deltas as refused, although the
+    /// other members apply them.
     fn mark_apply_failure(&self, error: PagesError) -> PagesError {
         match error {
             PagesError::Io(_) | PagesError::SnapshotTooOld => {
@@ -140,7 +147,8 @@ impl Store {
         }
     }
 
-    /// Applies one part of a committed delta. `before` is the applied state before its entry.
+    /// Applies one part of a committed delta. `before` is the applied state before the log entry
+    /// that contains the part.
     pub fn apply_part(
         &self,
         part: &Part<'_>,
@@ -163,8 +171,9 @@ impl Store {
         self.stage_part(part, place, before).map_err(|error| self.mark_apply_failure(error))
     }
 
-    /// True when the copy is damaged and skips deltas; the stage is then discarded. A copy that is
-    /// catching up keeps its stage, because that copy is at another place in the log.
+    /// True when the copy is marked as damaged, so deltas are skipped. Also discards the stage
+    /// then, unless a repaired copy is catching up. That copy's stage belongs to the older entries
+    /// that [`Store::catch_up_part`] replays, not to the skipped entry.
     fn is_skipping(&self) -> bool {
         let skips = self.damage().is_some();
         if skips && !self.awaits_catching_up() {
@@ -216,7 +225,8 @@ impl Store {
         self.stage.lock().as_ref().map(|stage| (stage.id, stage.before.clone()))
     }
 
-    /// Discards a stage from before `term`, because the log now has an entry of `term`.
+    /// Discards the stage if its delta is from a term before `term`. Called for an entry of `term`:
+    /// after that entry, the missing parts from an earlier term can no longer arrive.
     pub fn discard_stage_before(&self, term: u64) {
         let mut stage = self.stage.lock();
         if stage.as_ref().is_some_and(|stage| stage.id.term < term) {
@@ -256,7 +266,8 @@ impl Store {
             if self.with_state(|state| is_front(state, part.id)) {
                 return Ok(());
             }
-            // A rewind has dropped the pending delta, so its earlier parts must be patched now.
+            // A rewind has dropped the pending delta and its page images. The earlier parts were
+            // not patched when they arrived, so they are patched now.
             let parts = parts.clone();
             let mut patch = self.begin_patch(&self.header_of(&parts)?, 0)?;
             for number in 0..part.number {
@@ -349,14 +360,15 @@ impl Store {
         Ok(())
     }
 
-    /// Checks the new version and moves applied to it.
+    /// Checks the new version and moves `applied` to it.
     fn finish_patch(&self, patch: Patch, place: Place) -> Result<(), PagesError> {
         let Patch { header, before, mut digest, images, .. } = patch;
         if u32::try_from(images.len()) != Ok(header.changed_count) {
             let found = images.len();
             return Err(self.set_damaged(format!("a committed delta has {found} pages")));
         }
-        // The pages are distinct and ascending, so a correct count proves that no new page is lost.
+        // The delta must contain every page by which the database grows. The pages are distinct and
+        // ascending, so it is enough to count the pages above the old page count.
         let new = images.iter().rev().take_while(|(page, _)| *page > before.page_count).count();
         if u32::try_from(new) != Ok(header.page_count.saturating_sub(before.page_count)) {
             return Err(self.set_damaged(format!("a committed delta has {new} new pages")));

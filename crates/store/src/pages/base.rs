@@ -2,9 +2,9 @@
 //! process may open files.
 //!
 //! An open base holds SQLite's RESERVED lock, so other programs can read the file but not write it.
-//! A closed base has no lock. If another program writes a page then, the page does not match its
-//! hash in `NAME.sum`. The next read finds the damage, and the copy is repaired from another
-//! member.
+//! A closed base has no lock. If another program changes a page of a closed base, the page no
+//! longer matches its hash in `NAME.sum`. The next read of the page finds the damage, and the
+//! database is repaired from another member.
 //!
 //! *Invariant*: a base is not closed while a caller uses it. A replaced base is never opened again.
 
@@ -49,7 +49,7 @@ struct BaseState {
 }
 
 impl Base {
-    /// Creates a closed base in `dir`. `is_made` is false if the files may have to be created.
+    /// Creates a closed base in `dir`. If `is_made` is false, the first open creates missing files.
     pub(super) fn new(
         node: &Arc<NodeWide>,
         dir: &'static str,
@@ -62,7 +62,8 @@ impl Base {
         Base { slot: Arc::new(slot), node: node.clone() }
     }
 
-    /// Returns the files, and opens closed ones. They stay open while the caller uses them.
+    /// Returns the files, and opens them first if they are closed. They stay open while the caller
+    /// holds the returned `Arc`.
     pub(super) fn open(&self) -> Result<Arc<BaseFile>, PagesError> {
         let slot = &self.slot;
         slot.used.store(true, Ordering::Relaxed);
@@ -92,7 +93,7 @@ impl Base {
         let file = open().or_else(|error| match error.kind() {
             io::ErrorKind::NotFound => Err(error),
             _ => {
-                // The process may have no file descriptor left.
+                // The process may be out of file descriptors, so close all unused bases and retry.
                 self.node.close_bases(0);
                 open()
             }
@@ -101,7 +102,8 @@ impl Base {
         Ok(Arc::new(file))
     }
 
-    /// Notes that another copy replaces the files. Files that are open still serve their readers.
+    /// Notes that another copy of the database replaces the files. Open files can still be read,
+    /// but closed files are never opened again.
     pub(super) fn replace(&self) {
         self.slot.state.write().is_replaced = true;
     }
@@ -132,7 +134,8 @@ impl NodeWide {
     /// Closes bases that no caller uses, least recently used first, until at most `max` are open.
     pub(super) fn close_bases(&self, max: usize) {
         let mut open = self.open_bases.lock();
-        // Two rounds, because in the first round a recently used base only loses its `used` flag.
+        // Two rounds over the list: the first only clears the `used` flag of a recently used base,
+        // so only the second can close that base.
         for _ in 0..2 * open.len() {
             if open.len() <= max {
                 return;

@@ -17,7 +17,7 @@ const HASH_BYTES: u64 = 16;
 /// Offset of two bytes in SQLite's header: the file format's write version and read version.
 const VERSIONS_AT: usize = 18;
 
-/// Invalid values for those two bytes, which make SQLite refuse the file.
+/// Invalid values for the two bytes at `VERSIONS_AT`. They make SQLite refuse the file.
 const UNKNOWN: [u8; 2] = [0xFF; 2];
 
 /// The files of one copy of a database: its pages and their hashes.
@@ -27,12 +27,13 @@ pub(crate) struct BaseFile {
     page_size: usize,
 }
 
-/// Copies pages of another version into a base, in ascending order. A mark in the first page makes
-/// SQLite refuse the file until all pages are copied. That page is always copied, because every
-/// transaction changes it. After a crash the mark may stay until the next start.
+/// Copies pages of another version into a base, in ascending order. Until all pages are copied, the
+/// first page has invalid header bytes (the *mark*), so that SQLite in another program refuses the
+/// file. The first page is always among the copied pages, because every transaction changes it.
+/// After a crash the mark may stay until the node starts again.
 pub(crate) struct Copying<'base> {
     base: &'base BaseFile,
-    /// Original content of the marked bytes in the first page.
+    /// Correct values of the two bytes that the mark replaces. `finish` writes them.
     versions: Option<[u8; 2]>,
 }
 
@@ -80,7 +81,7 @@ impl BaseFile {
     }
 
     fn offset(&self, page: PageNo) -> u64 {
-        // usize is at most 64 bits, and a page size at most 65,536.
+        // The cast loses nothing: a page size is at most 65,536.
         (u64::from(page) - 1) * self.page_size as u64
     }
 
@@ -117,8 +118,8 @@ impl BaseFile {
         Ok(Some(digest))
     }
 
-    /// Computes the hashes again from the pages. Writes them if they differ from the stored ones
-    /// and their digest is `digest`. Returns true if it wrote them.
+    /// Computes the hashes again from the pages. Writes the new hashes to `NAME.sum` if their XOR
+    /// is `digest` and they differ from the stored hashes. Returns true if they were written.
     pub(crate) fn remake_hashes(&self, page_count: u32, digest: u128) -> io::Result<bool> {
         let (mut found, mut differs) = (0, false);
         let mut hashes = Vec::new();
@@ -140,7 +141,8 @@ impl BaseFile {
         Ok(true)
     }
 
-    /// Reserves space for `page_count` pages, so that copying cannot fill the disk. Never shrinks.
+    /// Reserves disk space for `page_count` pages, so that writing them later cannot run out of
+    /// space. Never shrinks the files.
     pub(crate) fn allocate(&self, page_count: u32) -> io::Result<()> {
         let pages = u64::from(page_count);
         if self.pages.len()? < pages * self.page_size as u64 {
@@ -178,7 +180,8 @@ impl BaseFile {
 }
 
 impl Copying<'_> {
-    /// Writes a page and its hash. Marks the first page, so that SQLite refuses the file.
+    /// Writes a page and its hash. Page 1 is written with the mark, so that SQLite refuses the
+    /// file.
     pub(crate) fn write(&mut self, page: PageNo, bytes: &[u8], hash: u128) -> io::Result<()> {
         if page != 1 {
             return self.base.write(page, bytes, hash);

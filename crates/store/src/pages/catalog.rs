@@ -2,12 +2,15 @@
 //! base file has, and where replay of the log begins.
 //!
 //! The files `checkpoint` and `checkpoint.copy` both contain the record. Each is replaced by a
-//! rename; the newer readable file is used. The record contains log id L and the membership at L.
-//! For each database it contains id, name, page size and position. At start a database opens at
-//! that position, or at a newer one in its `NAME.ckpt`. Then the log is replayed from L.
+//! rename; the newer readable file is used. The record contains the id of the last log entry that
+//! it covers, called L here, and the membership at L. For each database it contains id, name, page
+//! size and *position*: the version of the base, and that version's place in the log. At start a
+//! database opens at that position, or at a newer position in its `NAME.ckpt`. Then the entries
+//! after L are replayed.
 //!
-//! While parts of a large delta are being gathered, L stays before the first part. Replay then
-//! gathers the parts again, and each database skips what is at or below its own position.
+//! A large delta arrives in parts, in several log entries. Until its last part is applied, L stays
+//! before its first part, so that a replay sees all parts. In a replay, each database skips the
+//! deltas at or below its own position.
 //!
 //! *Invariant*: before the record says L, all changes at or below L are durable in the base files.
 //! No unfinished delta has a part at or below L.
@@ -49,7 +52,7 @@ pub struct Catalog {
     pub(super) recorded: Mutex<Applied>,
     pub(super) checkpointing: Mutex<()>,
     claims: Arc<Claims>,
-    /// An install that stopped at an error.
+    /// Plan of an install of received databases that stopped at a disk error (see `install.rs`).
     pub(super) unfinished: Mutex<Option<Arc<install::Plan>>>,
     /// Set if opening the catalog completed the install of a snapshot of all databases. The value
     /// is the last log entry that the snapshot covers.
@@ -179,9 +182,9 @@ impl Catalog {
         self.node.take_outgoing().into_iter().filter_map(|id| self.by_id(id)).collect()
     }
 
-    /// Creates an empty database. Its id is the index of the entry that creates it. If the database
-    /// exists, as in a replay, nothing changes. The first checkpoint creates the files, so a disk
-    /// error cannot make applying the entry fail.
+    /// Creates an empty database. Its id is the index of the log entry that creates it. If the
+    /// database exists, as in a replay, nothing changes. The files are created later, by the first
+    /// checkpoint, so applying the entry cannot fail with a disk error.
     pub fn create(&self, id: DatabaseId, name: DatabaseName, page_size: usize) -> Arc<Store> {
         if let Some(store) = self.by_id(id) {
             return store;
@@ -199,17 +202,19 @@ impl Catalog {
         of_each.fold((0, 0), |sum, store| (sum.0 + store.0, sum.1 + store.1))
     }
 
-    /// Returns the free space beyond the reserve, as last measured.
+    /// Returns the last measurement by [`Catalog::measure_free_space`].
     pub fn room(&self) -> &Arc<Room> {
         self.node.spill.room()
     }
 
-    /// Measures the free space. The reserve is the space for two log segments and the next
-    /// checkpoint. The node needs the reserve even when it accepts no more writes.
+    /// Measures the free disk space, and computes the *reserve*: the space that transactions must
+    /// leave free. The reserve covers two log segments and the next checkpoint, which the node must
+    /// be able to write even when it refuses transactions.
     pub fn measure_free_space(&self) -> io::Result<()> {
         let available = self.disk().available_bytes()?;
         let reserve = 2 * limits::LOG_SEGMENT_BYTES + self.checkpoint_bytes();
-        // A segment and a quarter must stay free, because the log creates its next segment early.
+        // The last argument is the free space below which the reserve counts as nearly used up. It
+        // covers a whole segment, because the log creates its next segment in advance.
         self.room().set(
             available,
             reserve,
@@ -225,18 +230,19 @@ impl Catalog {
         heap + self.node.spill.used_bytes() + growth
     }
 
-    /// Discards the stages (the gathered parts of unfinished deltas) of terms before `term`. The
-    /// log now has an entry of `term`, so these deltas never finish. A repaired copy that is
-    /// catching up keeps its stage: that copy is at another place in the log.
+    /// Discards the *stages* of terms before `term`. A stage holds the parts of a large delta that
+    /// have arrived so far. The log now has an entry of `term`, so the missing parts will never
+    /// arrive. A repaired database that is catching up keeps its stage, because it applies the log
+    /// separately and may not have reached that entry.
     pub fn discard_stages_before(&self, term: u64) {
         for store in self.all().iter().filter(|store| !store.awaits_catching_up()) {
             store.discard_stage_before(term);
         }
     }
 
-    /// Returns the applied state that a checkpoint would record now. Replay begins after it. If a
-    /// delta is unfinished, this is the state before its first part. The caller holds
-    /// [`Catalog::applied`].
+    /// Returns the applied state that a checkpoint would record now. A replay begins after that
+    /// state. If only some parts of a delta are applied, returns the state before the first part.
+    /// The caller holds the lock of [`Catalog::applied`].
     pub(crate) fn replay_floor(&self, applied: &Applied) -> Applied {
         let mut floor = applied.clone();
         for store in self.all() {
@@ -256,9 +262,10 @@ impl Catalog {
         self.checkpoint_after_log_sync(&|| Ok(()))
     }
 
-    /// Makes a checkpoint. `log_durable` must block until this node's log is synced. Applied
-    /// entries are durable on a quorum, but perhaps not yet on this node. With a checkpoint record
-    /// beyond the log's end, the log would seem lost.
+    /// Makes a checkpoint. `log_durable` must block until this node's log is synced, because
+    /// applied entries are durable on a quorum, but perhaps not yet on this node. Without the sync,
+    /// a crash could leave a checkpoint record that is ahead of the log. The next start would then
+    /// conclude that log entries were lost.
     pub fn checkpoint_after_log_sync(
         &self,
         log_durable: &dyn Fn() -> io::Result<()>,
@@ -284,7 +291,8 @@ impl Catalog {
         for target in &targets {
             match target.fold() {
                 Ok(is_there) => behind |= !is_there,
-                // Another program reads this file. The log keeps the entries for a later fold.
+                // Another program is reading the base file and blocks the fold. The log keeps the
+                // entries until a later fold succeeds.
                 Err(PagesError::Io(error)) if error.kind() == io::ErrorKind::WouldBlock => {
                     target.note_blocked(&error);
                     behind = true;
@@ -298,7 +306,8 @@ impl Catalog {
         }
         // The new record covers `cut` only if no database stayed behind.
         let covered = if behind { self.recorded() } else { cut };
-        // Only a checkpoint changes the version of a base, and only one checkpoint runs at a time.
+        // The versions of the bases cannot change before the record is written, because this thread
+        // holds the `checkpointing` lock.
         let databases = stores.iter().map(|store| store.described()).collect();
         let record = CheckpointRecord { applied: covered.clone(), databases };
         write_record(&**self.disk(), &record)?;
@@ -361,7 +370,7 @@ pub(super) fn encode_record(record: &CheckpointRecord) -> Vec<u8> {
         }
         None => out.extend_from_slice(&[0; 17]),
     }
-    // All lengths and counts here are far below 4 billion.
+    // All lengths and counts here fit into `u32`, so the conversions cannot fail.
     let _ = put_bytes_u32(&mut out, &record.applied.membership);
     let count = u32::try_from(record.databases.len()).unwrap_or(u32::MAX);
     out.extend_from_slice(&count.to_le_bytes());

@@ -1,4 +1,5 @@
-//! Tests of copies between members: views, transfers, installs, and power cuts at every disk call.
+//! Tests of copying databases between members: the sender's `View`, the transfer, the install, and
+//! power cuts at every disk call.
 
 use std::sync::Arc;
 
@@ -170,7 +171,7 @@ fn whole(view: &View) -> Scope {
     Scope::Whole(view.applied().clone())
 }
 
-/// Returns a script and the number of its entries that the follower knows.
+/// Returns a script, and the number of its first entries that the tests apply on the follower.
 fn script() -> (Script, usize) {
     let mut script = Script::new();
     for name in ["equal", "changed", "gone", "renamed"] {
@@ -227,7 +228,7 @@ fn a_late_follower_becomes_what_the_leader_was() {
     // Only new and changed pages were sent.
     assert_eq!(traffic.pages, 4 + 5);
 
-    // A reader of the replaced copy can still read. No new reader can begin there.
+    // An existing reader of the replaced copy can still read, but a new reader is refused.
     let mut bytes = vec![0; PAGE];
     assert!(reader.read(2, 0, &mut bytes).unwrap());
     assert_eq!(bytes, *page(2, 2, 9));
@@ -290,7 +291,7 @@ fn what_is_wrong_is_not_taken() {
     assert!(incoming.missing(99, 1, &hashes).is_err(), "another database");
     assert!(incoming.finish().is_err(), "not all pages");
 
-    // Hashes that do not match the digest.
+    // Each page matches its offered hash, but the XOR of the hashes is not the database's digest.
     let mut incoming = begin();
     for viewed in view.databases() {
         let id = viewed.described().id;
@@ -326,7 +327,7 @@ fn the_newest_transfer_takes_over_and_a_complete_one_is_left_alone() {
     assert!(Incoming::begin(&follower.catalog, whole(&view), described).is_ok());
 }
 
-/// Earlier, a node kept two files of each database open all the time. With 121 databases and 260
+/// Past bug: a node kept two files of each database open all the time. With 121 databases and 260
 /// file descriptors, the node failed to create the next database. Then every start failed.
 #[test]
 fn more_databases_than_files_may_be_open() {
@@ -348,7 +349,7 @@ fn more_databases_than_files_may_be_open() {
         follower.catalog.checkpoint().unwrap();
         assert!(disk.open_files() <= 2 * 3, "{} files are open", disk.open_files());
     }
-    // A member also receives that many databases, and starts with them.
+    // A new member with the same limit on open files can receive all databases, and can restart.
     let disk = FakeDisk::unrecorded();
     disk.limit_files(24);
     let late = Member::new(disk);
@@ -360,8 +361,8 @@ fn more_databases_than_files_may_be_open() {
     assert_eq!(Member::new(late.disk).state(), script.leader.state());
 }
 
-/// Earlier, a missing file was created again, empty. Files are opened on first use, and this must
-/// not hide a missing file. The copy counts as damaged, and the other databases are served.
+/// Past bug: a missing base file was created again, empty, on its first use. Now the database with
+/// the missing file counts as damaged, and the other databases are still served.
 #[test]
 fn a_missing_file_is_damage_of_its_database_alone() {
     let (script, known) = script();
@@ -378,7 +379,7 @@ fn a_missing_file_is_damage_of_its_database_alone() {
         let recorded = follower.catalog.recorded();
         assert_eq!(follower.catalog.checkpoint().unwrap(), recorded, "the log is kept for it");
 
-        // The copy is repaired from another member, although its own pages cannot be used.
+        // The repair from another member works, although a file of the local copy is missing.
         let id = follower.store("changed").id();
         let view = script.leader.catalog.view(Some(id)).unwrap();
         let mut traffic = Traffic::default();
@@ -435,7 +436,8 @@ fn a_power_cut_leaves_the_old_state_or_the_new_one() {
     assert!(cuts >= 300 && olds > 20 && news > 20, "{cuts} cuts, {olds} old, {news} new");
 }
 
-/// Lets a checkpoint of the follower fail after its commit point, so that `NAME.ckpt` stays.
+/// Makes a checkpoint of the follower fail after it has created `NAME.ckpt`, so that the file
+/// stays.
 fn leave_a_checkpoint_file(script: &Script, follower: &Member) {
     let at = script.entries.len() as u64;
     let other = Member::new(FakeDisk::unrecorded());
@@ -454,8 +456,9 @@ fn leave_a_checkpoint_file(script: &Script, follower: &Member) {
     }
 }
 
-/// Earlier, a changed byte in `NAME.ckpt` kept the whole node from starting. Now at most one page
-/// is damaged, or one database if the version of its base is unknown. Other databases are served.
+/// Past bug: a changed byte in `NAME.ckpt` kept the whole node from starting. Now the change
+/// damages at most one page. If the version of the base can no longer be determined, the change
+/// damages that one database. The other databases are still served.
 #[test]
 fn a_changed_checkpoint_file_costs_one_page() {
     let (script, _) = script();
@@ -465,7 +468,7 @@ fn a_changed_checkpoint_file_costs_one_page() {
         let disk = FakeDisk::new();
         let follower = follower_of(&script, 8, disk.clone());
         leave_a_checkpoint_file(&script, &follower);
-        // The next attempt fails at another call: the base may be half written.
+        // A second checkpoint fails after `skip` disk calls, so the base may be half written.
         disk.fail_from(disk.calls() + skip, Fault::Io);
         let failed = follower.catalog.checkpoint().is_err();
         disk.heal();
@@ -486,7 +489,8 @@ fn a_changed_checkpoint_file_costs_one_page() {
                 let store = member.store(name);
                 match store.verify() {
                     Ok(found) if found == *point => whole += 1,
-                    // The base was not written yet, and the log has the rest.
+                    // The base is intact at its older version. A real node replays the log from
+                    // there.
                     Ok(found) => assert!(name == "renamed" && found.version < point.version),
                     Err(_) if store.damage().unwrap().contains("incomplete") => lost += 1,
                     Err(_) => page += 1,
@@ -502,7 +506,7 @@ fn a_changed_checkpoint_file_costs_one_page() {
     assert!(whole > 100 && page > 10 && lost > 10, "{whole}, {page} {lost}");
 }
 
-/// Earlier, a node did not start when its checkpoint record was damaged or missing.
+/// Past bug: a node did not start when its checkpoint record was damaged or missing.
 #[test]
 fn a_lost_checkpoint_record_has_a_copy() {
     let (script, known) = script();
@@ -524,7 +528,7 @@ fn a_lost_checkpoint_record_has_a_copy() {
     }
 }
 
-/// Earlier, the whole database counted as damaged when only its hashes were damaged or missing.
+/// Past bug: the whole database counted as damaged when only its hashes were damaged or missing.
 #[test]
 fn damaged_hashes_are_computed_again() {
     let (script, known) = script();
@@ -553,7 +557,7 @@ fn damaged_hashes_are_computed_again() {
     }
 }
 
-/// Earlier, in a cluster of one node, one damaged page made the whole database unavailable.
+/// Past bug: in a cluster of one node, one damaged page made the whole database unavailable.
 #[test]
 fn a_lone_member_serves_what_is_whole() {
     let (script, known) = script();
@@ -580,8 +584,9 @@ fn a_lone_member_serves_what_is_whole() {
     assert_eq!(again.store("changed").verify().unwrap(), store.applied());
 }
 
-/// The disk fails at every call while one database is received and installed. The next attempt or
-/// the next checkpoint finishes the install, and a restart never undoes it.
+/// One database is received and installed (`Scope::Part`). In each round, the disk begins to fail
+/// one call later. The next checkpoint finishes an interrupted install, and the member has the
+/// leader's state after a restart.
 #[test]
 fn a_part_survives_errors_of_the_disk() {
     let (script, _) = script();

@@ -1,10 +1,11 @@
 //! A delta: the bytes that one transaction changed. This module defines the format, as described in
 //! docs/format.md. The module knows neither files nor Raft.
 //!
-//! A changed page is stored as the runs of bytes that differ from the base version. A page that the
-//! transaction added is stored whole.
+//! A changed page is stored as *runs*: the ranges of bytes that differ from the previous version. A
+//! page that the transaction added is stored whole.
 //!
-//! *Invariant*: decoding never panics, and `patch(old, diff(old, new)) == new` for every pair.
+//! *Invariant*: decoding never panics. For any two pages `old` and `new`, patching `old` with the
+//! output of `encode_changed` gives `new`.
 
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{DatabaseId, DeltaId};
@@ -176,7 +177,8 @@ pub fn encode_changed(number: PageNo, old: &[u8], new: &[u8], out: &mut Vec<u8>)
 /// run ends where at least [`GAP_BYTES_MIN`] equal bytes follow.
 fn next_run(old: &[u8], new: &[u8], from: usize) -> Option<(usize, usize)> {
     let start = first_difference(old, new, from)?;
-    // No gap fits between two adjacent words that both differ, so such words are skipped quickly.
+    // Skips quickly over *words* (half a gap each) that differ. Fewer than `GAP_BYTES_MIN` equal
+    // bytes lie between the differences of two adjacent words, so the run cannot end there.
     const WORD: usize = GAP_BYTES_MIN / 2;
     let words = old[start..].as_chunks::<WORD>().0.iter().zip(new[start..].as_chunks::<WORD>().0);
     let differing = words.take_while(|(old, new)| old != new).count();

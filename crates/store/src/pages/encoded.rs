@@ -20,7 +20,8 @@ use super::spill::{SpillFile, SpillSpace};
 /// Largest size of a changed page: 65,536 bytes of content and the fields before them.
 const CHANGED_PAGE_BYTES_MAX: usize = 65_536 + 16;
 
-/// Size at which a part ends.
+/// A part ends with the page that makes it reach this size. The rest of `PART_BYTES_MAX` is room
+/// for that page and for the delta's header.
 const PART_BYTES: usize = limits::PART_BYTES_MAX - CHANGED_PAGE_BYTES_MAX - DeltaHeader::BYTES;
 
 #[derive(Clone)]
@@ -48,7 +49,7 @@ pub struct Parts {
 
 impl Parts {
     pub fn count(&self) -> u32 {
-        // A delta of 4 billion parts does not fit any disk.
+        // The count fits into `u32`: no disk could hold a delta with more parts.
         u32::try_from(self.ends.len()).unwrap_or(u32::MAX)
     }
 
@@ -74,11 +75,12 @@ impl Parts {
 /// Collects the changed pages of a delta. [`WrittenPages::stamp`] adds the header at the end.
 pub(crate) struct PagesWriter {
     space: Arc<SpillSpace>,
-    /// Space for the header, then all pages. Once `file` is set: only the unfinished part.
+    /// While `file` is `None`: space for the header, then all pages so far. Afterwards: only the
+    /// pages of the unfinished part.
     pending: Vec<u8>,
     /// End offset of each part, not counting the delta's header.
     ends: Vec<u64>,
-    /// End of the last part.
+    /// End offset of the last finished part, or 0.
     ended: u64,
     file: Option<Arc<SpillFile>>,
 }
@@ -89,12 +91,14 @@ impl PagesWriter {
         PagesWriter { space: space.clone(), pending, ends: Vec::new(), ended: 0, file: None }
     }
 
-    /// Returns the buffer for the next changed page. [`PagesWriter::page_done`] must follow.
+    /// Returns the buffer to which the caller appends the next changed page. The caller then calls
+    /// [`PagesWriter::page_done`].
     pub(crate) fn page(&mut self) -> &mut Vec<u8> {
         &mut self.pending
     }
 
-    /// Ends the part if it is large enough. Moves a delta that is too large for an entry to a file.
+    /// Ends the current part if it has reached `PART_BYTES`. If the delta is then too large for one
+    /// log entry, moves the finished parts to a file.
     pub(crate) fn page_done(&mut self) -> io::Result<()> {
         let written = match &self.file {
             None => (self.pending.len() - DeltaHeader::BYTES) as u64,

@@ -27,7 +27,7 @@ pub enum PagesError {
     /// This node does not lead, so it must not publish.
     #[error("not leader")]
     NotLeader,
-    /// The node ended in the middle of a commit.
+    /// The node stopped in the middle of a commit, so the outcome of the transaction is unknown.
     #[error("this node stopped during the commit: check whether the transaction was committed")]
     Ended,
     /// The request is not allowed: for example, a transaction changes the page size.

@@ -1,14 +1,15 @@
-//! The checkpoint of one database (fold): copies applied pages into the base file.
+//! The checkpoint of one database (fold): copies applied pages into the base file. The version to
+//! which the base moves is the *target*. The overlay keeps the images of a *pinned* version.
 //!
-//! 1. pin applied as the target and reserve space for the growth of the base;
+//! 1. pin the applied version as the target and reserve space for the growth of the base;
 //! 2. write all changed pages and their hashes to `NAME.ckpt.tmp`; fsync;
 //! 3. rename it to `NAME.ckpt`, fsync the directory: *the commit point*;
 //! 4. copy the pages into the base and `NAME.sum`, set the length, fsync;
 //! 5. the caller writes the node's checkpoint record;
 //! 6. remove `NAME.ckpt`.
 //!
-//! After a crash, step 4 is repeated from a complete `NAME.ckpt`. The old content of a half written
-//! base is never needed.
+//! After a crash past the commit point, the next start repeats step 4 from `NAME.ckpt`. So the
+//! content that step 4 overwrites is never needed for recovery.
 //!
 //! *Invariant*: a page in the base is overwritten only after its new image is durable in
 //! `NAME.ckpt`. Before the overwrite, the overlay saves the old image for readers that need it.
@@ -50,14 +51,16 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// Carries out the fold up to step 4. Returns true if the base has reached the target.
+    /// Carries out the fold up to and including step 4. Returns true if the base has reached the
+    /// target.
     pub(super) fn fold(&self) -> Result<bool, PagesError> {
         let base = self.store.fold(self)?;
         self.store.blocked_checkpoints.store(0, Ordering::Relaxed);
         Ok(base >= self.folded.point.version)
     }
 
-    /// Counts a checkpoint that another program has blocked. Logs one warning if this continues.
+    /// Counts a checkpoint that another program has blocked by reading the base file. Logs one
+    /// warning after `BLOCKED_BEFORE_WARNING` blocked checkpoints in a row.
     pub(super) fn note_blocked(&self, error: &io::Error) {
         if self.store.blocked_checkpoints.fetch_add(1, Ordering::Relaxed) + 1
             == BLOCKED_BEFORE_WARNING
@@ -84,7 +87,7 @@ fn temporary_path(name: &str) -> String {
 }
 
 impl Store {
-    /// Pins applied as the target of a fold.
+    /// Pins the applied version as the target of a fold.
     pub(super) fn fold_target(self: &Arc<Store>) -> Target {
         let mut state = self.state.lock();
         let point = if planted(Bug::FoldOfHead) { state.head } else { state.applied };
@@ -107,7 +110,8 @@ impl Store {
         pages.retain(|(page, _)| *page <= point.page_count);
         // The base stays open and locked until all pages are copied.
         let base = self.base()?;
-        // Tests the lock first: if another program reads the base, fails before writing a file.
+        // Takes the exclusive lock and releases it at once, as a test. If another program is
+        // reading the base, the fold then fails before it has written `NAME.ckpt`.
         let free = base.lock(SqliteLock::Exclusive);
         base.lock(SqliteLock::Reserved)?;
         free?;
@@ -123,8 +127,8 @@ impl Store {
         Ok(point.version)
     }
 
-    /// Carries out step 6, after the checkpoint record is durable. If the base is only half copied,
-    /// the file is still needed and stays.
+    /// Removes `NAME.ckpt` (step 6), after the checkpoint record is durable. If only some pages
+    /// were copied into the base, `NAME.ckpt` is still needed and stays.
     pub(super) fn forget_ckpt(&self) -> io::Result<()> {
         if self.half_copied.load(Ordering::Acquire) || !self.has_ckpt.load(Ordering::Acquire) {
             return Ok(());
@@ -203,7 +207,8 @@ impl Store {
         Ok(written?)
     }
 
-    /// Keeps the old images of replaced pages for readers below the target.
+    /// Saves the base's pages that the fold will overwrite or cut off in the overlay, if readers of
+    /// versions below `point` still need them.
     fn preserve_for_readers(
         &self,
         point: Point,
@@ -273,11 +278,13 @@ fn encode_header(id: DatabaseId, folded: &Folded, page_size: usize, count: usize
     out
 }
 
-/// Repeats a fold that a crash interrupted after its commit point. Returns `None` if this database
-/// has no usable `NAME.ckpt`, or if its base is already newer.
+/// Repeats a fold that a crash interrupted after its commit point. Returns the new position of the
+/// base. Returns `None` if this database has no usable `NAME.ckpt`, or if its base is already newer
+/// than that file.
 ///
-/// If only pages in the checkpoint file are damaged, only those pages can be lost. If the file is
-/// unusable and the base no longer matches its digest, fails with `PagesError::Damaged`.
+/// If only page contents in `NAME.ckpt` are damaged, the other pages are still copied. If the whole
+/// file is unusable, the base must still match the digest in `recorded`. Otherwise the function
+/// fails with `PagesError::Damaged`.
 pub(super) fn redo(
     disk: &dyn Disk,
     recorded: &DatabaseDescription,
@@ -340,7 +347,7 @@ impl<'a> CheckpointFile<'a> {
         Ok(is_usable.then_some(written))
     }
 
-    /// Returns the file offset of the page at position `before`, counted from 0.
+    /// Returns the offset in this file of a page's header. `before` is the number of earlier pages.
     fn place(&self, before: u32) -> u64 {
         let bytes = (PAGE_HEADER_BYTES + self.page_size) as u64;
         HEADER_BYTES as u64 + u64::from(before) * bytes

@@ -1,5 +1,5 @@
-//! Detects files of a newer build. The last byte of the magic number is the file's format. This
-//! holds for the checkpoint record, the checkpoint files and the install record.
+//! Detects files that a newer build of Quire has written. The checkpoint record, each `NAME.ckpt`
+//! and the install record begin with a magic number. Its last byte is the file's format number.
 //!
 //! *Invariant*: this module only reads.
 
@@ -33,8 +33,8 @@ pub fn newer_format(disk: &dyn Disk) -> io::Result<Option<String>> {
     Ok(None)
 }
 
-/// Returns the format of the file if it is newer than that of `magic`. The checksum must match,
-/// because a damaged byte is not a newer format.
+/// Returns the file's format number if it is higher than the last byte of `magic`. The file's
+/// checksum must match, so that a damaged byte is not mistaken for a newer format.
 fn newer_than(file: &dyn DiskFile, magic: &[u8; 8]) -> io::Result<Option<char>> {
     let mut head = [0; 8];
     let got = file.read_at(&mut head, 0)?;

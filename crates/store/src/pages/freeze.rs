@@ -2,9 +2,9 @@
 //!
 //! The *publish permit* is a lock that keeps rewinds out between freezing and publishing.
 //!
-//! *Invariant*: the holder of the publish permit never waits and uses no file. Memory holds at most
-//! [`limits::TRANSACTION_HEAP_BYTES_MAX`] of a transaction's pages. Of its delta, memory holds at
-//! most [`limits::ENTRY_BYTES_MAX`] and one part.
+//! *Invariant*: the holder of the publish permit never waits and uses no file. At most
+//! [`limits::TRANSACTION_HEAP_BYTES_MAX`] of a transaction's pages are in memory. At most
+//! [`limits::ENTRY_BYTES_MAX`] of its delta are in memory, plus one part (see `encoded.rs`).
 
 use std::io;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ const ROOM_LOOK_BYTES: u64 = 1 << 20;
 /// the log, the pages in a checkpoint file, and the growth of the base.
 const ROOM_FACTOR: u64 = 3;
 
-/// Pages that a transaction wrote, and the number of pages afterwards.
+/// Pages that a transaction wrote, and the database's page count after the transaction.
 pub struct Freeze {
     pages: PageMap<Body>,
     page_count: u32,
@@ -59,7 +59,7 @@ impl Freeze {
     pub fn write(&mut self, page: PageNo, content: &[u8]) -> io::Result<()> {
         self.page_count = self.page_count.max(page);
         match self.pages.get_mut(&page) {
-            // Only this transaction sees a page that is not frozen yet.
+            // Overwriting in place is safe: before the freeze, only this transaction sees the page.
             Some(Body::File { file, offset }) => return file.overwrite(content, *offset),
             Some(Body::Heap(page)) => {
                 *page = HeapPage::new(self.store.spill(), content);
@@ -94,7 +94,8 @@ impl Freeze {
         Ok(())
     }
 
-    /// Returns the delta's pages, ascending, including new pages that were not written.
+    /// Returns the numbers of the written pages, ascending. Includes pages by which the database
+    /// grew but which were never written; `freeze` fills them with zeros.
     fn page_numbers(&self, page_count_before: u32) -> Vec<PageNo> {
         let mut numbers: Vec<PageNo> =
             self.pages.keys().copied().filter(|page| *page <= self.page_count).collect();
@@ -182,8 +183,9 @@ impl Store {
         self.stamp(snapshot, Built { page_count, digest, pages, images }).map(Some)
     }
 
-    /// Moves the images of a large delta to a file, where a follower keeps them too. In memory they
-    /// would make the leader checkpoint several times as often.
+    /// Moves the page images of a large delta from memory to a temporary file, as a follower does.
+    /// A full overlay in memory triggers a checkpoint, so without the move the leader would
+    /// checkpoint several times as often as a follower.
     fn move_to_file(&self, images: &mut [(PageNo, Image)]) {
         let mut shared = self.moved.lock();
         for (_, image) in images {
@@ -193,7 +195,8 @@ impl Store {
         }
     }
 
-    /// Takes the publish permit and assigns the id. Fails if `snapshot` is no longer the head.
+    /// Takes the publish permit and gives the delta its id. Fails if `snapshot` is no longer the
+    /// head.
     fn stamp(&self, snapshot: &Snapshot, built: Built) -> Result<Frozen, PagesError> {
         let Built { page_count, digest, pages, images } = built;
         let changed_count = u32::try_from(images.len())
@@ -213,7 +216,8 @@ impl Store {
             changed_count,
         };
         let point = Point { version: before.version + 1, page_count, digest, delta: id };
-        // From here on `Permit` holds the permit and releases it.
+        // The guard borrows `self`, so it cannot go into `Frozen`. `Permit` replaces the guard, and
+        // releases the publish permit when it is dropped.
         std::mem::forget(permit);
         let permit = Permit { store: snapshot.store().clone() };
         Ok(Frozen { permit, point, images, encoded: pages.stamp(&header) })

@@ -1,12 +1,14 @@
 //! Receives databases from another member. `incoming/ID.db` and `incoming/ID.sum` have the layout
-//! of a base file and its page hashes. ID is a decimal number.
+//! of a base file and its page hashes. ID is the id of the database, in decimal.
 //!
-//! An interrupted transfer continues where it stopped, because pages that are here with the right
-//! hash are not requested again. Pages with the same hash in this member's own copy are copied from
-//! there. Every page is read and hashed before it is accepted.
+//! The sender first offers the hash of each page. A page that `incoming/` already has with that
+//! hash is not requested, so an interrupted transfer continues where it stopped. If this member's
+//! own copy of the database has the page with that hash, the page is copied locally. Every page is
+//! read and hashed before it is accepted.
 //!
 //! When all pages have arrived, the files are synced and moved to `databases/.ID.db` and
-//! `databases/.ID.sum`. No name of a database begins with a dot. Then `install` puts them in place.
+//! `databases/.ID.sum`. These names are free, because no database name begins with a dot. Then
+//! `install.rs` renames the files to `NAME.db` and `NAME.sum`.
 //!
 //! *Invariant*: there is one transfer at a time. A [`Ready`] transfer is complete, durable, and
 //! verified against page hashes and digests.
@@ -80,7 +82,8 @@ struct Claim {
 }
 
 impl Claim {
-    /// Takes the right to write. If `whole`, cancels an incomplete transfer to get it.
+    /// Takes the right to write. If `whole` (a transfer of all databases), cancels an incomplete
+    /// transfer. Fails if any other transfer remains.
     fn take(claims: &Arc<Claims>, whole: bool) -> io::Result<Claim> {
         let mut state = claims.state.lock();
         if state.ready || state.open && !whole {
@@ -94,7 +97,7 @@ impl Claim {
         Ok(Claim { claims: claims.clone(), number: state.newest })
     }
 
-    /// Locks out all other transfers for one step. Fails if a newer transfer has begun.
+    /// Locks out all other transfers while the guard lives. Fails if a newer transfer has begun.
     fn enter(&self) -> io::Result<MutexGuard<'_, ClaimState>> {
         let state = self.claims.state.lock();
         if state.newest == self.number {
@@ -148,8 +151,9 @@ pub struct PageCount {
 /// Databases that a transfer replaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// All databases of this member. Afterwards the member is at this log entry.
+    /// All databases of this member. Afterwards the member's applied state is the given value.
     Whole(Applied),
+    /// Only the offered databases, for a repair. The member's applied state does not change.
     Part,
 }
 
@@ -303,7 +307,7 @@ impl Incoming {
                 disk.rename(&incoming_path(*id, kind), &staged_path(*id, kind))?;
             }
         }
-        // The new names must be durable before the old names disappear.
+        // Syncs `databases/` first, so that a power cut cannot lose both names of a renamed file.
         disk.sync_dir("databases")?;
         disk.sync_dir(DIR)?;
         entered.ready = true;
@@ -314,8 +318,8 @@ impl Incoming {
 }
 
 impl Receiving {
-    /// Returns true if the page is here with the hash `wanted`. A page from this member's own copy
-    /// is written to the received file.
+    /// Returns true if the file in `incoming/` or this member's own copy has the page with the hash
+    /// `wanted`. A page from the own copy is written to the file in `incoming/`.
     fn find_locally(
         &self,
         page: PageNo,
@@ -336,8 +340,9 @@ impl Receiving {
     }
 }
 
-/// Checks the names, because files are named after databases. Names must differ. A transfer with
-/// [`Scope::Part`] may replace only existing databases with the same names.
+/// Checks that the offered databases have different names, because their files are named after
+/// them. With [`Scope::Part`], each offered database must also exist here with the same id and
+/// name.
 fn check_names(
     catalog: &Catalog,
     scope: &Scope,

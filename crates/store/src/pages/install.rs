@@ -1,22 +1,27 @@
-//! Puts received databases in place. This takes only renames, also for large databases.
+//! Replaces this member's databases with the databases that it has received (`incoming.rs`). The
+//! files are only renamed, so large databases take no longer. A *whole snapshot* replaces all
+//! databases, and drops each database that it does not contain.
 //!
 //! 1. write and fsync `incoming/install`, the install record: *the commit point*. It contains the
-//!    moved and the dropped databases, and the new checkpoint record;
-//! 2. remove the `NAME.ckpt` of replaced and dropped databases, which belongs to the old base;
+//!    received and the dropped databases, and the new checkpoint record;
+//! 2. remove the `NAME.ckpt` of each replaced or dropped database, because it belongs to the old
+//!    base;
 //! 3. rename `databases/.ID.db` and `.ID.sum` to `NAME.db` and `NAME.sum`, remove the files of
 //!    dropped databases, fsync the directory;
 //! 4. write the checkpoint record;
-//! 5. for a whole snapshot, the caller purges the log up to the last covered entry;
+//! 5. for a whole snapshot, the caller purges the log up to the snapshot's last entry;
 //! 6. remove the install record, fsync its directory.
 //!
 //! If a starting node finds an install record, it first repeats the steps from 2 on. A step that
 //! was already done changes nothing.
 //!
-//! Readers of a replaced database keep its old store and files. The files may be closed when other
-//! databases need the file descriptors. Then those readers get `SnapshotTooOld`.
+//! Readers of a replaced database keep its old store and its open files. The old files may be
+//! closed when other databases need the file descriptors. They cannot be opened again, so the
+//! readers then get `SnapshotTooOld`.
 //!
-//! *Invariant*: after a power cut at any point, either the old state or the new one opens. The
-//! checkpoint record never pairs an old base with the new version, or the reverse.
+//! *Invariant*: after a power cut at any point, the node starts with either the old databases or
+//! the new ones. The checkpoint record never pairs an old base with the new version, or the
+//! reverse.
 
 use std::io;
 use std::sync::Arc;
@@ -43,7 +48,7 @@ pub(super) fn record_path() -> String {
 /// Changes that an install makes.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Plan {
-    /// True when the whole node moves to another place in the log.
+    /// True for a whole snapshot: all databases and the node's applied state are replaced.
     whole: bool,
     moved: Vec<DatabaseId>,
     dropped: Vec<DatabaseName>,
@@ -74,7 +79,7 @@ impl Plan {
     fn encode(&self) -> Vec<u8> {
         let mut out = MAGIC.to_vec();
         out.push(u8::from(self.whole));
-        // All lengths and counts here are far below 4 billion.
+        // All lengths and counts here fit into `u32`, so the conversions cannot fail.
         let count = |len: usize| u32::try_from(len).unwrap_or(u32::MAX).to_le_bytes();
         out.extend_from_slice(&count(self.moved.len()));
         for id in &self.moved {
@@ -157,12 +162,13 @@ fn put_in_place(disk: &dyn Disk, from: &str, to: &str) -> io::Result<()> {
 
 fn forget(disk: &dyn Disk) -> io::Result<()> {
     remove(disk, &record_path())?;
-    // Otherwise a power cut could restore the install record, and so an outdated checkpoint record.
+    // Without this sync, a power cut could bring the install record back. The next start would then
+    // overwrite the checkpoint record with the outdated one in the install record.
     disk.sync_dir(DIR)
 }
 
-/// Finishes an interrupted install at start. Returns the last covered entry if a whole snapshot was
-/// installed and the log is not purged yet.
+/// Finishes an interrupted install at start. If it was a whole snapshot, returns the last log entry
+/// that the snapshot covers. The log must then still be purged up to that entry.
 pub(super) fn recover(disk: &dyn Disk) -> Result<Option<LogId>, PagesError> {
     let plan = match quire_disk::read_all(disk, &record_path()) {
         Ok(bytes) => Plan::decode(&bytes)?,
@@ -183,9 +189,10 @@ pub(super) fn recover(disk: &dyn Disk) -> Result<Option<LogId>, PagesError> {
 }
 
 impl Catalog {
-    /// Puts received databases in place and returns their new stores. Blocks. A whole snapshot
-    /// takes effect at once, and `covered` purges the log up to the last covered entry. The
-    /// databases of a [`Scope::Part`] are not served until [`Store::finish_catching_up`].
+    /// Puts received databases in place and returns their new stores. Blocks. The databases of a
+    /// whole snapshot are served at once. For a whole snapshot, `covered` is called with the last
+    /// log entry that the snapshot covers, and must purge the log up to that entry. The databases
+    /// of a [`Scope::Part`] are not served until [`Store::finish_catching_up`].
     pub fn install(
         &self,
         ready: Ready,
@@ -220,8 +227,9 @@ impl Catalog {
         Ok(stores)
     }
 
-    /// Finishes an install that stopped at a disk error. No checkpoint may be written before that,
-    /// because the install record contains an older checkpoint record.
+    /// Finishes an install that stopped at a disk error. Must run before each checkpoint. Otherwise
+    /// the next start would find the install record, and would overwrite the new checkpoint record
+    /// with the older one in the install record.
     pub(super) fn finish_install(&self) -> Result<(), PagesError> {
         let Some(plan) = self.unfinished.lock().clone() else { return Ok(()) };
         if plan.whole {
@@ -306,8 +314,9 @@ impl Catalog {
         store
     }
 
-    /// Returns the last entry of a whole snapshot if this start finished its install. The caller
-    /// must first purge the log up to that entry, and then call [`Catalog::forget_install`].
+    /// If this start finished the install of a whole snapshot, returns the last log entry that the
+    /// snapshot covers. The caller must purge the log up to that entry, and then call
+    /// [`Catalog::forget_install`].
     pub fn installed_at_start(&self) -> Option<LogId> {
         *self.installed_at_start.lock()
     }

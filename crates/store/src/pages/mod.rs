@@ -2,19 +2,19 @@
 //! overlay of newer page images in memory. A delta turns one version into the next. ARCHITECTURE.md
 //! defines these words.
 //!
-//! - `page`, `delta`, `encoded`: a page, a transaction's changes, and their form for Raft.
+//! - `page`, `delta`, `encoded`: a page, a transaction's changes, and a delta as Raft gets it.
 //! - `position`: the version of a database and its place in the log.
 //! - `base_file`, `base`: the database file with its page hashes, open only while it is used.
-//! - `overlay`, `spill`: page images in memory, and those that do not fit there.
+//! - `overlay`, `spill`: page images in memory, and temporary files for images that do not fit.
 //! - `store`: one database. `freeze` makes a delta, `apply` applies it, `fold` is the checkpoint.
 //! - `catalog`, `node_wide`: all databases, the node's checkpoint record, and shared resources.
-//! - `view`, `incoming`, `install`: a copy that a member sends, receives and puts in place.
+//! - `view`, `incoming`, `install`: sending, receiving and installing copies of databases.
 //!
 //! The page store depends neither on SQLite's calls nor on Raft.
 //!
 //! *Invariant*: only applied pages reach the base file. A page of the base file is served only if
-//! it matches its hash. `applied` moves only over a delta with matching database, base version,
-//! parent and digests.
+//! it matches its hash. A delta is applied only if it was made on the applied version: its database
+//! id, base version, parent (the id of the previous delta) and digests must all match.
 
 mod apply;
 mod base;

@@ -1,11 +1,12 @@
-//! State that the databases of a node share: disk, spill space, open base files, and two lists. The
-//! lists name databases with pending work, so that tasks need not check every database. A node may
-//! have 10,000 databases, of which 100 are written.
+//! State that the databases of a node share: the disk, the space for temporary files (`spill`), the
+//! open base files, and the lists `outgoing` and `changed`. These two lists name the databases that
+//! have work to do, so that tasks need not check every database. A node may have 10,000 databases,
+//! of which only 100 get writes.
 //!
 //! Crash safety does not depend on the lists, because a checkpoint checks every database.
 //!
-//! *Invariant*: a database is listed after each change. No other lock is taken while a list is
-//! locked.
+//! *Invariant*: after each change of a database, the database is added to the matching list. No
+//! other lock is taken while a list is locked.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Weak};
@@ -24,7 +25,8 @@ pub(super) struct NodeWide {
     /// Open bases, in the order in which they may be closed.
     pub(super) open_bases: Mutex<VecDeque<Weak<Slot>>>,
     pub(super) bases_open_max: usize,
-    /// Databases that may have deltas for the proposer. By id, because a repair replaces the store.
+    /// Databases that may have deltas for the proposer, the task that appends deltas to the log.
+    /// The list holds ids and not `Store`s, because a repair replaces the database's `Store`.
     pub(super) outgoing: Mutex<BTreeSet<DatabaseId>>,
     /// Databases that may have versions above their base file, or a damaged copy.
     pub(super) changed: Mutex<BTreeSet<DatabaseId>>,
@@ -32,7 +34,7 @@ pub(super) struct NodeWide {
 
 impl NodeWide {
     pub(super) fn new(disk: Arc<dyn Disk>, spill: Arc<SpillSpace>) -> Arc<NodeWide> {
-        // Each base has two files, so the bases use at most an eighth of the file descriptors.
+        // Each base has two files, so dividing by 16 gives bases at most 1/8 of the descriptors.
         let bases_open_max = limits::BASES_OPEN_MAX.min(disk.files_max() / 16).max(1);
         Arc::new(NodeWide {
             disk,
@@ -44,7 +46,7 @@ impl NodeWide {
         })
     }
 
-    /// Returns the databases on the proposer's list, and clears the list.
+    /// Returns the databases in `outgoing`, and clears that list.
     pub(super) fn take_outgoing(&self) -> BTreeSet<DatabaseId> {
         std::mem::take(&mut self.outgoing.lock())
     }

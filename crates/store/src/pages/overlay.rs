@@ -1,10 +1,12 @@
 //! The overlay: page images above the base, and older images that readers still need.
 //!
-//! Each page has a chain of entries in ascending order of their versions. A reader uses the newest
-//! entry at or below its version. If there is none, the reader uses the base. One entry may be a
-//! mark: from its version on, the base has the page. Without a mark, the base's content is older
-//! than the whole chain. With a mark, newer readers use the base while the chain keeps an image for
-//! an older reader.
+//! Each page has a *chain* of entries in ascending order of their versions. A reader uses the
+//! newest entry at or below its version. If there is no such entry, the reader uses the base.
+//!
+//! One entry of a chain may be a *mark* instead of an image. A reader that finds the mark uses the
+//! base. A fold leaves a mark when it copies a page into the base while an older reader still needs
+//! an older image. Without the mark, newer readers would find that older image. In a chain that has
+//! no mark, all images are newer than the base's content of the page.
 //!
 //! *Invariant*: versions ascend in a chain. A chain has at most one mark, which is never the first
 //! entry. An image that a snapshot still uses is never dropped.
@@ -107,12 +109,13 @@ impl Overlay {
         self.chains.is_empty()
     }
 
-    /// Returns the number of images that only readers below the base use.
+    /// Returns the number of images that are kept only for readers of versions older than the base.
     pub(crate) fn len_below_base(&self) -> usize {
         self.below_base.total()
     }
 
-    /// Returns the number of all other images. It may be too low after a reader has ended.
+    /// Returns the number of images that are newer than the base. The number may be too low after a
+    /// reader has ended, because `below_base` is counted again only at the next fold.
     pub(crate) fn above_base(&self) -> Held {
         let (all, below) = (self.held, self.below_base);
         let spilled = all.spilled.saturating_sub(below.spilled);
@@ -130,10 +133,12 @@ impl Overlay {
     /// last version in `keep` stay, too.
     pub(crate) fn push(&mut self, page: PageNo, version: u64, image: Image, keep: &[u64]) {
         self.held.add(&image);
-        // Saves memory: most pages have one image, and a large transaction has many pages.
+        // Capacity 1 saves memory: most pages have one image, and a large transaction has many
+        // pages.
         let chain = self.chains.entry(page).or_insert_with(|| Vec::with_capacity(1));
         debug_assert!(chain.last().is_none_or(|(last, _)| *last < version));
-        // Only entries up to the last version in `keep` can be dropped, and the newest one stays.
+        // Only the first `prefix` entries, at or below the last version in `keep`, can be dropped.
+        // The newest of them always stays, so a single entry needs no pruning.
         let prefix = keep.last().map_or(0, |last| chain.partition_point(|(at, _)| at <= last));
         if prefix > 1 {
             self.held.sub(prune(chain, prefix, keep));
@@ -160,7 +165,8 @@ impl Overlay {
     pub(crate) fn rewind(&mut self, page: PageNo, version: u64) {
         if let Some(chain) = self.chains.get_mut(&page) {
             let kept = chain.partition_point(|(at, _)| *at <= version);
-            // A mark is never above applied.
+            // Only images are dropped here: `version` is the applied version, and no mark is above
+            // it.
             self.held.sub(Held::of(chain.get(kept..).unwrap_or_default()));
             chain.truncate(kept);
             if chain.is_empty() {
@@ -193,7 +199,8 @@ impl Overlay {
             let mut prefix = chain.partition_point(|(at, _)| *at <= version);
             let folded = prefix.checked_sub(1).filter(|last| chain[*last].0 > before);
             if folded.is_some() || *page > page_count {
-                // The base's former content is gone. Readers that need it already have an image.
+                // The fold has overwritten or cut off this page, so an old mark is wrong now.
+                // Readers that need the former content have already got an image from `preserve`.
                 let former = chain.iter().position(|(_, image)| image.is_none());
                 if let Some(mark) = former {
                     chain.remove(mark);
@@ -219,9 +226,10 @@ fn newest(chain: &Chain, version: u64) -> Option<&(u64, Option<Image>)> {
     chain.get(chain.partition_point(|(at, _)| *at <= version).checked_sub(1)?)
 }
 
-/// Drops unneeded entries among the first `prefix` entries. The mark stays. For each version in
-/// `keep`, the newest entry at or below that version stays. If the mark is then the first entry, it
-/// is dropped too. Returns the number of dropped images.
+/// Among the first `prefix` entries, keeps only the mark and, for each version in `keep`, the
+/// newest entry at or below that version. A mark that is then the first entry is dropped too,
+/// because readers use the base anyway when they find no entry. Returns the number of dropped
+/// images.
 fn prune(chain: &mut Chain, prefix: usize, keep: &[u64]) -> Held {
     let mut before = Held::of(chain);
     let mut needed: Vec<bool> = chain[..prefix].iter().map(|(_, image)| image.is_none()).collect();
@@ -313,8 +321,9 @@ mod tests {
         overlay.folded(6, 1, &[5]);
         assert_eq!((seen(&overlay, 5), seen(&overlay, 6)), (Some(4), None));
     }
-    /// Past bug: the base's content was kept only for the oldest reader, below the base's version.
-    /// A reader at the base's version missed that image, and read the base during a fold.
+    /// Past bug: the base's content was saved only for the oldest reader, which was at a version
+    /// below the base's. A reader at the base's version did not find the saved image. So that
+    /// reader read the base while a fold was overwriting it.
     #[test]
     fn the_base_is_preserved_for_readers_on_both_sides_of_it() {
         let mut overlay = Overlay::new(4);

@@ -17,7 +17,7 @@ pub fn is_page_size(bytes: usize) -> bool {
 
 /// Number of the page that holds SQLite's lock bytes, at 1 GiB. SQLite stores no data in this page.
 pub fn lock_byte_page(page_size: usize) -> PageNo {
-    // Page sizes are 512 to 65,536, so the quotient always fits.
+    // Page sizes are 512 to 65,536, so the quotient always fits into `u32`.
     u32::try_from(0x4000_0000 / page_size.max(512)).unwrap_or(0) + 1
 }
 
@@ -30,7 +30,7 @@ pub fn page_hash(number: PageNo, content: &[u8]) -> u128 {
 #[derive(Clone)]
 pub enum Body {
     Heap(Arc<HeapPage>),
-    /// In an unlinked file that many pages share.
+    /// In a temporary file without a name, which many pages share (see `spill.rs`).
     File {
         file: Arc<SpillFile>,
         /// Start of the page in the file, in bytes.

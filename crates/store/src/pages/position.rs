@@ -1,5 +1,6 @@
-//! Positions of databases, and their form in files and messages. `docs/format.md` describes the
-//! bytes.
+//! Positions of databases, and their encoding in files and messages. A *position* is a version of a
+//! database ([`Point`]) and the place in the log of the delta that made that version ([`Place`]).
+//! `docs/format.md` describes the bytes.
 
 use quire_base::codec::{Malformed, Reader, put_bytes_u32};
 use quire_base::{DatabaseId, DatabaseName, DeltaId};
@@ -78,7 +79,7 @@ impl DatabaseDescription {
     /// Encodes the name and the position. The id and the page size are sent separately.
     pub fn encode_name_and_position(&self) -> Vec<u8> {
         let mut out = Vec::new();
-        // A name is at most 128 bytes long.
+        // This cannot fail: a name has at most 128 bytes, so its length fits into a `u32`.
         let _ = put_bytes_u32(&mut out, self.name.as_str().as_bytes());
         self.folded.encode(&mut out);
         out
@@ -99,7 +100,7 @@ impl DatabaseDescription {
     }
 }
 
-/// Progress of the state machine.
+/// Progress of Raft's state machine: the last applied log entry, and the membership at that entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
     pub last: Option<LogId>,

@@ -1,10 +1,11 @@
-//! Unlinked temporary files for page images and encoded deltas that do not fit into memory. A file
-//! is freed when its last user is dropped.
+//! Temporary files for page images and encoded deltas that do not fit into memory. To *spill* data
+//! is to write it to such a file. The files have no name on the disk, so each is freed when its
+//! last `Arc` is dropped.
 //!
 //! These files need not survive a crash: their data is in the log, or can be computed again.
 //!
-//! *Invariant*: the files of a node contain at most the bytes that its [`SpillSpace`] has granted.
-//! A file returns its bytes when it is dropped.
+//! *Invariant*: the node's [`SpillSpace`] counts all bytes before they are appended to a file. When
+//! a file is dropped, its bytes are subtracted from that count.
 
 use std::io;
 use std::ops::Deref;
@@ -16,7 +17,8 @@ use quire_disk::{Disk, DiskFile, Room, read_exact_at};
 
 use super::page::Body;
 
-/// Size at which a [`SharedSpill`] begins another file. A file is freed only as a whole.
+/// File size at which a [`SharedSpill`] begins another file. A file is freed only as a whole, so
+/// without this limit one old page could keep an ever larger file on the disk.
 const SHARED_BYTES_MAX: u64 = 64 << 20;
 
 /// Space for spilled images and deltas. All databases of a node share it.
@@ -28,7 +30,7 @@ pub struct SpillSpace {
     bytes_max: u64,
     /// Bytes of pages in memory, over all databases.
     heap_bytes: AtomicUsize,
-    /// Bytes of deltas that are published and not yet applied, over all databases.
+    /// Bytes of pending deltas, over all databases.
     ahead_bytes: AtomicUsize,
 }
 
@@ -59,7 +61,7 @@ impl Drop for HeapPage {
     }
 }
 
-/// Bytes of a published delta. They count in `ahead_bytes` until the delta is applied or dropped.
+/// Counts the size of a pending delta in `ahead_bytes`, until the delta is applied or dropped.
 pub(crate) struct PendingBytes {
     bytes: usize,
     space: Arc<SpillSpace>,
@@ -96,7 +98,7 @@ impl SpillSpace {
         &self.end
     }
 
-    /// Returns the [`Room`] that knows the free space of the disk. Transactions check it.
+    /// Returns the [`Room`] that knows the free space of the disk.
     pub fn room(&self) -> &Arc<Room> {
         &self.room
     }
@@ -135,7 +137,8 @@ pub struct SpillFile {
 }
 
 impl SpillFile {
-    /// Creates an empty file for a transaction that can still be refused.
+    /// Creates an empty file for an uncommitted transaction. An append fails if the [`SpillSpace`]
+    /// is full, or if the disk has little free space.
     pub fn new(space: &Arc<SpillSpace>) -> io::Result<Arc<SpillFile>> {
         SpillFile::with(space, true)
     }
@@ -149,7 +152,7 @@ impl SpillFile {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Appends bytes and returns their offset. Allows one writer at a time.
+    /// Appends bytes and returns their offset. Only one thread may append at a time.
     pub fn append(&self, data: &[u8]) -> io::Result<u64> {
         self.space.take(data.len() as u64, self.bounded)?;
         let offset = self.bytes.fetch_add(data.len() as u64, Ordering::Relaxed);
@@ -157,7 +160,7 @@ impl SpillFile {
         Ok(offset)
     }
 
-    /// Overwrites bytes. The caller must be their only reader.
+    /// Overwrites the bytes at `offset`. The caller must be the only reader of these bytes.
     pub fn overwrite(&self, data: &[u8], offset: u64) -> io::Result<()> {
         self.file.write_at(data, offset)
     }
@@ -173,12 +176,13 @@ impl Drop for SpillFile {
     }
 }
 
-/// Files that many transactions or checkpoints append to, so that they need few descriptors.
+/// The current file that many transactions or checkpoints append pages to. Sharing one file saves
+/// file descriptors.
 #[derive(Default)]
 pub(crate) struct SharedSpill(Weak<SpillFile>);
 
 impl SharedSpill {
-    /// Stores a page in a file, or in memory if that fails.
+    /// Stores a page in the shared file. If the file cannot be written, stores the page in memory.
     pub(crate) fn keep(&mut self, space: &Arc<SpillSpace>, content: &[u8]) -> Body {
         let file = self.0.upgrade().filter(|file| file.bytes() < SHARED_BYTES_MAX);
         let body = Spill { file, ..Spill::unbounded(space, 0) }.keep_or_use_memory(content);
@@ -204,12 +208,14 @@ impl Spill {
         Spill { space: space.clone(), file: None, heap_left, bounded: true }
     }
 
-    /// Creates storage without a limit, for committed data and for other data that must be kept.
+    /// Creates storage that ignores the limit of the [`SpillSpace`]. It is for data that must not
+    /// be refused, such as committed pages.
     pub(crate) fn unbounded(space: &Arc<SpillSpace>, heap_bytes: usize) -> Spill {
         Spill { bounded: false, ..Spill::new(space, heap_bytes) }
     }
 
-    /// Stores a page in memory, unless the transaction or the node has too many there.
+    /// Stores a page in memory. Returns `None` if the page would exceed the memory limit of the
+    /// transaction or of the node.
     pub(crate) fn keep_in_memory(&mut self, content: &[u8]) -> Option<Body> {
         let heap_bytes = self.space.heap_bytes().saturating_add(content.len());
         if self.heap_left < content.len() || heap_bytes > limits::PAGES_HEAP_BYTES_MAX {
@@ -235,7 +241,8 @@ impl Spill {
         Ok(Body::File { file, offset })
     }
 
-    /// Stores a page, in memory if the file fails. Applying a committed page must not fail.
+    /// Stores a page like `keep`, but uses memory if the file cannot be written. Applying a
+    /// committed page must not fail.
     fn keep_or_use_memory(&mut self, content: &[u8]) -> Body {
         let kept = self.keep(content);
         kept.unwrap_or_else(|_| Body::Heap(HeapPage::new(&self.space, content)))

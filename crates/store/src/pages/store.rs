@@ -6,13 +6,14 @@
 //! - *fold* (`fold.rs`): the base moves up.
 //!
 //! Locks are always taken in this order: stage, publish permit, overlay, state. The *stage*
-//! collects a delta that arrives in several parts. The *publish permit* keeps rewinds out between
-//! the freeze and the publish of a delta. None of these locks is held during a write to the disk or
-//! a read of the base file. Raft also needs the state's lock, so no thread holds that lock while
-//! processing the pages of a transaction.
+//! collects a large delta that arrives in several log entries (*parts*). The *publish permit*
+//! prevents a rewind between the freeze and the publish of a delta. None of these locks is held
+//! during a write to the disk or a read of the base file. Raft also needs the state's lock, so no
+//! thread holds that lock while processing the pages of a transaction.
 //!
 //! *Invariant*: base <= applied <= head. `pending` contains exactly the versions above applied, in
-//! order. A snapshot is registered and its version read under one lock.
+//! order. A new snapshot reads its version and registers as a reader of that version without
+//! releasing the state's lock in between.
 
 mod damage;
 pub(super) mod snapshot;
@@ -44,11 +45,11 @@ use super::spill::{PendingBytes, SharedSpill, SpillSpace};
 
 use snapshot::{Snapshot, StillValid};
 
-/// Number of rewinds that a store remembers. If the rewind that ended an epoch is forgotten, all
-/// versions seen in that epoch count as dropped.
+/// Number of rewinds that a store remembers. Each rewind ends an epoch. For an epoch older than the
+/// remembered rewinds, the store reports every version as dropped.
 const REWINDS_REMEMBERED: usize = 64;
 
-/// Result of a delta that Raft committed. All undamaged members get the same result.
+/// Result of applying a delta that Raft committed. All undamaged members get the same result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ApplyOutcome {
     /// The delta made the next version.
@@ -76,7 +77,7 @@ pub enum Resolution {
 /// A published delta, or a part of one, on its way to Raft.
 #[derive(Clone)]
 pub struct Outgoing {
-    /// Id of the delta. The delta must be appended in the term of this id.
+    /// Id of the delta. The id contains a term, and the delta may be appended only in that term.
     pub id: DeltaId,
     /// The whole encoded delta, or empty if it is sent in parts.
     pub bytes: Bytes,
@@ -112,7 +113,8 @@ pub(super) struct State {
     epoch: u64,
     /// Term in which transactions may publish, or `None` while they must not.
     open: Option<u64>,
-    /// Number of the last delta. Never reset, so that no two deltas of one term have the same id.
+    /// Sequence number in the id of the last delta that this node made. Never reset, so that no two
+    /// deltas of one term have the same id.
     sequence: u64,
     pub(super) pending: VecDeque<PendingVersion>,
     unproposed: usize,
@@ -126,7 +128,7 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Frees the capacity of `pending` if it is empty. Returns true when the base is at the head.
+    /// Frees the memory of `pending` if it is empty. Returns true when the base is at the head.
     pub(super) fn free_unused(&mut self) -> bool {
         if self.pending.is_empty() {
             self.pending = VecDeque::new();
@@ -134,7 +136,8 @@ impl State {
         self.pending.is_empty() && self.base.version == self.applied.version
     }
 
-    /// Returns the versions that still need their images, ascending, up to the applied version.
+    /// Returns the versions for which the overlay must keep page images, in ascending order: the
+    /// older versions that valid snapshots still read, then the applied version.
     pub(super) fn keep(&self) -> Vec<u64> {
         let applied = self.applied.version;
         let from = self.oldest_readable.min(applied);
@@ -167,9 +170,10 @@ impl State {
         }
     }
 
-    /// Marks the first pending delta that matches `which`, and all later ones, as certain not to be
-    /// applied: the fence refuses the later ones. Clears `proposed`, so that their waiters learn of
-    /// a definite failure, not of an unknown outcome. Returns false if no delta matches.
+    /// Marks the first pending delta that matches `which`, and all later deltas, as not proposed.
+    /// The caller knows that the first delta will never be applied, so the fence will refuse the
+    /// later deltas. Their waiters then get a definite failure instead of an unknown outcome.
+    /// Returns false if no delta matches.
     fn mark_unappliable_from(&mut self, which: impl Fn(DeltaId) -> bool) -> bool {
         let Some(at) = self.pending.iter().position(|pending| which(pending.point.delta)) else {
             return false;
@@ -194,7 +198,8 @@ impl State {
         self.place = place;
     }
 
-    /// Takes the waiters for applied versions. The caller releases the lock, then notifies them.
+    /// Removes and returns the waiters for applied versions. The caller must release the state's
+    /// lock before it notifies the waiters.
     pub(super) fn take_resolved(&mut self) -> Waiters {
         let later = self.waiters.split_off(&(self.applied.version + 1, 0));
         std::mem::replace(&mut self.waiters, later)
@@ -236,13 +241,15 @@ pub struct Store {
     pub(super) state: Mutex<State>,
     /// Copy of the state's epoch, readable without the lock.
     epoch: AtomicU64,
-    /// Odd while a fold copies pages into the base.
+    /// Incremented before and after a fold copies pages into the base. A reader compares two values
+    /// to find out if a fold ran during its read.
     pub(super) fold_count: AtomicU64,
     /// True while only some pages of a fold are in the base.
     pub(super) half_copied: AtomicBool,
-    /// True when there may be a `NAME.ckpt`, perhaps from an earlier process.
+    /// True when the checkpoint file `NAME.ckpt` may exist. True at first, because an earlier
+    /// process may have left the file.
     pub(super) has_ckpt: AtomicBool,
-    /// Number of checkpoints in a row that another program has blocked.
+    /// Number of checkpoints in a row that failed because another program had locked the base file.
     pub(super) blocked_checkpoints: AtomicU32,
     /// Copy of the state's `oldest_readable`, readable without the lock.
     pub(super) oldest_readable: AtomicU64,
@@ -257,11 +264,12 @@ pub struct Store {
     in_doubt: AtomicBool,
     damage: Mutex<Option<String>>,
     pub(super) folding: Mutex<()>,
-    /// Old images that folds have kept for readers.
+    /// Temporary file for pages that a fold overwrote in the base and that older snapshots still
+    /// read.
     pub(super) preserved: Mutex<SharedSpill>,
     /// Temporary file for the page images of large deltas, which are moved out of memory.
     pub(super) moved: Mutex<SharedSpill>,
-    /// Locked before the publish permit.
+    /// The delta that is arriving in parts, if any. Take this lock before the publish permit.
     pub(super) stage: Mutex<Option<Stage>>,
     progress: AtomicU64,
 }
@@ -282,7 +290,7 @@ impl Store {
         Store::open_with(&NodeWide::new(disk, spill), described)
     }
 
-    /// Opens a database that shares `node` with others.
+    /// Opens a database. `node` is the state that all databases of this node share.
     pub(super) fn open_with(node: &Arc<NodeWide>, described: DatabaseDescription) -> Arc<Store> {
         let DatabaseDescription { id, name, page_size, folded } = described;
         let Folded { point: base, place } = folded;
@@ -383,7 +391,7 @@ impl Store {
         (state.pending.len(), state.pending_bytes)
     }
 
-    /// True when another program read the base file and so blocked the last checkpoint.
+    /// True when the last checkpoint failed because another program had locked the base file.
     pub fn is_checkpoint_blocked(&self) -> bool {
         self.blocked_checkpoints.load(Ordering::Relaxed) > 0
     }
@@ -416,7 +424,8 @@ impl Store {
         (bytes(held.heap), bytes(held.spilled))
     }
 
-    /// Returns the bytes by which the base would grow if it moved to the head.
+    /// Returns the bytes by which the base would grow if it moved to the head. Each new page also
+    /// adds a hash of 16 bytes.
     pub(super) fn growth_bytes(&self) -> u64 {
         let state = self.state.lock();
         let pages = state.head.page_count.max(state.applied.page_count);
@@ -450,7 +459,8 @@ impl Store {
     /// earlier log entries. Returns the new epoch.
     pub fn open_slot(&self, term: u64) -> u64 {
         if self.stage.lock().is_some() {
-            // The proposer appends an entry that discards the incomplete delta.
+            // The stage holds an incomplete delta. Tells the proposer (`member/propose.rs`), which
+            // then appends an entry that discards this delta on all members.
             self.note_outgoing();
         }
         let _permit = self.take_permit();
@@ -478,7 +488,8 @@ impl Store {
         }
     }
 
-    /// True when [`Store::rewind`] has work. Needs no permit: a closed slot publishes nothing.
+    /// True when [`Store::rewind`] has work: the write slot is open, or versions are pending. This
+    /// check needs no publish permit, because no delta is published while the slot is closed.
     pub fn may_be_ahead(&self) -> bool {
         let state = self.state.lock();
         state.open.is_some() || !state.pending.is_empty()
@@ -499,8 +510,9 @@ impl Store {
         self.state.lock().open
     }
 
-    /// Opens the slot of a new database, but only in epoch 0. Such a store has never published, so
-    /// none of its deltas can be on the way. Returns true if the slot is open in `term` now.
+    /// Opens the write slot of a new database, but only in epoch 0. In that epoch the store has
+    /// never published a delta, so Raft cannot commit one of its deltas later. Returns true if the
+    /// slot is now open in `term`.
     pub fn open_new(&self, term: u64) -> bool {
         if self.open_term() == Some(term) {
             return true;
@@ -541,7 +553,8 @@ impl Store {
         }
         let epoch = state.epoch;
         drop(state);
-        // No reader needs these images any more: snapshots above `floor` are invalid now.
+        // Removes the page images of the dropped versions. No reader needs them any more, because
+        // snapshots above `floor` are invalid now.
         let pages = dropped.iter().flat_map(|pending| &pending.pages);
         for page in pages.filter(|_| !planted(Bug::SpeculationKept)) {
             overlay.rewind(*page, floor);
@@ -563,8 +576,8 @@ impl Store {
         self.permit_free.notify_one();
     }
 
-    /// Returns the term and the sequence number for a new delta on `snapshot`, if it may be
-    /// published. The caller holds the publish permit.
+    /// Returns the term and the sequence number for a new delta that was made on `snapshot`. Fails
+    /// if the delta must not be published. The caller holds the publish permit.
     pub(super) fn identify(&self, snapshot: &Snapshot) -> Result<(u64, u64), PagesError> {
         let mut state = self.state.lock();
         let open = state.open.filter(|_| !self.node_end().has_ended());
@@ -658,7 +671,8 @@ impl Store {
         state.wait(version)
     }
 
-    /// Adds this database to the proposer's list.
+    /// Adds this database to the list that the proposer (`member/propose.rs`) checks for new
+    /// deltas.
     pub fn note_outgoing(&self) {
         self.node.outgoing.lock().insert(self.id());
     }
@@ -667,7 +681,8 @@ impl Store {
         self.node.changed.lock().insert(self.id());
     }
 
-    /// Takes this database off the changed list if it has no images and needs no check or repair.
+    /// Removes this database from the node's list of changed databases if no work is left: the
+    /// overlay is empty, the base is at the head, and the copy needs no check or repair.
     pub(super) fn rest(&self) {
         if self.is_at_rest() {
             self.node.changed.lock().remove(&self.id());
@@ -688,7 +703,8 @@ impl Store {
 
     // ---- on every member: apply
 
-    /// Moves applied to the oldest pending version if this delta made it. Returns false otherwise.
+    /// Moves applied to the oldest pending version if the delta with this `id` and `digest` made
+    /// that version. Returns false otherwise.
     pub(super) fn advance_own(&self, id: DeltaId, digest: u128, place: Place) -> bool {
         let mut state = self.state.lock();
         let own = |front: &PendingVersion| {
@@ -706,7 +722,8 @@ impl Store {
         true
     }
 
-    /// Rewinds if the refused delta is one of this node's own, because later versions depend on it.
+    /// Handles the refusal of the delta `id`. If that delta is pending on this node, rewinds,
+    /// because all later pending versions were made on top of it.
     pub(super) fn rewind_refused(&self, id: DeltaId) {
         let own = self.state.lock().mark_unappliable_from(|pending| pending == id);
         if own {
@@ -714,7 +731,8 @@ impl Store {
         }
     }
 
-    /// Moves applied to a version that was made by patching.
+    /// Adds `images` to the overlay and moves applied and head to `point`. For a delta that was not
+    /// pending here: `apply.rs` has computed the images from the bytes of the delta.
     pub(super) fn link_applied(&self, point: Point, images: Vec<(PageNo, Image)>, place: Place) {
         let mut overlay = self.overlay.write();
         let keep = self.with_state(|state| state.keep());
@@ -736,7 +754,8 @@ impl Store {
         self.progress.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Counts applied deltas and parts. While the count grows, a waiting commit can still succeed.
+    /// Returns the number of deltas and parts applied so far. A session that waits for its commit
+    /// does not time out while this number grows.
     pub fn progress(&self) -> u64 {
         self.progress.load(Ordering::Relaxed)
     }
@@ -781,7 +800,8 @@ impl Waiting {
     pub async fn resolved(self) -> Resolution {
         match self {
             Waiting::Now(resolution) => resolution,
-            // An error means that the store was dropped. Raft may still commit the delta.
+            // The receiver fails only if the store was dropped. Raft may still commit the delta, so
+            // the result is `proposed: true`.
             Waiting::Later(receiver) => {
                 receiver.await.unwrap_or(Resolution::Dropped { proposed: true })
             }

@@ -1,5 +1,5 @@
-//! A view: databases pinned at one place in the log, so that another member can copy them. Clients
-//! do not read through views.
+//! A *view* keeps the databases readable as they were at one place in the log, so that another
+//! member can copy them. Clients do not read through views.
 //!
 //! *Invariant*: all databases of a view are at the same applied entry. Each successful read of a
 //! page returns the same bytes. A read fails if the version is no longer kept.
@@ -57,10 +57,11 @@ pub struct View {
 }
 
 impl View {
-    /// Returns a log entry and the membership at that entry. The receiver replays the log after it.
-    /// Usually it is the last applied entry. If only some parts of a large delta are applied, a
-    /// view of all databases returns the entry before the first part. During the replay, each
-    /// database skips the entries that it already contains.
+    /// Returns the log entry after which the receiving member replays the log, and the membership
+    /// at that entry. Usually this is the last applied entry. But a large delta takes several
+    /// entries (*parts*). If such a delta is incomplete, a view of all databases returns the entry
+    /// before its first part. During the replay, each database skips the entries that it already
+    /// contains.
     pub fn applied(&self) -> &Applied {
         &self.applied
     }
@@ -75,7 +76,8 @@ impl View {
 }
 
 impl Catalog {
-    /// Pins all databases, or `only`, at their applied version. Fails if one is damaged here.
+    /// Returns a view of all databases, or of the database `only`, at the applied version. Fails if
+    /// this member's copy of a requested database is damaged.
     pub fn view(&self, only: Option<DatabaseId>) -> Result<View, PagesError> {
         // While this lock is held, no entry is half applied, and no database is created or removed.
         let applied = self.applied();
@@ -91,7 +93,8 @@ impl Catalog {
         });
         let databases = databases.collect::<Result<_, PagesError>>()?;
         let applied = match only {
-            // The receiver replays the log from here on. Unfinished deltas need all their parts.
+            // The receiver replays the log after this entry, and needs all parts of an incomplete
+            // delta. So the entry must be before the first part of such a delta.
             None => self.replay_floor(&applied),
             Some(_) => applied.clone(),
         };
@@ -103,12 +106,14 @@ impl Store {
     /// Returns the hashes of `count` pages from `first` on, as `NAME.sum` contains them.
     pub fn base_hashes(&self, first: PageNo, count: u32) -> Result<Vec<u128>, PagesError> {
         let base = self.base.open()?;
-        // 0 means that the hash is missing. No page matches it.
+        // A missing hash is returned as 0, which matches no page.
         let hash = |page| Ok(base.hash(page)?.unwrap_or(0));
         (first..first + count).map(hash).collect()
     }
 
-    /// Rebuilds the page hashes if the base file is undamaged. Returns true if it wrote new hashes.
+    /// Computes the page hashes again from the pages of the base file. Writes them to `NAME.sum` if
+    /// they match the base's digest and differ from the stored hashes. Returns true if it wrote
+    /// them.
     pub fn remake_hashes(&self) -> Result<bool, PagesError> {
         let DatabaseDescription { name, page_size, folded, .. } = self.described();
         if folded.point.page_count == 0 || !self.node.disk.exists(&pages_path(name.as_str()))? {
@@ -118,8 +123,9 @@ impl Store {
         Ok(base.remake_hashes(folded.point.page_count, folded.point.digest)?)
     }
 
-    /// Reads a page into `out` (one page long) if its content has the hash `wanted`. Tries the
-    /// applied version, then the base. Works even if other pages of this copy are damaged.
+    /// Reads a page into `out` (one page long). Returns true if the content has the hash `wanted`.
+    /// Tries the applied version, then the base. Works even if other pages of this copy are
+    /// damaged.
     pub fn page_with_hash(
         &self,
         page: PageNo,
@@ -132,7 +138,7 @@ impl Store {
             image.body.read(0, out)?;
             return Ok(page_hash(page, out) == wanted);
         }
-        // An error is no problem here, because the page can come from the other member.
+        // A read error counts as "not found": the page can then be fetched from another member.
         let read = self.base.open().and_then(|base| match base.hash(page)? {
             Some(hash) if hash == wanted => Ok(base.read(page, out)?),
             _ => Ok(BaseRead::Mismatch),

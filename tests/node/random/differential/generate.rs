@@ -1,8 +1,8 @@
 //! Random requests of several sessions, from a seed. All tables have the columns `id`, `a`, `b` and
 //! `c`, so that most statements succeed.
 //!
-//! Excluded are random numbers, times, `OR ROLLBACK`, and statements that Quire refuses
-//! (docs/differences.md).
+//! The SQL never uses random numbers, the current time, `OR ROLLBACK`, or statements that Quire
+//! refuses (docs/differences.md).
 
 use quire::sqlite::Value;
 use quire_base::sql;
@@ -16,7 +16,8 @@ pub struct Step {
     pub session: usize,
     pub sql: String,
     pub params: Vec<Value>,
-    /// True for one statement that may return rows. False for statements without rows.
+    /// True if the step runs as a query: `sql` is then one statement that may return rows. False if
+    /// `sql` is one or more statements that return no rows.
     pub is_query: bool,
     /// True when the client prepares the statement first and sends its parameters later.
     pub is_prepared: bool,
@@ -85,7 +86,8 @@ impl Maker {
         Step { session, sql, params, is_query, is_prepared: is_query && self.one_in(4) }
     }
 
-    /// Returns one statement. Its parameters have values, but not always in their order.
+    /// Returns one statement, and adds values for its parameters to `params`. The values may be in
+    /// another order than the `?` for which they were generated.
     fn statement(&mut self) -> String {
         let held = self.params.len();
         let sql = match self.below(100) {
@@ -127,7 +129,8 @@ impl Maker {
         self.pick(&["id", "a", "b", "c", "a", "b", "d", "rowid"])
     }
 
-    /// Returns a small key. After the largest possible key, SQLite would pick random keys.
+    /// Returns the SQL for a primary key. Keys are small, because SQLite picks random rowids once a
+    /// table has the largest possible rowid.
     fn id(&mut self) -> String {
         match self.below(16) {
             0 => "NULL".to_owned(),
@@ -362,8 +365,9 @@ impl Maker {
         match self.below(30) {
             0 => self.create_table(&name),
             24..30 => self.create_table(&format!("IF NOT EXISTS {name}")),
-            // DROP of a table with a foreign key may set `changes()` to the number of deleted rows.
-            // A node does that only if there are rows. So the UPDATE first sets `changes()` to 0.
+            // After DROP of an empty table, SQLite may set `changes()` to 0, but a node keeps the
+            // old value (docs/differences.md). The UPDATE sets `changes()` to 0 first, so both
+            // agree.
             4 => format!("UPDATE {table} SET a = 1 WHERE false; DROP TABLE {table}"),
             5 => self.create_table("IF NOT EXISTS x").replacen("CREATE", "CREATE TEMP", 1),
             6 => self.create_table("x").replacen("CREATE", "CREATE TEMP", 1),

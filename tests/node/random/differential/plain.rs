@@ -1,5 +1,6 @@
-//! Plain SQLite as the model of a node, with one connection for each session. With a write-ahead
-//! log, its readers and writers do not wait for each other.
+//! Plain SQLite, which gives the answers that a node is expected to give. Each session has its own
+//! connection. SQLite runs in WAL mode, so readers and writers do not wait for each other, as on a
+//! node.
 
 use quire::sqlite::{SqlError, Value, ValueRef};
 use quire_base::limits;
@@ -38,7 +39,7 @@ impl Plain {
         !self.connections[session].is_autocommit()
     }
 
-    /// Runs all statements of `sql`. Each takes its own number of parameters.
+    /// Runs all statements of `sql`. Each statement takes as many of the next `params` as it needs.
     pub fn run(&self, session: usize, sql: &str, params: &[Value]) -> Answer {
         let connection = &self.connections[session];
         let (mut rows, mut given) = (Rows::default(), params.iter());
@@ -56,9 +57,10 @@ impl Plain {
     }
 }
 
-/// Reloads the schema if another connection has changed it. This begins no transaction and takes no
-/// snapshot. SQLite checks the schema only for statements that read a table, and when a table is
-/// missing. Schema pragmas would use the old schema.
+/// Reloads the schema if another connection has changed it. Without this, a pragma such as
+/// `table_info` would answer from the old schema. SQLite checks the schema when a statement names a
+/// missing table, so this function prepares such a statement. Preparing begins no transaction and
+/// takes no snapshot.
 fn look_at_schema(connection: &Connection) {
     assert!(connection.prepare("SELECT * FROM there_is_no_such_table").is_err());
 }

@@ -1,6 +1,6 @@
-//! Golden bytes of every message in every layout, in `testdata/messages.txt`. Each value must
-//! encode to its bytes, and the bytes must decode to the value. `testdata/frames.txt` has more
-//! frames, some of them captured from a real dqlite server.
+//! Compares every message, in each of its layouts, with its expected ("golden") bytes in
+//! `testdata/messages.txt`. Each message must encode to its bytes, and the bytes must decode to the
+//! message. `testdata/frames.txt` has more frames, some captured from a real dqlite server.
 //!
 //! [`no_message_is_missing`] fails for a message that is not in `requests()` or `responses()`.
 
@@ -249,7 +249,8 @@ fn responses() -> Vec<(&'static str, Response, Dialect)> {
     ]
 }
 
-/// Formats the missing line of `messages.txt` for the author of a new message.
+/// Formats a message as a line of `messages.txt`. A failing test prints this line, so that the
+/// author of a new message can copy it into the file.
 fn line(name: &str, bytes: &[u8]) -> String {
     let words: Vec<String> = bytes
         .chunks(8)
@@ -293,7 +294,8 @@ fn every_message_is_read_from_its_bytes() {
     assert_eq!(table[0][5], Value::UnixTime(1_800_000_000));
 }
 
-/// Checks that every type and schema that can be decoded has golden bytes.
+/// Checks that `requests()` and `responses()` cover every message type that the decoder knows, in
+/// each layout (the header's field `schema`).
 #[test]
 fn no_message_is_missing() {
     let here: BTreeSet<(u8, u8)> =

@@ -11,7 +11,7 @@ use quire_base::{Executor, Randomness, SplitMix};
 use quire_disk::Disk;
 use quire_fake_disk::{Cut, FakeDisk, Fault};
 
-/// Random run. `states` has the log's state after each record.
+/// Sequence of random calls to a log. `states` has the log's expected content after each record.
 struct Run {
     log: Option<Log>,
     disk: FakeDisk,
@@ -41,7 +41,8 @@ impl Run {
         self.random.next_u64() % n
     }
 
-    /// Plans one call and stores the expected states.
+    /// Chooses a random log call and returns it as a closure. Adds the expected results to
+    /// `states`.
     fn plan(&mut self) -> Planned {
         let mut model = self.states.last().unwrap().clone();
         let last = index_of(model.state.last).unwrap_or(0);
@@ -126,7 +127,7 @@ impl Run {
         Ok(())
     }
 
-    /// Runs to the end or to the first error.
+    /// Opens the log and makes `batches` batches of calls. Stops at the first error.
     fn go(&mut self, batches: usize) -> Result<(), String> {
         self.open()?;
         for _ in 0..batches {
@@ -157,7 +158,8 @@ impl Run {
             model == got
         });
         assert!(fits, "{context}: {:?} with {:?}", got.state, got.entries.keys());
-        // After a truncation, the committed entry may be the last kept one.
+        // The committed index must be a value that the run saved. But a truncation lowers the
+        // committed index to the last kept entry, so any former last entry is allowed too.
         let known = self.committed.contains(&committed)
             || self.states.iter().any(|model| model.state.last == committed);
         assert!(known, "{context}");
@@ -214,7 +216,7 @@ fn a_power_cut_loses_nothing_acknowledged_and_invents_nothing() {
     assert!(cuts > 300, "{cuts}");
 }
 
-/// `cargo test --release -- --ignored many_power_cuts`
+/// Tests many more power cuts. Run with `cargo test --release -- --ignored many_power_cuts`.
 #[test]
 #[ignore = "a longer run"]
 fn many_power_cuts() {
@@ -251,7 +253,8 @@ fn a_failed_call_ends_the_log_and_loses_nothing_acknowledged() {
                 run.disk.heal();
                 let acknowledged = run.batches.last().map_or(0, |batch| batch.2);
                 for cut in [Cut::Lose, Cut::Keep, Cut::Random(n + 1)] {
-                    // Restart on the same machine, followed by a power cut.
+                    // First reopens the log without a power cut, so unsynced data is still
+                    // readable. All that the log then shows must survive a power cut.
                     let log = open(&run.disk);
                     run.check(&log, &run.states[acknowledged..], &context);
                     let now = Model::of(&log);

@@ -106,7 +106,8 @@ fn more_damage_in_the_very_last_group_is_a_lost_end() {
         let disk = whole.cut(quire_fake_disk::Cut::Keep);
         disk.flip(&path, at, &[4, 4]).unwrap();
         assert!(matches!(try_open(&disk), Err(LogError::EndDamaged { .. })), "{at}");
-        // The node has fallen silent, or an operator accepts the loss.
+        // A node calls `forget_end` after it has become silent, or when an operator accepts the
+        // loss.
         crate::log::forget_end(&disk).unwrap();
         let log = open(&disk);
         assert_eq!(all(&log), entries(1, 0..47), "later records of the same group are cut too");
@@ -116,7 +117,8 @@ fn more_damage_in_the_very_last_group_is_a_lost_end() {
     }
 }
 
-/// Each sector of the last write is either written or still zero.
+/// A power cut leaves each sector of the last write either written or still zero (a torn write).
+/// The log must open with every such combination.
 #[test]
 fn no_torn_write_counts_as_damage() {
     for shift in (0..512).step_by(8) {
@@ -166,7 +168,8 @@ fn a_damaged_entry_that_is_read_later_is_named() {
 }
 
 /// Flips bits, zeroes blocks, and copies blocks to other places. A log that opens shows only
-/// original entries. At most the last group may be missing, or the groups in one block at the end.
+/// original entries. A flipped bit loses no entry. An overwritten block at the end of the log may
+/// lose the groups (the records of one sync) that it touches.
 #[test]
 fn random_damage_is_detected_or_harmless() {
     let (disk, model) = ten_groups();
@@ -198,7 +201,8 @@ fn random_damage_is_detected_or_harmless() {
             Ok(log) => {
                 let got = Model::of(&log);
                 let n = index_span(&got);
-                // A block may cover the last two groups of 760 bytes.
+                // A group has 5 entries and 760 bytes, so an overwritten block may destroy the last
+                // two groups.
                 let missing_max = if kind == 0 { 0 } else { 10 };
                 assert!(
                     n + missing_max >= last,
@@ -227,8 +231,9 @@ fn a_missing_segment_is_damage() {
     }
 }
 
-/// Earlier, damage in entries that the checkpoint already contained kept a lone node from starting.
-/// In a cluster of three, the nodes waited for one another.
+/// Earlier, damage in entries that the checkpoint already contained kept a single node from
+/// starting. In a cluster of three with such damage, each node waited for the others to repair its
+/// log.
 #[test]
 fn what_the_checkpoint_covers_may_be_damaged() {
     let (whole, model) = ten_groups();
@@ -268,7 +273,8 @@ fn what_the_checkpoint_covers_may_be_damaged() {
 #[test]
 fn a_log_without_its_end_is_refused() {
     let (disk, _) = ten_groups();
-    // The spare segment after this one is still unused.
+    // Takes the segment with the last entry. The newest file is not suitable: it is an empty
+    // segment that the log created in advance.
     let (path, _) = &find(&disk, 49);
     let len = disk.bytes(path).unwrap().len() as u64;
     for left in [Some(len - 1), Some(2000), Some(600), Some(0), None] {
@@ -290,7 +296,8 @@ fn a_log_without_its_end_is_refused() {
     }
 }
 
-/// A damaged `log.end` is ignored. Directories of earlier versions have no such file.
+/// A damaged `log.end` is ignored. The log opens as it does for an earlier Quire version, which
+/// wrote no such file.
 #[test]
 fn a_damaged_note_of_the_end_keeps_no_node_down() {
     let (disk, model) = ten_groups();
@@ -312,9 +319,9 @@ fn a_log_of_a_later_format_is_refused() {
     assert!(matches!(try_open(&disk), Err(LogError::Format { segment: 1, found: 2 })));
 }
 
-/// A fuzzer made records that no log writes, with correct checksums and chain. Earlier, the index
-/// `u64::MAX` caused an overflow that stopped the process at each start. After a truncation beyond
-/// the end, entries got wrong indices.
+/// Tests records that the log never writes, but that have correct checksums and a correct hash
+/// chain. A fuzzer found two bugs with such records. The index `u64::MAX` caused an overflow that
+/// stopped the process at each start. After a truncation beyond the end, entries got wrong indices.
 #[test]
 fn records_that_no_log_writes_are_not_taken() {
     let entry = |index| Record::Entry { id: id(1, index), kind: EntryKind::Blank, payload: &[] };

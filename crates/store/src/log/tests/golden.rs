@@ -1,4 +1,5 @@
-//! Bytes of `docs/format.md`. If one of these tests fails, old data directories cannot be opened.
+//! Checks the exact bytes of the log's format, which `docs/format.md` describes. If these bytes
+//! change, existing data directories can no longer be opened.
 
 use std::fmt::Write;
 
@@ -98,7 +99,8 @@ const GOLDEN_HEADER: &[&str] = &[
     "0b000000000000000000000000000000",
 ];
 
-/// Checks the hashes of a log with entries, a vote and a committed index, also after reopening.
+/// Checks the hashes of the segment files of a log with entries, a vote and a committed index, also
+/// after reopening.
 #[test]
 fn a_log() {
     let disk = FakeDisk::new();

@@ -88,7 +88,8 @@ proptest! {
                     if committed.is_some() {
                         model.state.committed = committed;
                         log.save_committed(committed);
-                        // The committed index becomes durable with this call.
+                        // `save_committed` alone writes nothing. This empty append makes the
+                        // committed index durable.
                         wait(|done| log.append(Vec::new(), done)).unwrap();
                     }
                 }

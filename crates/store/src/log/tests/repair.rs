@@ -15,8 +15,8 @@ fn try_open(disk: &FakeDisk) -> Result<Log, LogError> {
     Log::open(Arc::new(disk.clone()), Executor::Inline, SMALL)
 }
 
-/// Creates a log with every kind of record, in groups of one or more records. The log spans several
-/// segments and two starts. Returns the expected content too.
+/// Creates a log with every kind of record, with one or more records for each sync. The log has
+/// several segments and was reopened once. Returns the expected content too.
 fn eventful() -> (FakeDisk, Model) {
     let disk = FakeDisk::unrecorded();
     let log = open(&disk);
@@ -103,7 +103,8 @@ fn whichever_byte_changes_the_log_is_what_it_was() {
     assert!(refused.is_empty(), "{}: {refused:?}", refused.len());
 }
 
-/// Zeroes whole blocks. A repair restores the original content. Most blocks can be proved.
+/// Zeroes whole blocks. A repair must restore the original content or be refused. For most blocks,
+/// the log opens again.
 #[test]
 fn a_lost_block_is_repaired_or_refused() {
     let (disk, model) = eventful();
@@ -191,8 +192,9 @@ fn a_power_cut_during_a_repair_loses_nothing() {
     }
 }
 
-/// A start copied the last group into a new segment, and nothing was written since. The copy was
-/// synced, so its loss is damage. The original group still exists.
+/// `Log::open` copies the last group (the records of the last sync) into a new segment. The test
+/// damages that copy. The copy was synced, so the log must report damage, not an interrupted write.
+/// The repair then copies the original group again.
 #[test]
 fn a_copied_group_is_copied_again() {
     let disk = FakeDisk::new();

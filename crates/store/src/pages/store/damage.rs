@@ -19,7 +19,8 @@ impl Store {
 
     /// Marks this copy as damaged. From then on it serves nothing and applies nothing.
     pub fn set_damaged(&self, what: String) -> PagesError {
-        // If a repaired copy is damaged, too, the repair begins again from the start.
+        // The damaged copy may be a repaired one that is still catching up. Clearing the flag makes
+        // its repair begin again from the start.
         let was_catching_up = self.catching_up.swap(false, Ordering::AcqRel);
         let mut damage = self.damage.lock();
         if !self.damaged.load(Ordering::Acquire) || was_catching_up {
@@ -54,7 +55,8 @@ impl Store {
         PagesError::Damaged { database: self.name.to_string(), what }
     }
 
-    /// Serves the undamaged pages from now on, because no other member can repair this copy.
+    /// From now on, a damaged page fails only its own read, and the other pages are still served.
+    /// For a copy that no other member can repair.
     pub fn serve_undamaged_pages(&self) {
         self.partial.store(true, Ordering::Release);
         self.note_changed();
@@ -65,8 +67,9 @@ impl Store {
         self.partial.load(Ordering::Acquire)
     }
 
-    /// Stops serving and applying, except by [`Store::catch_up`], until
-    /// [`Store::finish_catching_up`]. [`Store::damage`] returns `why`, though the copy is intact.
+    /// Marks a repaired copy as catching up with the log, until [`Store::finish_catching_up`].
+    /// Meanwhile the copy serves nothing, and only [`Store::catch_up`] applies deltas to it.
+    /// [`Store::damage`] returns `why`, though the copy is intact.
     pub(in crate::pages) fn begin_catching_up(&self, why: &str) {
         self.catching_up.store(true, Ordering::Release);
         *self.damage.lock() = Some(why.to_owned());
@@ -74,20 +77,23 @@ impl Store {
         self.note_changed();
     }
 
-    /// True while a repaired copy still has to follow the log.
+    /// True while a repaired copy has not yet applied the log entries that it missed.
     pub fn awaits_catching_up(&self) -> bool {
         self.catching_up.load(Ordering::Acquire)
     }
 
-    /// Ends [`Store::begin_catching_up`] when the repaired copy has caught up.
+    /// Ends the state that [`Store::begin_catching_up`] began: the copy has caught up and is served
+    /// again.
     pub fn finish_catching_up(&self) {
         self.catching_up.store(false, Ordering::Release);
         *self.damage.lock() = None;
         self.damaged.store(false, Ordering::Release);
     }
 
-    /// Continues the delta ids of `old`, so that no id is used twice. The slot stays closed until
-    /// leadership is confirmed again, because deltas of `old` may still be on their way.
+    /// Takes over the sequence number of `old`, the store that this store replaces, so that no
+    /// delta id is used twice. Also begins a new epoch, so that `open_new` cannot open the write
+    /// slot. The slot must stay closed until leadership is confirmed again, because Raft may still
+    /// commit deltas of `old`.
     pub(in crate::pages) fn continue_ids_of(&self, old: Option<&Store>) {
         let _permit = self.take_permit();
         self.rewind_locked(None);

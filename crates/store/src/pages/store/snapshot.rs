@@ -1,9 +1,10 @@
 //! Snapshots: versions of a database that stay readable while a reader holds them.
 //!
-//! No write passes through this module, and no lock is held while a file is read.
+//! This module only reads pages. It holds no lock while it reads a file.
 //!
-//! *Invariant*: a snapshot is registered and its version read under one lock. A read succeeds only
-//! if the snapshot is still valid after the bytes are copied.
+//! *Invariant*: a new snapshot reads its version and registers as a reader of that version without
+//! releasing the state's lock in between. A read succeeds only if the snapshot is still valid after
+//! the bytes are copied.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,10 +16,11 @@ use crate::pages::page::{Body, PageNo, page_hash};
 use super::Store;
 use crate::pages::position::Point;
 
-/// Check that the version being read is still valid.
+/// Callback that returns an error if the version being read is no longer valid.
 pub(in crate::pages) type StillValid<'a> = &'a dyn Fn() -> Result<(), PagesError>;
 
-/// The check for reads made while a delta is applied. The applied version always stays valid.
+/// The callback for reads made while a delta is applied. It never fails, because these reads use
+/// the applied version, which stays valid.
 pub(in crate::pages) const ALWAYS_VALID: StillValid<'static> = &|| Ok(());
 
 impl Store {
@@ -30,7 +32,8 @@ impl Store {
         Ok(Snapshot { store: self.clone(), point, epoch, of_applied: true })
     }
 
-    /// Returns a snapshot of the head. Answers based on it must wait until it is applied.
+    /// Returns a snapshot of the head. An answer that was read from this snapshot must not be sent
+    /// before the snapshot's version is applied.
     pub fn snapshot_head(self: &Arc<Store>) -> Result<Snapshot, PagesError> {
         self.check_damage()?;
         let mut state = self.state.lock();
@@ -45,9 +48,9 @@ impl Store {
         epoch == self.epoch() || self.state.lock().survives(epoch, version)
     }
 
-    /// Reads a page at `version` into `out` (one page long) and returns its hash. A wrong hash in
-    /// the base counts as damage only if `stands` says that the version is still valid. For a
-    /// dropped version, a mismatch in the base is normal.
+    /// Reads a page at `version` into `out` (one page long) and returns its hash. If a page of the
+    /// base does not match its hash, calls `stands` first. The mismatch counts as damage only if
+    /// the version is still valid: the base need not contain the pages of a dropped version.
     pub(in crate::pages) fn read_page(
         &self,
         page: PageNo,
@@ -75,7 +78,8 @@ impl Store {
         }
     }
 
-    /// Reads a page from the base before a fold overwrites it. Readers of older versions need it.
+    /// Reads a page from the base, ignoring the overlay. A fold calls this before it overwrites the
+    /// page, to keep the old content for readers of older versions.
     pub(in crate::pages) fn read_base(
         &self,
         page: PageNo,
