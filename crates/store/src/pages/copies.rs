@@ -436,8 +436,7 @@ fn a_power_cut_leaves_the_old_state_or_the_new_one() {
     assert!(cuts >= 300 && olds > 20 && news > 20, "{cuts} cuts, {olds} old, {news} new");
 }
 
-/// Makes a checkpoint of the follower fail after it has created `NAME.ckpt`, so that the file
-/// stays.
+/// Leaves `NAME.ckpt` on the follower's disk, by failing a checkpoint that has written the file.
 fn leave_a_checkpoint_file(script: &Script, follower: &Member) {
     let at = script.entries.len() as u64;
     let other = Member::new(FakeDisk::unrecorded());
@@ -456,9 +455,9 @@ fn leave_a_checkpoint_file(script: &Script, follower: &Member) {
     }
 }
 
-/// Past bug: a changed byte in `NAME.ckpt` kept the whole node from starting. Now the change
-/// damages at most one page. If the version of the base can no longer be determined, the change
-/// damages that one database. The other databases are still served.
+/// Past bug: a changed byte in `NAME.ckpt` kept the whole node from starting. Now a change inside a
+/// page damages at most that page. If `NAME.ckpt` is unusable and the base is half written, the
+/// whole database is damaged. In both cases the other databases are still served.
 #[test]
 fn a_changed_checkpoint_file_costs_one_page() {
     let (script, _) = script();
@@ -618,6 +617,32 @@ fn a_part_survives_errors_of_the_disk() {
         }
     }
     assert_eq!(healed, 1);
+}
+
+/// Past bug: the install of a repaired database stopped at a disk error. Then a transfer of all
+/// databases began, and removed the record of the unfinished install. After a restart, the repaired
+/// file did not match the checkpoint record.
+#[test]
+fn a_new_transfer_first_finishes_an_interrupted_install() {
+    let (script, known) = script();
+    for skip in 0.. {
+        let follower = follower_of(&script, known, FakeDisk::unrecorded());
+        let damaged = follower.store("changed");
+        let _ = damaged.set_damaged("for a test".to_owned());
+        let view = script.leader.catalog.view(Some(damaged.id())).unwrap();
+        let ready =
+            receive(&view, &follower.catalog, Scope::Part, u64::MAX, &mut Traffic::default());
+        follower.disk.fail_from(follower.disk.calls() + skip, Fault::Io);
+        let installed = follower.catalog.install(ready.unwrap().unwrap(), |_| Ok(()));
+        follower.disk.heal();
+        let whole = Scope::Whole(script.leader.catalog.applied().clone());
+        drop(Incoming::begin(&follower.catalog, whole, Vec::new()).unwrap());
+        let restarted = Member::new(follower.disk.clone());
+        assert!(restarted.store("changed").verify().is_ok(), "error at call {skip}");
+        if installed.is_ok() {
+            break;
+        }
+    }
 }
 
 /// One byte of a base file changes. The copy is repaired with the page of another member.

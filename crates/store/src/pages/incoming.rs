@@ -83,7 +83,8 @@ struct Claim {
 
 impl Claim {
     /// Takes the right to write. If `whole` (a transfer of all databases), cancels an incomplete
-    /// transfer. Fails if any other transfer remains.
+    /// transfer. Fails while a complete transfer waits for its install. Without `whole`, also fails
+    /// while another transfer is running.
     fn take(claims: &Arc<Claims>, whole: bool) -> io::Result<Claim> {
         let mut state = claims.state.lock();
         if state.ready || state.open && !whole {
@@ -179,6 +180,12 @@ impl Incoming {
         let whole = scope != Scope::Part;
         let claim = Claim::take(catalog.claims(), whole)?;
         let entered = claim.enter()?;
+        // An install that stopped at a disk error must finish first. It still needs its install
+        // record and its received files, and this transfer would remove or overwrite them.
+        if catalog.unfinished.lock().is_some() {
+            let _no_checkpoint = catalog.checkpointing.lock();
+            catalog.finish_install()?;
+        }
         let disk = catalog.disk().clone();
         disk.create_dir(DIR)?;
         disk.sync_dir("")?;
@@ -319,7 +326,7 @@ impl Incoming {
 
 impl Receiving {
     /// Returns true if the file in `incoming/` or this member's own copy has the page with the hash
-    /// `wanted`. A page from the own copy is written to the file in `incoming/`.
+    /// `wanted`. In the second case, copies the page to the file in `incoming/`.
     fn find_locally(
         &self,
         page: PageNo,

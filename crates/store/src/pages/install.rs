@@ -15,9 +15,9 @@
 //! If a starting node finds an install record, it first repeats the steps from 2 on. A step that
 //! was already done changes nothing.
 //!
-//! Readers of a replaced database keep its old store and its open files. The old files may be
-//! closed when other databases need the file descriptors. They cannot be opened again, so the
-//! readers then get `SnapshotTooOld`.
+//! An open reader of a replaced database continues to read the old files. The node may close those
+//! files when other databases need the file descriptors. It cannot open them again, because the new
+//! files have their names. The reader then gets `SnapshotTooOld`.
 //!
 //! *Invariant*: after a power cut at any point, the node starts with either the old databases or
 //! the new ones. The checkpoint record never pairs an old base with the new version, or the
@@ -50,6 +50,7 @@ pub(super) fn record_path() -> String {
 pub(super) struct Plan {
     /// True for a whole snapshot: all databases and the node's applied state are replaced.
     whole: bool,
+    /// The received databases. The install renames their files into place.
     moved: Vec<DatabaseId>,
     dropped: Vec<DatabaseName>,
     record: CheckpointRecord,
@@ -227,9 +228,11 @@ impl Catalog {
         Ok(stores)
     }
 
-    /// Finishes an install that stopped at a disk error. Must run before each checkpoint. Otherwise
-    /// the next start would find the install record, and would overwrite the new checkpoint record
-    /// with the older one in the install record.
+    /// Finishes the install of a [`Scope::Part`] that stopped at a disk error. Returns an error if
+    /// a whole snapshot is unfinished, because only a restart can finish that.
+    ///
+    /// Must run before each checkpoint. Otherwise the next start would find the install record, and
+    /// would overwrite the new checkpoint record with the older one in the install record.
     pub(super) fn finish_install(&self) -> Result<(), PagesError> {
         let Some(plan) = self.unfinished.lock().clone() else { return Ok(()) };
         if plan.whole {
