@@ -103,7 +103,7 @@ def _parse(text: str) -> Statement:
     words = [token.encode().lower().decode() for token in tokens] or [""]
     verb = _find_verb(words)
     kind, name = _classify(verb, words)
-    triples = set(zip(words, words[1:], words[2:]))
+    triples = set(zip(map(_unquote, words), words[1:], words[2:]))
     return Statement(
         text=text,
         kind=kind,
@@ -136,6 +136,11 @@ def _find_verb(words: list[str]) -> str:
 
 
 def _classify(verb: str, words: list[str]) -> tuple[Kind, str]:
+    if verb == "explain" and "pragma" in words[:4]:
+        # SQLite changes a setting while it prepares the PRAGMA, so even EXPLAIN has that effect.
+        kind, name = _classify("pragma", words[words.index("pragma") :])
+        if kind is Kind.SETTING:
+            return kind, name
     if verb in ("select", "values", "explain", ""):
         return Kind.READ, ""
     if _creates_temporary(words):
@@ -182,9 +187,9 @@ def _creates_temporary(words: list[str]) -> bool:
 
 
 def _unquote(name: str) -> str:
-    if name[0] == "[":
+    if name[:1] == "[":
         return name[1:-1]
-    return name[1:-1].replace(name[0] * 2, name[0]) if name[0] in "'\"`" else name
+    return name[1:-1].replace(name[0] * 2, name[0]) if name[:1] in tuple("'\"`") else name
 
 
 def _find_parameters(tokens: list[str]) -> tuple[str | None, ...]:

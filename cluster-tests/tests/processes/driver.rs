@@ -401,3 +401,29 @@ async fn a_session_does_not_go_on_without_its_settings() -> Result<()> {
     assert_eq!(session.query_as::<i64>("SELECT count(*) FROM child", ()).await?, [1]);
     Ok(())
 }
+
+/// Past bug: a script inserted a parent, and the leader changed. On the new connection
+/// `last_insert_rowid()` was 0, so the script stored a child without a parent.
+#[tokio::test]
+async fn a_session_does_not_use_the_counters_of_another_connection() -> Result<()> {
+    let mut cluster = Cluster::start(1).await?;
+    let mut session = cluster.client()?.database("shop").timeout(PATIENCE).session();
+    session.execute("CREATE TABLE t(parent); INSERT INTO t VALUES(NULL)", ()).await?;
+    let child = "INSERT INTO t VALUES(last_insert_rowid())";
+    session.execute(child, ()).await?;
+    cluster.kill(1)?;
+    cluster.restart(1)?;
+    assert_eq!(session.query_as::<i64>("SELECT count(*) FROM t", ()).await?, [2]);
+    session.query("SELECT changes()", ()).await.err().context("the count is lost")?;
+    let copy = "CREATE TABLE u AS SELECT last_insert_rowid()";
+    session.execute(copy, ()).await.err().context("the rowid is lost")?;
+    session.execute("BEGIN; UPDATE t SET parent = parent", ()).await?;
+    assert_eq!(session.query_as::<i64>("SELECT changes()", ()).await?, [2]);
+    let refused = session.execute(child, ()).await.err().context("the rowid is lost")?;
+    ensure!(refused.to_string().contains("last_insert_rowid() is lost"), "{refused}");
+    session.execute("INSERT INTO t VALUES(NULL); COMMIT", ()).await?;
+    session.execute(child, ()).await?;
+    let parents = session.query_as::<i64>("SELECT parent FROM t WHERE parent NOT NULL", ());
+    assert_eq!(parents.await?, [1, 3]);
+    Ok(())
+}

@@ -8,7 +8,8 @@
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Piece<'a> {
-    /// Text from the first word to the semicolon.
+    /// Text from the first word up to and including the semicolon. Without a semicolon, it runs to
+    /// the end of the whole text.
     pub text: &'a str,
     /// Line of the first word, counted from 1.
     pub line: usize,
@@ -187,7 +188,17 @@ const VERBS: &[(&str, Verb)] = &[
 ];
 
 impl Verb {
+    #[inline]
     pub fn of(statement: &str) -> Verb {
+        // Fast path for the most common beginnings: several layers call this for each statement.
+        match statement.as_bytes().first_chunk() {
+            Some(b"SELECT " | b"select ") => Verb::Select,
+            Some(b"INSERT " | b"insert ") => Verb::Insert,
+            _ => Verb::of_first_word(statement),
+        }
+    }
+
+    fn of_first_word(statement: &str) -> Verb {
         let Some((Token::Word(word), _)) = token(skip_blank(statement)) else { return Verb::Other };
         let known = VERBS.iter().find(|(known, _)| known.eq_ignore_ascii_case(word));
         known.map_or(Verb::Other, |(_, verb)| *verb)
@@ -264,6 +275,22 @@ pub fn words(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
+/// True when a statement calls `function` without arguments. The name may be in quotes.
+pub fn calls(statement: &str, function: &str) -> bool {
+    let (mut at, mut last) = (0, [""; 3]);
+    while let Some((found, len)) = token(statement.get(at..).unwrap_or_default()) {
+        let text = statement.get(at..at + len).unwrap_or_default();
+        at += len;
+        if !matches!(found, Token::Blank { .. }) {
+            last = [last[1], last[2], text.trim_matches(['"', '`', '[', ']'])];
+        }
+        if last[1..] == ["(", ")"] && last[0].eq_ignore_ascii_case(function) {
+            return true;
+        }
+    }
+    false
+}
+
 fn is_any(word: &str, of: &[&str]) -> bool {
     of.iter().any(|expected| expected.eq_ignore_ascii_case(word))
 }
@@ -294,12 +321,17 @@ const LASTING_PRAGMAS: &[&str] = &[
 pub fn leaves_state(statement: &str) -> bool {
     match Verb::of(statement) {
         Verb::Attach => true,
+        // EXPLAIN leaves no state, unless it explains a PRAGMA. SQLite executes the
+        // `LASTING_PRAGMAS` while it prepares them, so they take effect even after EXPLAIN.
+        Verb::Explain if !words(statement).take(4).any(|word| is_any(word, &["PRAGMA"])) => false,
         // Names may be in quotes, and `words` skips quoted names. So the arms for PRAGMA and CREATE
         // search the raw text.
-        Verb::Pragma => skip_blank(statement).split_once(['=', '(']).is_some_and(|(name, _)| {
-            let name = name.to_ascii_lowercase();
-            LASTING_PRAGMAS.iter().any(|lasting| name.contains(lasting))
-        }),
+        Verb::Pragma | Verb::Explain => {
+            skip_blank(statement).split_once(['=', '(']).is_some_and(|(name, _)| {
+                let name = name.to_ascii_lowercase();
+                LASTING_PRAGMAS.iter().any(|lasting| name.contains(lasting))
+            })
+        }
         Verb::Create => {
             let head = skip_blank(statement).split('(').next().unwrap_or_default();
             let in_temp = head.split_once('.').is_some_and(|(before, _)| {
@@ -338,6 +370,7 @@ pub enum Control {
 }
 
 /// Effect of a statement on the transaction. `None` if it is not a transaction control statement.
+#[inline]
 pub fn control(statement: &str) -> Option<Control> {
     Some(match Verb::of(statement) {
         Verb::Begin => Control::Begin,
@@ -410,7 +443,9 @@ pub fn operation(text: &str) -> &str {
     words(text).next().unwrap_or_default()
 }
 
-/// Hash that is equal for statements which differ only in literals, case and blanks.
+/// Hash of a statement. It ignores blanks, comments, the case of words, and the values of simple
+/// literals such as `12` and `'x'`. A literal of several tokens, such as `1.5` or `-1`, gives
+/// another hash than `12`.
 pub fn fingerprint(text: &str) -> u64 {
     let (mut at, mut kept) = (0, Vec::with_capacity(text.len() + 64));
     while let Some((found, len)) = token(text.get(at..).unwrap_or_default()) {
@@ -440,6 +475,8 @@ mod tests {
         for (statement, leaves) in [
             ("pragma main.FOREIGN_KEYS(0)", true),
             ("PRAGMA foreign_keys", false),
+            ("EXPLAIN QUERY PLAN PRAGMA foreign_keys = OFF", true),
+            ("EXPLAIN SELECT * FROM t WHERE foreign_keys = 1", false),
             ("PRAGMA journal_mode = WAL", false),
             ("CREATE TEMPORARY TRIGGER t", true),
             ("CREATE TABLE IF NOT EXISTS temp.t(a)", true),
@@ -450,6 +487,12 @@ mod tests {
         ] {
             assert_eq!(leaves_state(statement), leaves, "{statement}");
         }
+    }
+
+    #[test]
+    fn a_call_is_not_confused_with_a_column_or_a_string() {
+        assert!(calls("SELECT CHANGES /* */ ( )", "changes") && calls("SELECT [f]()", "f"));
+        assert!(!calls("INSERT INTO changes(a) SELECT changes, 'changes()'", "changes"));
     }
 
     #[test]
@@ -516,8 +559,7 @@ mod tests {
         let explained = format!("EXPLAIN QUERY PLAN {trigger}");
         assert_eq!(cut(&explained), [(explained.as_str(), 1, true)]);
         assert!(!is_complete("CREATE TRIGGER t AFTER INSERT ON a BEGIN DELETE FROM b;"));
-        // `trigger_log` only begins with the word TRIGGER, so the first semicolon ends the
-        // statement.
+        // Neither text has a CREATE TRIGGER, so each semicolon ends a statement.
         assert_eq!(cut("CREATE TABLE trigger_log(a); SELECT 1;").len(), 2);
         assert_eq!(cut("BEGIN; SELECT 1; END; SELECT 2;").len(), 4);
     }

@@ -1,7 +1,6 @@
 //! Runs several statements as one transaction, in one request.
 //!
-//! *Invariant*: a batch is committed as a whole or not at all. So it is retried like a single
-//! write.
+//! *Invariant*: a batch is committed as a whole or not at all. So it is retried like one write.
 
 use super::attempt::Effect;
 use super::database::Database;

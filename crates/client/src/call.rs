@@ -15,6 +15,7 @@ use super::attempt::{AttemptError, Effect, Fault, classify_failure, classify_fau
 use super::background::callers_runtime;
 use super::connection::Connection;
 use super::error::{DriverError, Outcome};
+use super::last_writes::LastWrites;
 use super::leader::{Backoff, Leaders};
 use super::metrics::Counters;
 use super::op::Op;
@@ -51,6 +52,8 @@ pub(super) struct Call<'a> {
     pub(super) opens_transaction: bool,
     /// Id of a call that must be executed only once.
     pub(super) once: Option<&'a RequestId>,
+    /// Set when the call belongs to a [`Session`](super::Session).
+    pub(super) last_writes: Option<&'a LastWrites>,
     /// Lowest version of Quire's protocol extension that the server must support. 0 allows a dqlite
     /// server.
     pub(super) version_min: u64,
@@ -234,6 +237,10 @@ impl Inner {
     ) -> Result<CallAnswer, AttemptError> {
         let connected = self.connect(address, follower, call).await;
         let mut lent = connected.map_err(|failure| call.classify_unsent(failure))?;
+        if let (Some(last_writes), Ok(connection)) = (call.last_writes, lent.get()) {
+            let admitted = last_writes.admit(op, connection);
+            admitted.map_err(|error| call.classify_unsent(AttemptError::Fail(error)))?;
+        }
         let result = self.exchange(&mut lent, call, op, collect).await;
         match result {
             Ok(Exchanged::First(response)) => Ok(CallAnswer::First(lent, response)),

@@ -102,7 +102,7 @@ impl Database {
         };
         let done = work(transaction).await;
         let mut transaction = match take(&owner) {
-            ClosureTransaction::Back(transaction) => transaction,
+            ClosureTransaction::Back(transaction) => *transaction,
             ClosureTransaction::Ended => return (done, false),
             ClosureTransaction::Out => {
                 let text = "a closure returned and kept its transaction, which is not committed";

@@ -36,8 +36,7 @@ impl Database {
         let form = || wrong("write quire://host:port,host:port/database?key=value".to_owned());
         let rest = text.strip_prefix("quire://").ok_or_else(form)?;
         let (rest, settings) = rest.split_once('?').unwrap_or((rest, ""));
-        // Split at the last slash, because an address may be the path of a socket and contain
-        // slashes.
+        // Split at the last slash, because an address may be the path of a socket.
         let (addresses, name) = rest.rsplit_once('/').ok_or_else(form)?;
         if name.is_empty() {
             return Err(form());

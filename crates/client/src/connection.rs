@@ -6,11 +6,13 @@
 //!
 //! *Invariant*: an answer is *pending* from the sending of its request until its last message is
 //! read. While an answer is pending, only an Interrupt request may be sent, and no other caller
-//! gets the connection.
+//! gets the connection. The one exception is a statement with a request id: the id and the
+//! statement are two requests that are sent together.
 
 use std::collections::VecDeque;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -51,6 +53,8 @@ pub(super) struct Prepared {
 }
 
 pub(super) struct Connection {
+    /// Number that no other connection of this process has.
+    number: u64,
     address: Arc<str>,
     /// The runtime that dialled the connection. The stream works only while this runtime runs.
     runtime: Option<runtime::Id>,
@@ -65,7 +69,8 @@ pub(super) struct Connection {
     /// True when an answer missed its deadline. The answer may still come.
     answer_overdue: bool,
     in_transaction: bool,
-    /// True when the member may serve reads without being the leader. Sent as a flag of Hello.
+    /// True when this connection may read from a server that is not the leader. The Hello request
+    /// sends this as a flag.
     follower: bool,
     database: Option<(String, u32)>,
     extension: Extension,
@@ -126,7 +131,9 @@ impl Connection {
         deadline: Instant,
     ) -> Result<Box<Connection>, Outcome> {
         let stream = open_stream(dial, address, deadline).await?;
+        static DIALLED: AtomicU64 = AtomicU64::new(0);
         Ok(Box::new(Connection {
+            number: DIALLED.fetch_add(1, Ordering::Relaxed),
             address: address.clone(),
             runtime: callers_runtime().ok(),
             stream,
@@ -146,6 +153,10 @@ impl Connection {
             polling: Polling::default(),
             _open: OpenMark::new(counters),
         }))
+    }
+
+    pub(super) fn number(&self) -> u64 {
+        self.number
     }
 
     pub(super) fn address(&self) -> &Arc<str> {

@@ -8,8 +8,9 @@
 //! so a clone can have settings for a single call.
 //!
 //! *Invariant*: a single statement that begins or ends a transaction is refused here. A script (a
-//! text of several statements) may contain BEGIN or COMMIT. Such a script could leave a transaction
-//! open, so the client closes the connection afterwards.
+//! text of several statements) may contain BEGIN or COMMIT, but only in `execute` and
+//! `execute_batch`. Such a script could leave a transaction open, so the client closes the
+//! connection afterwards.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +21,7 @@ use super::Client;
 use super::attempt::{Effect, unexpected};
 use super::call::Call;
 use super::error::DriverError;
+use super::last_writes::LastWrites;
 use super::op::Op;
 use super::options::ReadFrom;
 use super::rows::{ExecResult, RowStream, Rows, Source};
@@ -50,6 +52,8 @@ pub struct Database {
     level: Freshness,
     from: ReadFrom,
     timeout: Duration,
+    /// Set only in the handle of a [`Session`](super::Session).
+    pub(super) last_writes: Option<Arc<LastWrites>>,
 }
 
 debug_fields!(Database { name, level, from, timeout });
@@ -78,7 +82,8 @@ impl Shape {
 impl Database {
     pub(super) fn new(client: Client, name: &str, timeout: Duration) -> Database {
         let from = client.inner.options.read_from;
-        Database { client, name: name.into(), level: Freshness::default(), from, timeout }
+        let (name, level) = (name.into(), Freshness::default());
+        Database { client, name, level, from, timeout, last_writes: None }
     }
 
     /// Returns the database's name.
@@ -126,6 +131,7 @@ impl Database {
             from: self.from,
             opens_transaction,
             once: None,
+            last_writes: self.last_writes.as_deref(),
             version_min: 0,
             deadline: Instant::now() + self.timeout,
         }

@@ -38,7 +38,8 @@ pub enum Outcome {
     NamedLeader(String),
     /// The node knows no leader.
     KnowsNoLeader,
-    /// The node refused a request with "not leader".
+    /// The node refused a request with "not leader". Also used if the node lost its leadership
+    /// during a read, or no longer has the connection's database or prepared statement.
     NotLeader,
     /// The node refuses clients, because its schema gate is closed. Holds the node's error message.
     ClientsRefused(String),
@@ -133,7 +134,8 @@ pub enum DriverError {
         /// The reason.
         cause: String,
     },
-    /// The deadline passed before the statement was sent, or before a read had its answer.
+    /// The deadline passed before the statement was executed, or before a read had its answer.
+    /// [`super::RowStream::interrupt`] also returns this error for any failure.
     #[error("timed out: {0}")]
     TimedOut(String),
     /// Too many calls wait for a connection of the pool. Nothing was executed.

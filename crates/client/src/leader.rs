@@ -1,14 +1,14 @@
-//! Finds the leader. A search asks all members: voters first, then stand-bys, then spares.
-//! Stand-bys and spares do not vote; a stand-by is the first to become a voter. If a node names a
-//! leader, the search asks that address, too. The search repeats with growing pauses until a node
-//! says that it leads.
+//! Finds the leader. A search asks all members: voters first, then stand-bys, then spares. If a
+//! node names a leader, the search asks that address, too. The search repeats with growing pauses
+//! until a node says that it leads.
 //!
 //! All callers share one search, and each waits until its own deadline. The search ends when it
 //! finds a leader, or after [`Options::call_timeout`](super::Options).
 //!
-//! After a search, the client asks the leader for the list of members. This *refresh* repeats after
-//! each [`Options::refresh_every`](super::Options). The client saves the list in its `ServerStore`.
-//! So the client finds the cluster even when all members are replaced, one by one.
+//! After a search, the client asks the leader for the list of members. A later call repeats this
+//! *refresh* if the last one is at least [`Options::refresh_every`](super::Options) old. The client
+//! saves the list in its `ServerStore`. So the client finds the cluster even when all members are
+//! replaced, one by one.
 //!
 //! *Invariant*: at most one search and one refresh run per client. A search asks at most
 //! [`PROBES_MAX`] addresses at a time.
@@ -305,8 +305,7 @@ impl Leaders {
                     if follow && asked.insert(named.clone()) {
                         queue.push_front((named.clone(), false));
                     }
-                    // Remember `named` for the next round. If `follow` is false, only that round
-                    // asks it.
+                    // The next round of the search asks `named`, even if this round does not.
                     self.state.lock().members.hint(&named);
                     (Outcome::NamedLeader(named), Some(connection))
                 }
@@ -366,10 +365,11 @@ impl Leaders {
         }
     }
 
-    /// Checks a node that says that it leads. If the node's last answer was "not leader" or "no
-    /// leader", it may have lost its quorum and still name itself. So this asks for its status, and
-    /// rejects the node if the status gives a reason why there is no leader. A dqlite server does
-    /// not know the Status request, and counts as the leader.
+    /// Checks a node that says that it leads. A node that has lost its quorum may still say so.
+    ///
+    /// If the node's previous answer was "not leader" or "no leader", this function asks for the
+    /// node's status. It rejects the node if the status gives a reason why there is no leader. A
+    /// dqlite server does not know the Status request, and counts as the leader.
     async fn verify(
         &self,
         address: &Arc<str>,

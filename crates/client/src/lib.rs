@@ -37,7 +37,7 @@
 //! | `rows`, `typed` | results, and rows as Rust types |
 //! | `dump` | downloads a whole database |
 //! | `blocking` | the client for programs that are not async (feature `blocking`) |
-//! | `metrics` | counters of a client; also for the crate `metrics` (feature `metrics`) |
+//! | `metrics` | counters of a client; the feature `metrics` exports them to the crate `metrics` |
 //! | [`sql`] | splits SQL into statements, detects read-only ones, and hashes them for tracing |
 //!
 //! The client speaks the dqlite protocol and works with a dqlite server, too. The Hello request
@@ -75,6 +75,7 @@ mod connection;
 mod database;
 mod dump;
 mod error;
+mod last_writes;
 mod leader;
 mod members;
 mod metrics;
@@ -243,8 +244,7 @@ impl Client {
         Database::new(self.clone(), name, self.inner.options.call_timeout)
     }
 
-    /// Returns the id and the address of the leader, according to the node that answers the
-    /// request.
+    /// Returns the id and the address of the leader, according to the answering node.
     pub async fn leader(&self) -> Result<Leader, DriverError> {
         match self.request(Request::Leader).await? {
             Response::Node { id, address } => Ok(Leader { id, address: address.to_string() }),
@@ -355,8 +355,8 @@ impl Client {
         }
     }
 
-    /// Returns the answering node's client sessions. Sessions that block the most clients come
-    /// first.
+    /// Returns the answering node's client sessions. Sessions that have kept other sessions waiting
+    /// the longest come first.
     pub async fn sessions(&self) -> Result<Sessions, DriverError> {
         match self.request(Request::Sessions).await? {
             Response::SessionsOk(reply) => Ok(reply),
@@ -410,6 +410,7 @@ impl Client {
             from: ReadFrom::Leader,
             opens_transaction: false,
             once: None,
+            last_writes: None,
             version_min: 0,
             deadline: Instant::now() + self.inner.options.call_timeout,
         };

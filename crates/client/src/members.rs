@@ -34,7 +34,7 @@ pub(super) struct Members {
     stored: Vec<Server>,
     /// The current members: voters first, then stand-bys, then spares.
     known: Vec<Server>,
-    /// True when `known` came from a leader, directly or through the store, and not from the user.
+    /// True once a list of members came from a leader, or from a store with an id for each server.
     confirmed: bool,
     /// The first list from the store.
     first: Vec<String>,
@@ -74,7 +74,7 @@ impl Members {
         self.stored = servers;
     }
 
-    /// Replaces the known members with the leader's list. Returns that list if the store needs it.
+    /// Replaces the known members with the leader's list. Returns it if the store's list differs.
     pub(super) fn confirm(&mut self, nodes: &[NodeInfo]) -> Option<Vec<Server>> {
         let server = |node: &NodeInfo| {
             let role = node.role.and_then(Role::from_code).unwrap_or(Role::Voter);
@@ -97,8 +97,7 @@ impl Members {
         self.stored = servers;
     }
 
-    /// Returns two lists of addresses for a search. The second is asked only if the first has no
-    /// leader.
+    /// Returns two lists of addresses. A search asks the second only if the first yields no leader.
     pub(super) fn candidates(&self) -> [Vec<String>; 2] {
         let mut known: Vec<String> =
             self.known.iter().map(|server| server.address.clone()).collect();
@@ -131,8 +130,8 @@ impl Members {
         self.hints.push(address.to_owned());
     }
 
-    /// Notes the report of a node that knows no leader. The next round also asks the members that
-    /// the report lists.
+    /// Notes the report of a node that knows no leader. The next round of the search for the leader
+    /// also asks the members that the report lists.
     pub(super) fn note_status(&mut self, address: &str, status: Status) {
         for member in &status.members {
             let of = member.address.to_string();
@@ -188,7 +187,8 @@ impl Members {
         DriverError::NoLeader { why, attempts: self.attempts.clone() }
     }
 
-    /// Returns the addresses of the voters, if a server has named them.
+    /// Returns the addresses of the voters. They come from `known` if that list is confirmed, else
+    /// from the newest status report. Without either, the result is empty.
     fn voters(&self) -> Vec<String> {
         if self.confirmed {
             let voters = self.known.iter().filter(|server| server.role == Role::Voter);

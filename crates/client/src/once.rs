@@ -1,9 +1,9 @@
 //! Writes and transactions that are executed once, however often they are sent. Each has a
 //! [`RequestId`], and the server stores the result under this id.
 //!
-//! *Invariant*: a call with an id fails with [`DriverError::OutcomeUnknown`] only at its deadline,
-//! when the server has forgotten the id, or when a retry cannot be sent. The call is never sent to
-//! a server that does not support request ids.
+//! *Invariant*: a call with an id fails with [`DriverError::OutcomeUnknown`] in only three cases:
+//! its deadline has passed, the server has forgotten the id, or a retry cannot be sent. The call is
+//! never sent to a server that does not support request ids.
 
 use std::time::Duration;
 
@@ -58,9 +58,10 @@ impl Database {
     ///
     /// # Errors
     ///
-    /// After an error of SQLite the statement has changed nothing, unless it has `OR FAIL`. Another
-    /// call with the same id then runs the statement again. After [`DriverError::OutcomeUnknown`]
-    /// at the deadline, call again with the same id.
+    /// After an error of SQLite the statement has changed nothing, and another call with the same
+    /// id runs it again. The exception is a statement with `OR FAIL` that changed rows before the
+    /// error. Those changes stay, and another call with the same id returns the same error. After
+    /// [`DriverError::OutcomeUnknown`] at the deadline, call again with the same id.
     pub async fn execute_once(
         &self,
         id: &RequestId,
@@ -133,7 +134,7 @@ impl Database {
             let (transaction, owner) = transaction.lend();
             let done = work(transaction).await;
             let mut transaction = match take(&owner) {
-                ClosureTransaction::Back(transaction) => transaction,
+                ClosureTransaction::Back(transaction) => *transaction,
                 ClosureTransaction::Ended | ClosureTransaction::Out => {
                     let text = "the closure of transaction_once() must let its transaction go";
                     return Err(done.err().unwrap_or(DriverError::Invalid(text.to_owned()).into()));

@@ -25,7 +25,8 @@ use crate::wire::{
 const BEGIN: &str = "BEGIN IMMEDIATE;\n";
 const COMMIT: &str = "COMMIT";
 
-/// A request without the database id and statement id, which depend on the connection.
+/// A request that can be sent on any connection. [`Op::perform`] adds the connection's database id
+/// and statement id. A `Batch` has its database id already: that id is always 0.
 #[derive(Clone, Debug)]
 pub(super) enum Op {
     /// A request that needs neither a database id nor a statement id.
@@ -39,7 +40,7 @@ pub(super) enum Op {
 }
 
 impl Op {
-    fn sql(&self) -> Option<&str> {
+    pub(super) fn sql(&self) -> Option<&str> {
         match self {
             Op::Plain(_) | Op::Batch(_) => None,
             Op::Exec(sql, _) | Op::Query(sql, _) => sql.as_str(),

@@ -13,7 +13,7 @@ pub struct Options {
     pub call_timeout: Duration,
     /// Time limit for connecting to one address.
     pub dial_timeout: Duration,
-    /// Time limit for a connected server to answer who the leader is.
+    /// Time limit for a connected server to name the leader or to list the members.
     pub probe_timeout: Duration,
     /// Maximum number of connections.
     pub connections_max: usize,

@@ -25,7 +25,7 @@ use super::wire::FrameDecoder;
 /// Longest time of polling for one message.
 const POLL_MAX: Duration = Duration::from_micros(150);
 
-/// Largest number of waits for a message that skip polling, after polling has timed out.
+/// Largest number of times in a row that polling is skipped after it has timed out.
 const SKIPS_MAX: u32 = 256;
 
 /// Largest number of reads in a row that bypass tokio and use the socket directly. The next read
@@ -42,22 +42,22 @@ static POLLER: LazyLock<Semaphore> = LazyLock::new(|| {
     Semaphore::new(usize::from(cores > 1))
 });
 
-/// Polling state of one connection. After polling has timed out, the next waits for a message skip
-/// polling.
+/// Polling state of one connection. If polling times out repeatedly, more and more waits for a
+/// message skip polling.
 #[derive(Debug, Default)]
 pub struct Polling {
-    /// Number of waits that still skip polling.
+    /// Number of times that polling will still be skipped.
     skips: u32,
     /// Value that `skips` gets when polling times out the next time.
     penalty: u32,
-    /// Number of reads in a row that have bypassed tokio.
+    /// Number of calls of `poll` in a row that were allowed to bypass tokio.
     reads: u32,
 }
 
 impl Polling {
     /// Waits a moment for bytes from `stream`. Returns true if bytes were added to `decoder`.
     /// Otherwise the caller reads through tokio; that read also detects a broken connection. Only
-    /// plain sockets are polled.
+    /// a `TcpStream` or `UnixStream` is polled, not a stream that wraps one (such as TLS).
     pub fn poll(&mut self, stream: &dyn Stream, decoder: &mut FrameDecoder) -> bool {
         let Some(socket) = socket_of(stream) else { return false };
         let is_empty = |result: &io::Result<usize>| {

@@ -1,7 +1,7 @@
 //! Id of a write, with the count of its attempts that may have been executed.
 //!
 //! *Invariant*: an attempt that was sent counts as possibly executed until the client knows that it
-//! was not.
+//! was not executed.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -46,7 +46,7 @@ impl RequestId {
         self.bytes
     }
 
-    /// Returns true when an attempt without an answer may have been executed.
+    /// Returns true when any attempt with this id may have been executed.
     pub(super) fn may_be_executed(&self) -> bool {
         self.sent.lock().maybe_executed > 0
     }

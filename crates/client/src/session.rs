@@ -4,9 +4,11 @@
 //! While a transaction is open, the session keeps its connection. Otherwise it borrows one from the
 //! pool for each statement. Nothing is retried within a transaction. If its connection is lost
 //! before COMMIT was sent, the transaction was rolled back ([`DriverError::TransactionLost`]). A
-//! COMMIT without an answer is [`DriverError::OutcomeUnknown`]. The error is the same if the
-//! connection is lost after a statement of the transaction has failed. SQLite may have ended the
-//! transaction at that failure, so a later statement may have been committed on its own.
+//! COMMIT without an answer is [`DriverError::OutcomeUnknown`].
+//!
+//! When a statement fails, SQLite may end the transaction. Later statements then commit on their
+//! own. So after a failed statement, a lost connection is [`DriverError::OutcomeUnknown`] even
+//! before COMMIT.
 //!
 //! Some statements leave state in their connection, such as a PRAGMA or a temporary table
 //! ([`sql::leaves_state`]). The session then keeps that connection too. If the connection is lost,
@@ -16,6 +18,7 @@
 //! connection closes it, and the server rolls back. After a transaction is lost, the session
 //! refuses all statements until the caller ends the transaction.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -124,7 +127,8 @@ impl Database {
 }
 
 impl Session {
-    pub(super) fn new(database: Database) -> Session {
+    pub(super) fn new(mut database: Database) -> Session {
+        database.last_writes = Some(Arc::default());
         Session {
             database,
             begun: OpenTransaction::No,
@@ -229,7 +233,7 @@ impl Session {
     /// Runs SQL that controls a transaction or leaves state, while the session has no connection.
     async fn begin(&mut self, sql: &str, op: &Op) -> Result<Response, DriverError> {
         // A single statement such as BEGIN or PRAGMA changes no data, so it can be retried like a
-        // read. A CREATE still counts as a write.
+        // read. A CREATE of a temporary object still counts as a write.
         let effect = match Shape::of(sql).effect {
             Effect::Write if sql::Verb::of(sql) != sql::Verb::Create => Effect::Read,
             effect => effect,
@@ -263,6 +267,7 @@ impl Session {
     /// Runs statements on the connection that the session keeps. Nothing is retried.
     async fn on_own_connection(&mut self, sql: &str, op: &Op) -> Result<Response, DriverError> {
         op.check()?;
+        self.admit(op)?;
         let Some(mut lent) = self.open.take() else { return Err(lost_state()) };
         if self.in_transaction() {
             self.has_state |= leaves_state(sql);
@@ -290,6 +295,15 @@ impl Session {
             self.open = Some(lent);
         }
         Err(error)
+    }
+
+    /// Refuses `op` if it calls `last_insert_rowid()` or `changes()` for a write that the session
+    /// made on another connection. Otherwise records the writes of `op`.
+    fn admit(&mut self, op: &Op) -> Result<(), DriverError> {
+        match (&self.database.last_writes, self.open.as_mut().map(Lent::get)) {
+            (Some(last_writes), Some(Ok(connection))) => last_writes.admit(op, connection),
+            _ => Ok(()),
+        }
     }
 
     /// Begins a transaction with a request id. If a transaction with this id was committed before,
@@ -327,6 +341,8 @@ impl Session {
         &mut self,
         statements: Vec<wire::BatchItem>,
     ) -> Result<ExecResult, DriverError> {
+        let op = batch::op(statements);
+        self.admit(&op)?;
         let Some(mut lent) = self.open.take() else { return Err(unexpected("no connection")) };
         if lent.get().is_ok_and(|connection| !connection.supports_version(EXTENSION_VERSION_BATCH))
         {
@@ -334,7 +350,7 @@ impl Session {
             let text = "the server does not know batches within a transaction; nothing was sent";
             return Err(DriverError::Invalid(text.to_owned()));
         }
-        let response = self.within(lent, "", &batch::op(statements)).await?;
+        let response = self.within(lent, "", &op).await?;
         ExecResult::from_response(&response)
     }
 

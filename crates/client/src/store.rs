@@ -88,7 +88,8 @@ pub trait ServerStore: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// The store cannot be written, and keeps the old list. The client logs the error.
+    /// The store cannot be written or synced. It then holds the old list or the new one. The client
+    /// logs the error.
     fn set(&self, servers: Vec<Server>) -> BoxFuture<'_, io::Result<()>>;
 }
 

@@ -1,8 +1,9 @@
 //! Explicit transactions. A [`Transaction`] ends with a commit, a rollback or a drop, which rolls
 //! back. A [`Savepoint`] is a part of a transaction and ends in the same ways.
 //!
-//! Dropping a transaction closes its connection, and then the server rolls back. A dropped
-//! savepoint is rolled back before the next statement of its transaction.
+//! Dropping a transaction closes its connection, and then the server rolls back. The exception is a
+//! transaction that was passed to a closure: see [`Transaction`]. A dropped savepoint is rolled
+//! back before the next statement of its transaction.
 //!
 //! *Invariant*: changes of a dropped savepoint are undone before the next statement or commit.
 
@@ -54,7 +55,7 @@ pub(super) enum ClosureTransaction {
     /// The closure still owns the transaction.
     Out,
     /// The closure dropped its handle. The transaction is still open, and can be committed.
-    Back(Transaction),
+    Back(Box<Transaction>),
     /// The closure committed the transaction or rolled it back.
     Ended,
 }
@@ -308,7 +309,7 @@ impl Drop for Transaction {
         let (session, undo) = (self.session.take(), self.undo);
         let (depth, worth_repeating) = (self.depth, self.worth_repeating);
         let back = Transaction { session, depth, undo, worth_repeating, owner: None };
-        *owner.lock() = ClosureTransaction::Back(back);
+        *owner.lock() = ClosureTransaction::Back(Box::new(back));
     }
 }
 

@@ -20,7 +20,8 @@ use crate::{Role, Stream};
 #[derive(Clone, Debug)]
 pub(crate) enum Reply {
     One(Response),
-    /// Messages with these numbers of rows. Their only column `n` counts up from 0.
+    /// A query result in parts: `[2, 3]` sends a message with two rows, then one with three. The
+    /// only column, `n`, counts up from 0 across all messages.
     Parts(Vec<usize>),
     /// The first half of the answer's bytes. Then the connection closes.
     Half(Response),

@@ -155,9 +155,11 @@ async fn a_repeat_of_a_prepared_statement_is_not_prepared_again() {
     assert_eq!(fake.sql(), [sql]);
 }
 
-/// A request may be delayed on its way. So the server adds the time since its last answer on the
-/// connection to the age of an id. Past bug: after a long idle time, the server refused a new id as
-/// too old. Now the client first sends a Leader request, so that the last answer is recent.
+/// The server refuses a request id that is too old. It cannot know how long a request was delayed
+/// in the network. So it adds the time since its last answer on the connection to the id's age.
+///
+/// Past bug: after a long idle time, even a new id seemed too old. Now the client first sends a
+/// Leader request, so that the last answer is recent.
 #[tokio::test]
 async fn an_id_on_an_idle_connection_goes_behind_a_fresh_answer() {
     let fake = knowing().await;
@@ -178,8 +180,8 @@ async fn an_id_on_an_idle_connection_goes_behind_a_fresh_answer() {
 }
 
 /// Past bug: one caller dropped an INSERT .. RETURNING with an id, and the next caller read its
-/// rows. The server answers the RequestId request and the statement separately. The pool took the
-/// first answer for the last, and lent the connection to the next caller too early.
+/// rows. The server sends two answers: one to the RequestId request, and one to the statement. The
+/// pool waited only for the first answer, and then lent the connection to the next caller.
 #[tokio::test]
 async fn no_caller_gets_the_answer_to_a_request_that_was_given_up() {
     let fake = knowing().await;

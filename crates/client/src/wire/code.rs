@@ -3,13 +3,14 @@
 //! texts, so the wording must not change.
 //!
 //! *Invariant*: a Failure with code 0 is sent only for an empty statement. No other error may use
-//! code 0, because clients treat that code as a lost connection and repeat the request.
+//! code 0, because dqlite's clients treat that code as a lost connection and repeat the request.
 
 /// Code of the Failure with the text [`EMPTY_STATEMENT`]. No other Failure has this code.
 pub const NONE: u64 = 0;
 /// SQLITE_ERROR: a wrong statement, or any error without a code of its own.
 pub const ERROR: u64 = 1;
-/// SQLITE_BUSY: another session writes, or a membership change is running.
+/// SQLITE_BUSY: another session writes, a membership change is running, or the connection has
+/// already opened a database.
 pub const BUSY: u64 = 5;
 /// SQLITE_BUSY_SNAPSHOT: the client's transaction cannot write, because another transaction has
 /// committed since the client's first read.

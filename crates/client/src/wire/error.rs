@@ -84,8 +84,7 @@ impl WireError {
         }
     }
 
-    /// Always returns [`Fate::Reject`]: a retry cannot help, because every server would refuse the
-    /// same bytes.
+    /// Always returns [`Fate::Reject`], because every server would refuse the same bytes.
     pub fn fate(&self) -> Fate {
         Fate::Reject
     }

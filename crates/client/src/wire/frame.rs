@@ -109,8 +109,7 @@ impl FrameDecoder {
     pub fn space(&mut self) -> &mut BytesMut {
         let capacity = self.next_capacity();
         if capacity > self.buffer.capacity() {
-            // Use a new buffer. `BytesMut::reserve` could allocate more than `capacity`, and could
-            // keep the memory of earlier frames.
+            // `BytesMut::reserve` could allocate too much, or keep the memory of earlier frames.
             let mut larger = BytesMut::with_capacity(capacity);
             larger.put_slice(&self.buffer);
             self.buffer = larger;

@@ -6,8 +6,8 @@
 //! decides which error a client gets. Any eight-byte words after the last field are ignored.
 //!
 //! *Invariant*: [`Request::decode`] returns the request that [`Request::encode`] wrote, if its
-//! texts hold no NUL. One exception: the parameters of a Batch are always encoded and decoded in
-//! schema 1, where their count has 32 bits.
+//! texts hold no NUL. One exception: a Batch always sends its [`Params`] in schema 1. So parameters
+//! in schema 0 come back with the same values, but in schema 1.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -92,8 +92,9 @@ pub mod kind {
 /// Flag of Hello: the connection may use Open and Query on a node that does not lead.
 pub const HELLO_FOLLOWER_READS: u64 = 1;
 
-/// Flag of Hello: the server's time limits for transactions do not apply to the transaction that is
-/// now open on this connection. Schema migrations need this flag, because they can take long.
+/// Flag of Hello: exempts the connection's open transaction from the server's time limits for
+/// transactions. To use the flag, a client sends Hello again inside the transaction. Schema
+/// migrations need this flag, because they can take long.
 pub const HELLO_NO_TIME_LIMIT: u64 = 2;
 
 /// Flag of Digest: read and check the pages themselves, not only their stored hashes.
@@ -186,7 +187,7 @@ pub enum Request {
         /// Parameters of the statement.
         params: Params,
     },
-    /// Stops the running request. Answered by Empty.
+    /// Stops the request that was sent directly before this one. Answered by Empty.
     Interrupt {
         /// Database id from Db.
         database: u64,
@@ -267,7 +268,8 @@ pub enum Request {
     Databases,
     /// Makes a checkpoint of all databases on this node now. Answered by Empty.
     Checkpoint {
-        /// Name of a database. The request fails if the checkpoint does not include it.
+        /// Name of a database. The request fails if this database is unknown, or if another program
+        /// blocks its checkpoint by reading its file.
         database: Text,
     },
     /// Asks for this node's view of leader and members. Answered by StatusOk.

@@ -94,7 +94,7 @@ pub struct NodeInfo {
 pub struct File {
     /// Name of the file.
     pub name: Text,
-    /// Bytes of the file; their number is a multiple of 8.
+    /// Bytes of the file. The encoder pads them to a multiple of 8 bytes.
     pub content: Bytes,
 }
 
@@ -257,8 +257,8 @@ pub enum Response {
     SessionsOk(Sessions),
     /// Answer to EndSession.
     SessionEnded {
-        /// Says what was ended: the connection, a statement, or a transaction
-        /// ([`sessions::ENDED_TRANSACTION`]).
+        /// Code of the thing that was ended: [`sessions::ENDED_CONNECTION`],
+        /// [`sessions::ENDED_STATEMENT`] or [`sessions::ENDED_TRANSACTION`].
         what: u64,
     },
     /// Answer to a BEGIN that repeats the request id of a committed transaction. The server has not
@@ -268,7 +268,7 @@ pub enum Response {
         last_insert_id: i64,
         /// Rows changed by the transaction's last INSERT, UPDATE or DELETE.
         rows_affected: u64,
-        /// Bytes that the client stored in the committed transaction with the request Outcome.
+        /// Bytes that the client sent in an Outcome request during the committed transaction.
         outcome: Bytes,
     },
 }

@@ -93,7 +93,8 @@ impl RowsEncoder {
     }
 
     /// Sets the two size limits. A message is full when it reaches `batch_bytes`, and never exceeds
-    /// `message_bytes_max`. So a row must fit into the difference between the two.
+    /// `message_bytes_max`. A row and the column names must fit into the difference between the
+    /// two.
     pub fn with_limits(mut self, batch_bytes: usize, message_bytes_max: usize) -> RowsEncoder {
         self.batch_bytes = batch_bytes;
         self.message_bytes_max = message_bytes_max;
@@ -119,9 +120,10 @@ impl RowsEncoder {
 
     /// Appends a row with one value for each column. The message may grow beyond `batch_bytes`.
     ///
-    /// Fails with [`WireError::TooLong`] if the row would exceed `message_bytes_max` in a message
-    /// that is nearly full. So the limit of a row is the same at every position in a message. After
-    /// an error the message is unchanged.
+    /// Fails with [`WireError::TooLong`] if the row, the column names and `batch_bytes` together
+    /// exceed `message_bytes_max`. The check adds 16 bytes for the frame's header and the marker,
+    /// and may overestimate each text or blob by up to 16 bytes. It also applies to the first row
+    /// of a message. After an error the message is unchanged.
     pub fn row(&mut self, out: &mut BytesMut, values: &[ValueRef<'_>]) -> Result<Batch, WireError> {
         if values.len() != self.columns || self.columns == 0 {
             return Err(WireError::Malformed("number of values in a row"));

@@ -72,7 +72,8 @@ impl SessionInfo {
     /// 5. sessions with an open transaction;
     /// 6. idle sessions.
     ///
-    /// Within a group, the session with the longest time in that state is first.
+    /// Within a group, the longest time is first. In group 1 this is the time that the other
+    /// sessions have waited. In the other groups it is the session's time in that state.
     pub fn order(&self) -> (u8, Reverse<u64>) {
         if self.others_waited_ms > 0 {
             (0, Reverse(self.others_waited_ms))

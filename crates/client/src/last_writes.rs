@@ -1,0 +1,76 @@
+//! Keeps a session from reading `last_insert_rowid()` or `changes()` on the wrong connection.
+//!
+//! The server holds both values for each connection. A session can move to another connection
+//! between two statements, for example when the leader changes. There the functions would return 0,
+//! or the values of another caller.
+//!
+//! Only the text of a statement is checked. A call inside a view or a trigger is not found.
+
+use parking_lot::Mutex;
+
+use super::connection::Connection;
+use super::error::DriverError;
+use super::op::Op;
+use super::sql::{self, Piece, Verb};
+use crate::wire::Request;
+
+/// Numbers of the connections on which a session last wrote.
+#[derive(Debug, Default)]
+pub(super) struct LastWrites(Mutex<Numbers>);
+
+#[derive(Debug, Default)]
+struct Numbers {
+    /// Connection that holds the session's `last_insert_rowid()`.
+    inserted_on: Option<u64>,
+    /// Connection that holds the session's `changes()`.
+    changed_on: Option<u64>,
+}
+
+impl LastWrites {
+    /// Refuses `op` if it needs a value that another connection holds. Otherwise notes its writes.
+    pub(super) fn admit(&self, op: &Op, connection: &Connection) -> Result<(), DriverError> {
+        let (mut numbers, here) = (self.0.lock(), connection.number());
+        let mut admit = |text: Option<&str>| numbers.admit(text.unwrap_or_default(), here);
+        match op {
+            Op::Batch(Request::Batch { statements, .. }) => {
+                statements.iter().try_for_each(|item| admit(item.sql.as_str()))
+            }
+            _ => admit(op.sql()),
+        }
+    }
+}
+
+impl Numbers {
+    /// Checks and notes the statements of `text`, which are about to run on connection `here`.
+    fn admit(&mut self, text: &str, here: u64) -> Result<(), DriverError> {
+        if (self.inserted_on, self.changed_on) == (Some(here), Some(here)) {
+            return Ok(());
+        }
+        for Piece { text, .. } in sql::pieces(text) {
+            let values = [("last_insert_rowid", self.inserted_on), ("changes", self.changed_on)];
+            for (function, on) in values {
+                if on.is_some_and(|on| on != here) && sql::calls(text, function) && !defers(text) {
+                    return Err(DriverError::Invalid(format!(
+                        "{function}() is lost, because the session has moved to another \
+                         connection; the statement was not executed: use one transaction for the \
+                         write and this statement, or RETURNING"
+                    )));
+                }
+            }
+            let verb = Verb::of(text);
+            if verb.counts_changes() && !sql::is_read_only(text) {
+                self.changed_on = Some(here);
+                if matches!(verb, Verb::Insert | Verb::With) {
+                    self.inserted_on = Some(here);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// True for CREATE TRIGGER and CREATE VIEW. They store their function calls and do not run them.
+fn defers(statement: &str) -> bool {
+    let stores = |word: &str| ["TRIGGER", "VIEW"].iter().any(|it| it.eq_ignore_ascii_case(word));
+    Verb::of(statement) == Verb::Create && sql::words(statement).take(3).any(stores)
+}
