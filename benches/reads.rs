@@ -85,7 +85,7 @@ impl Side for Plain {
 struct Quire {
     /// Reads the applied version, like the pooled connection that a node uses in autocommit.
     reader: Connection,
-    /// Reads at head, like the connection that a session has to itself inside a transaction.
+    /// Reads at head, like a session's own connection inside a transaction.
     own: Connection,
     /// Created once, so that its cost is not measured.
     cancel: Cancel,

@@ -39,7 +39,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::chaos::relay::Relay;
 
-/// Timeout of each wait in a test. It is long because the machine may be busy.
+/// Timeout of [`wait_for`] and of most other waits. It is long because the machine may be busy.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Limit of clusters that one test program runs at a time. More would overload the machine.
@@ -143,6 +143,8 @@ struct Node {
     listen: Option<String>,
     dir: PathBuf,
     child: Option<Child>,
+    /// Set when `child` has exited and its status was read. Another process may now have its id.
+    is_reaped: bool,
     paused: bool,
     /// True when the node founds the cluster, false when the node joins.
     founds: bool,
@@ -262,8 +264,10 @@ impl Cluster {
 
     /// Returns the exit status of node `id` if the node ended by itself.
     pub fn has_ended(&mut self, id: usize) -> Result<Option<ExitStatus>> {
-        let child = self.node_mut(id).child.as_mut();
-        Ok(child.map(Child::try_wait).transpose()?.flatten())
+        let node = self.node_mut(id);
+        let status = node.child.as_mut().map(Child::try_wait).transpose()?.flatten();
+        node.is_reaped = status.is_some();
+        Ok(status)
     }
 
     /// Waits until node `id` has ended by itself, and returns its exit code.
@@ -499,9 +503,9 @@ impl Drop for Cluster {
                 eprintln!("node {}: {error:#}", node.id);
             }
         }
-        // Prints the end of each node's log. `drop` cannot tell if a test has returned an error, so
-        // every test prints. Rust's test harness hides the output of tests that pass. Outside of
-        // tests, the logs are printed only after a panic.
+        // `drop` cannot tell if a test has returned an error, so every test prints the end of each
+        // node's log. Rust's test harness hides the output of tests that pass. Outside of tests,
+        // the logs are printed only after a panic.
         let in_test = std::thread::current().name().is_some_and(|name| name != "main");
         if !in_test && !std::thread::panicking() {
             return;
@@ -531,7 +535,17 @@ impl Node {
         };
         let dir = dir.join(id.to_string());
         let (founds, flags) = (id == 1, Vec::new());
-        Ok(Node { id, address, listen, dir, child: None, paused: false, founds, flags })
+        Ok(Node {
+            id,
+            address,
+            listen,
+            dir,
+            child: None,
+            is_reaped: false,
+            paused: false,
+            founds,
+            flags,
+        })
     }
 
     fn log_path(&self) -> PathBuf {
@@ -575,17 +589,15 @@ impl Node {
         // With `--parent-pipe`, a node stops when its stdin closes. So the nodes stop even if this
         // test process is killed.
         command.stdin(Stdio::piped()).stdout(duplicate(&log)?).stderr(duplicate(&log)?);
+        self.is_reaped = false;
         self.child = Some(command.spawn().with_context(|| format!("node {}", self.id))?);
         self.paused = false;
         Ok(())
     }
 
     fn signal(&self, signal: Signal) -> Result<()> {
-        let Some(child) = &self.child else { return Ok(()) };
+        let Some(child) = self.child.as_ref().filter(|_| !self.is_reaped) else { return Ok(()) };
         let pid = Pid::from_raw(i32::try_from(child.id())?).context("no process id")?;
-        // The process id belongs to the child until the child is reaped. Note that `has_ended`
-        // reaps a child that has exited, but leaves `self.child` set. The id may then belong to
-        // another process.
         kill_process(pid, signal).with_context(|| format!("{signal:?} to node {}", self.id))
     }
 
@@ -690,11 +702,11 @@ pub fn free_address() -> Result<String> {
     Ok(format!("127.0.0.1:{port}"))
 }
 
-/// Returns `count` consecutive free ports from `PORTS`. Linux never assigns these ports by itself,
-/// so no outgoing connection takes one of them before the node has bound it.
+/// Returns `count` consecutive free ports from `PORTS`. By default, Linux does not assign these
+/// ports, so no outgoing connection takes one of them before the node has bound it.
 pub fn free_ports(count: usize) -> Result<Vec<u16>> {
     static TRIED: AtomicU32 = AtomicU32::new(0);
-    // Each test program starts its search at another port.
+    // Each test program starts its search at a different port.
     let first = std::process::id().wrapping_mul(101);
     let is_free = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_ok();
     for _ in 0..PORT_TRIES_MAX {

@@ -64,7 +64,7 @@ impl Raw {
         Ok(Raw { stream, decoder: FrameDecoder::new(FRAME_BYTES_MAX) })
     }
 
-    /// Connects from the address `source` of this machine, and sends the current handshake.
+    /// Like [`Raw::connect`], but connects from the address `source` of this machine.
     pub async fn connect_from(source: Ipv4Addr, address: &str) -> Result<Raw> {
         let socket = TcpSocket::new_v4()?;
         socket.bind((source, 0).into())?;
@@ -75,7 +75,7 @@ impl Raw {
         Ok(raw)
     }
 
-    /// Connects and sends the current handshake.
+    /// Connects and sends the handshake that selects the current client protocol.
     pub async fn connect(address: &str) -> Result<Raw> {
         let mut raw = Raw::dial(address).await?;
         raw.send_bytes(&Handshake::Current.bytes()).await?;

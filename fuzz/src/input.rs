@@ -56,7 +56,7 @@ impl<'a> Input<'a> {
         of[self.below(of.len())]
     }
 
-    /// True in about one of `many` calls. Always false when the input is used up.
+    /// True with a probability of about 1 / `many`. Always false when the input is used up.
     pub fn rarely(&mut self, many: usize) -> bool {
         self.below(many) == many - 1
     }

@@ -1,5 +1,5 @@
-//! Checks a log with any bytes in its files. Opening may fail, but nothing panics. Every entry that
-//! the log returns was written at its index, with the same kind and bytes.
+//! Checks a log with any bytes in its files. Opening may fail, but nothing panics. A damaged real
+//! log may return only entries that were written to it, with the same id, kind and bytes.
 //!
 //! The log's files (*segments*) consist of records. Each record has a checksum, and a hash that
 //! also covers all earlier records (the *hash chain*). The input chooses one of four kinds of

@@ -1,7 +1,7 @@
 //! Checks the transfer of databases from another member, which may send anything in any order. At
 //! any time the transfer may end, the process may stop, or the power may fail. Nothing panics. The
-//! installed pages must match the sender's description of the database. At all times, also after a
-//! restart, this member has its old databases or the new ones.
+//! installed pages must match the sender's description of the database. After each install and each
+//! restart, the databases of this member must match their hashes and have different names.
 
 use std::sync::Arc;
 
@@ -140,8 +140,7 @@ impl World {
                 self.offered = offered;
                 self.whole = true;
             }
-            // A failed `Incoming::begin` may have ended the earlier transfer, so that one is
-            // dropped.
+            // Drops the earlier transfer, because even a failed `Incoming::begin` may end it.
             Err(_) => self.incoming = None,
         }
     }

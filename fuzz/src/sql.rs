@@ -285,8 +285,7 @@ impl World {
         let reader = connect(&self.follower, &self.space, View::Applied, false);
         let mut rows = Rows::default();
         let cancel = Cancel::default();
-        // An error is tolerated, because the integrity check may exceed the connection's time
-        // limit.
+        // An error is tolerated: the integrity check may exceed the connection's time limit.
         let ran =
             reader.run("PRAGMA integrity_check", &[], Surplus::Kept, &cancel, &mut rows).map(drop);
         let bad: Vec<&str> =

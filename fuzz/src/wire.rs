@@ -84,8 +84,7 @@ fn check_response(response: &Response, dialect: Dialect) {
     assert_eq!(Response::decode_as(&again(&out), dialect).as_ref(), Ok(response), "said again");
 }
 
-/// Content of a message with rows: column names, rows, and the marker that says if more rows
-/// follow.
+/// Decoded message with rows: column names, rows, and the marker that says if more rows follow.
 type Table = (Vec<Vec<u8>>, Vec<Vec<Value>>, End);
 
 /// Reads the rows of a message; `None` if it is not a complete message with rows.

@@ -287,8 +287,7 @@ mod tests {
         node: NodeArgs,
     }
 
-    /// Applications in other languages choose node ids of 62 bits and more, so `--id` must accept
-    /// such ids.
+    /// Applications in other languages choose node ids of 62 bits and more.
     #[test]
     fn an_id_may_be_large() {
         for id in ["1", "3297041220608546238", "9223372036854775807"] {

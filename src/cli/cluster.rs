@@ -207,8 +207,8 @@ impl Asked {
         }
     }
 
-    /// Waits until a member other than `old` is not a voter, and so can replace `old`. If there is
-    /// no such member yet, tells the user how to start another node.
+    /// Waits until the cluster has another member without a vote, which can replace `old`. If there
+    /// is no such member yet, tells the user how to start another node.
     async fn wait_for_spare(&self, client: &Client, old: u64) -> Result<()> {
         let (deadline, mut said) = (Instant::now() + self.timeout, false);
         loop {
@@ -239,7 +239,7 @@ impl Asked {
         let one = async |member: &quire_client::NodeInfo| {
             let mut line = MemberLine::new(member);
             line.leader = member.id == leader;
-            // An error is ignored. `table` shows "does not answer" for a line without a weight.
+            // An error is ignored. `table` shows "does not answer" for a follower without a weight.
             let _ = tokio::time::timeout(DESCRIBE_MAX, line.ask_member(&client)).await;
             line
         };

@@ -1,6 +1,6 @@
 //! Search for free ports on this machine.
 //!
-//! *Invariant*: an error names the busy port and the option that chooses another one.
+//! *Invariant*: an error of [`check`] names a port, and the option that chooses other ports.
 
 use std::net::{Ipv4Addr, TcpListener};
 

@@ -185,7 +185,8 @@ async fn status(client: &Client, json: bool) -> Result<()> {
     }
 }
 
-/// Asks the leader for the state of the gate. If that request fails, asks all members and uses one
+/// Asks the leader for the state of the gate. The answer of a node that is running a migration
+/// replaces the leader's answer. If the request to the leader fails, asks all members and uses one
 /// of their answers. Returns `None` if no member reports a gate.
 pub(super) async fn ask(client: &Client) -> Result<Option<SchemaStatus>> {
     if let Ok(status) = client.schema().await {

@@ -91,7 +91,8 @@ async fn serve(
     notify("STOPPING=1");
     let stopped = async {
         match &ended {
-            // The parent's other nodes are stopping too, so none of them can take over leadership.
+            // The parent process (such as `quire up`) runs a whole cluster. The other nodes are
+            // stopping too, so none of them can take over leadership.
             Ok(Why::ParentEnded) => node.stop_with_cluster().await,
             Ok(Why::Signal(_)) | Err(_) => node.stop().await,
         }

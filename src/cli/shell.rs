@@ -4,7 +4,8 @@
 //! failed statement. The command then prints SQLite's message and the statement's line number, and
 //! exits with 1. The interactive shell continues after a failed statement.
 //!
-//! *Invariant*: results go to standard output, everything else to standard error.
+//! *Invariant*: the output of statements and dot commands goes to standard output. Errors and
+//! notices go to standard error.
 
 mod editor;
 mod pager;

@@ -159,7 +159,7 @@ fn printable(text: &str) -> String {
     })
 }
 
-/// Formats a float like SQLite does: a whole number ends with `.0`.
+/// Formats a float so that it never looks like an integer: `2.0`, `1e16`, `Inf`.
 fn float(value: f64) -> String {
     match value {
         f64::INFINITY => "Inf".to_owned(),
@@ -194,8 +194,7 @@ fn json_value(value: &Value) -> String {
     match value {
         Value::Null | Value::Refused(_) => "null".to_owned(),
         Value::Integer(value) | Value::UnixTime(value) => value.to_string(),
-        // JSON has no infinity. 9.0e999 is too large for a float, so parsers read it as infinity.
-        // SQLite's JSON functions write the same number.
+        // JSON has no infinity. Like SQLite, writes a number that is too large for a float.
         Value::Float(f64::INFINITY) => "9.0e999".to_owned(),
         Value::Float(f64::NEG_INFINITY) => "-9.0e999".to_owned(),
         Value::Float(value) if value.is_nan() => "null".to_owned(),

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread::ThreadId;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -71,24 +72,29 @@ pub struct Database {
 
 #[derive(Default)]
 struct Pool {
-    idle: Mutex<Vec<(u64, Box<Connection>)>>,
+    /// Connections in the order of their return, each with the thread that returned it.
+    idle: Mutex<Vec<(ThreadId, Borrowed)>>,
+}
+
+thread_local! {
+    static THIS_THREAD: ThreadId = std::thread::current().id();
 }
 
 impl Pool {
+    /// Takes a connection of `epoch`. Prefers the one that this thread used last, because its
+    /// memory is probably still in this core's cache.
     fn take(&self, epoch: u64) -> Option<Box<Connection>> {
-        let mut idle = self.idle.lock();
-        while let Some((of, connection)) = idle.pop() {
-            if of == epoch {
-                return Some(connection);
-            }
-        }
-        None
+        let (mut idle, here) = (self.idle.lock(), THIS_THREAD.with(|id| *id));
+        idle.retain(|(_, borrowed)| borrowed.epoch == epoch);
+        let last = idle.len().checked_sub(1)?;
+        let at = idle.iter().rposition(|(thread, _)| *thread == here).unwrap_or(last);
+        Some(idle.remove(at).1.connection)
     }
 
-    fn put(&self, epoch: u64, connection: Box<Connection>) {
+    fn put(&self, borrowed: Borrowed) {
         let mut idle = self.idle.lock();
         if idle.len() < limits::IDLE_CONNECTIONS_MAX {
-            idle.push((epoch, connection));
+            idle.push((THIS_THREAD.with(|id| *id), borrowed));
         }
     }
 }
@@ -190,27 +196,27 @@ impl Database {
     /// `account` until [`Database::return_reader`].
     pub fn reader(&self, account: &Arc<Account>) -> Result<Borrowed, SqlError> {
         // Readers see applied versions only, so they stay valid in every epoch.
-        let options = ConnectionOptions { view: View::Applied, ..self.options.clone() };
-        self.borrow(&self.readers, 0, &options, account)
+        let options = || ConnectionOptions { view: View::Applied, ..self.options.clone() };
+        self.borrow(&self.readers, 0, options, account)
     }
 
     /// Borrows a connection on the head version, for the use of one session alone. The connection's
     /// memory is charged to `account` until [`Database::return_own`].
     pub fn own(&self, account: &Arc<Account>) -> Result<Borrowed, SqlError> {
-        let options = ConnectionOptions { shared: false, ..self.options.clone() };
-        self.borrow(&self.own, self.store.epoch(), &options, account)
+        let options = || ConnectionOptions { shared: false, ..self.options.clone() };
+        self.borrow(&self.own, self.store.epoch(), options, account)
     }
 
     fn borrow(
         &self,
         pool: &Pool,
         epoch: u64,
-        options: &ConnectionOptions,
+        options: impl FnOnce() -> ConnectionOptions,
         account: &Arc<Account>,
     ) -> Result<Borrowed, SqlError> {
         let connection = match pool.take(epoch) {
             Some(connection) => connection,
-            None => Connection::open(self.store.clone(), options)?.shared_by(&self.idle).into(),
+            None => Connection::open(self.store.clone(), &options())?.shared_by(&self.idle).into(),
         };
         connection.lend(account);
         Ok(Borrowed { connection, epoch })
@@ -219,7 +225,7 @@ impl Database {
     pub fn return_reader(&self, borrowed: Borrowed) {
         borrowed.connection.take_seen();
         borrowed.connection.put_aside();
-        self.readers.put(borrowed.epoch, borrowed.connection);
+        self.readers.put(borrowed);
     }
 
     /// Takes back a connection that [`Database::own`] lent, and rolls back any open transaction.
@@ -232,7 +238,7 @@ impl Database {
         // If the rollback failed, the transaction is still open. The connection then does not go
         // into the pool: it is dropped, which ends the transaction.
         if epoch == self.store.epoch() && connection.is_autocommit() {
-            self.own.put(epoch, connection);
+            self.own.put(Borrowed { connection, epoch });
         }
     }
 }

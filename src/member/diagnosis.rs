@@ -94,8 +94,8 @@ pub struct MemberStatus {
     pub id: NodeId,
     pub address: String,
     pub role: Role,
-    /// Time since the member last answered a ping, or `None` if it never did. Members are pinged
-    /// only while there is no leader.
+    /// Time since the member last answered a ping of this module, or `None` if it never did. This
+    /// module pings only while this node hears no leader or, as the leader, no quorum.
     pub answered: Option<Duration>,
     /// Error of the last ping of the member, if that ping failed.
     pub trouble: Option<String>,
@@ -114,7 +114,8 @@ pub struct ClusterStatus {
     /// Time since this node heard that leader. On the leader: since a quorum answered.
     pub heard: Option<Duration>,
     pub members: Vec<MemberStatus>,
-    /// Reason why there is no leader, if there is none.
+    /// Reason why this node hears no leader or, as the leader, no quorum. A silent node gives no
+    /// reason.
     pub why: Option<String>,
     /// Reason why this node does not serve, other than a missing leader. Example: a full disk.
     pub wrong: Option<String>,
@@ -153,9 +154,11 @@ impl Member {
         ClusterStatus { term: view.term, leader, heard, members, why, wrong }
     }
 
-    /// Returns false while this node is silent, that is, may have forgotten its votes. A silent
-    /// node does not explain a missing leader. Other members may be silent too: they would answer
-    /// pings but not vote, so an explanation based on pings would mislead.
+    /// Returns false while this node is silent, that is, while it may have forgotten its votes.
+    ///
+    /// A silent node gives no reason for a missing leader, because the reason would be wrong.
+    /// `Member::why` counts one vote for this node and for each voter that answers a ping. But a
+    /// silent node does not vote.
     fn speaks(&self) -> bool {
         self.network.promises().check(self.id).is_ok()
     }

@@ -1,6 +1,9 @@
 //! Admission of clients to this member. A node with a schema gate admits no clients before the gate
-//! is open. Until then the node replicates and votes. It opens a database only for the schema check
-//! that the gate of another member makes. It stays leader only if no other voter admits clients.
+//! is open. While its gate is shut, the node:
+//!
+//! - replicates and votes;
+//! - opens databases only for other members, which need the databases for their own gates;
+//! - if it leads, hands leadership to a voter that admits clients, if there is one.
 //!
 //! *Invariant*: after [`Member::admit_clients`] a member admits clients until it stops.
 

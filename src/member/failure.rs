@@ -30,7 +30,7 @@ pub enum Failure {
          use a database that exists"
     )]
     TooManyDatabases(usize),
-    /// The request has more parameters than its statements take.
+    /// The request has parameters, but its SQL text has no statement.
     #[error("bind parameters")]
     BindParameters,
     #[error("{}", code::NONEMPTY_TAIL)]
@@ -40,8 +40,8 @@ pub enum Failure {
     /// The client or an operator cancelled the request.
     #[error("interrupted")]
     Interrupted,
-    /// The client sent a request id, so that a retry is executed only once, but this request cannot
-    /// use that id. The text says why.
+    /// Wrong use of a request id, or of the outcome stored with that id. The text says what is
+    /// wrong. A client sends a request id with a write, so that a retry is not executed twice.
     #[error("{0}")]
     Once(&'static str),
     /// Answer to BEGIN: a transaction with this request id was committed before.

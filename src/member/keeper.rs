@@ -3,10 +3,11 @@
 //! [`super::roles`] then chooses the next change.
 //!
 //! A node that has asked to join is promoted (made a voter or a stand-by) as soon as it has caught
-//! up. Every other change waits some seconds. So an operator who adds a member has time to set its
-//! role by hand.
+//! up. While such a node waits, other promotions have no delay either. Every other change waits
+//! some seconds. So an operator who adds a member has time to set its role by hand.
 //!
-//! *Invariant*: the keeper changes roles only on the leader, and only if `roles.automatic` is on.
+//! *Invariant*: the keeper begins a change of a role only on the leader, and only if
+//! `roles.automatic` is on. It always finishes a change that a previous leader began.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,7 +31,7 @@ const LOOK: Duration = Duration::from_secs(1);
 const LOOK_AT_JOINED: Duration = Duration::from_millis(50);
 
 /// Delay before a role is changed. During this time the change must stay needed, and the list of
-/// members must stay the same.
+/// members must stay the same. If `roles.offline_after` is shorter, it is the delay instead.
 const SETTLE: Duration = Duration::from_secs(5);
 
 /// A member can be promoted only if it answered within this time.

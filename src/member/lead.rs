@@ -230,10 +230,9 @@ impl Member {
         let _ = tokio::time::timeout(limit, known).await;
     }
 
-    /// Makes this node refuse writes, and wakes the task in this module, which closes the slots.
-    /// Called after a proposal of `term` failed, or after the state machine rewound a database. The
-    /// slots open again only after a quorum has confirmed the leadership again, even in the same
-    /// term.
+    /// Makes this node refuse writes until a quorum confirms its leadership again, even in the same
+    /// term. Wakes the task in this module, which closes the slots. Called after a proposal of
+    /// `term` failed, or after the state machine rewound a database.
     pub(super) fn reconfirm(&self, term: u64) {
         let closed = self.leadership.send_if_modified(|now| {
             let mine = now.open_term == Some(term);

@@ -43,7 +43,8 @@ const CHANGE_MAX: Duration = Duration::from_secs(20);
 /// are paused while that voter receives the missing entries.
 const SUCCESSOR_LAG_MAX: u64 = 1000;
 
-/// Time limit of a member's answer to [`Question::Describe`] or [`Question::Ping`].
+/// Time limit of a member's answer to [`Question::Describe`] or [`Question::Ping`]. The ping of a
+/// node that is not a member yet uses `JOINER_MAX` instead.
 const ANSWER_MAX: Duration = Duration::from_millis(500);
 
 /// Time limit of the leader's ping of a node that asks to join.
@@ -154,8 +155,7 @@ impl Member {
         self.removed.load(Ordering::Acquire)
     }
 
-    /// Records if this node was removed from the cluster, as the leader has reported. Logs each
-    /// change.
+    /// Records the leader's report that this node was removed, or is a member. Logs each change.
     pub fn note_removed(&self, removed: bool) {
         match (self.removed.swap(removed, Ordering::AcqRel), removed) {
             (false, true) => tracing::error!(
@@ -180,8 +180,7 @@ impl Member {
         self.leading_term().map(drop).map_err(|_| ChangeFailure::NotLeader)
     }
 
-    /// Adds a member with the role "spare", which has no vote. The new node need not be running
-    /// yet.
+    /// Adds a member as a spare, which has no vote. The new node need not be running yet.
     pub async fn add_member(&self, id: NodeId, address: &str) -> Result<(), ChangeFailure> {
         self.check_leads()?;
         if id == 0 {
@@ -279,13 +278,14 @@ impl Member {
         }
     }
 
-    /// Returns the first of `candidates` that may lead, and prefers candidates that admit clients.
-    /// If no candidate may lead, asks them again until `limit` has passed: a member that has just
-    /// started may not lead yet. If no candidate answers, fails at once. The error is a text that
-    /// says why no candidate was chosen.
+    /// Returns the first of `candidates` that is fit to lead: it reports `may_lead`, and lacks at
+    /// most `SUCCESSOR_LAG_MAX` entries. Prefers candidates that admit clients. If no candidate is
+    /// fit, asks them again until `limit` has passed, because a member that has just started
+    /// becomes fit soon. If no candidate answers, fails at once. The error says why no candidate
+    /// was chosen.
     ///
-    /// Call this before a handover. A node that may not lead, or lacks much of the log, ignores a
-    /// handover. The cluster would then have no leader until the next election.
+    /// Call this before a handover. A node that is not fit ignores a handover. The cluster would
+    /// then have no leader until the next election.
     pub(super) async fn find_successor(
         &self,
         candidates: &[NodeId],
@@ -489,8 +489,9 @@ impl Member {
             .map_err(|failure| PeerRefusal { reason: failure.to_string(), fate: failure.fate() })
     }
 
-    /// Answers [`Question::Describe`]. The body of the question has the voters' promises as the
-    /// leader knows them, and this node remembers them.
+    /// Answers [`Question::Describe`]. `promises` is the body of the question. The leader's task in
+    /// `keeper.rs` sends the voters' promises in it, and this node remembers them. Other callers
+    /// send an empty body.
     pub fn answer_describe(&self, promises: &[u8]) -> Bytes {
         self.network.promises().take_in(self.id, promises);
         encode_description(self.description())
@@ -503,7 +504,8 @@ impl Member {
     }
 
     /// On the leader: admits a node as a member, or stores its new address. Returns `None` if this
-    /// leader cannot be sure that a quorum agrees with the answer.
+    /// leader is not yet sure that the node is a committed member, or that the node was removed.
+    /// The node must then ask again.
     pub async fn admit_node(&self, id: NodeId, past: Past, address: &str) -> Option<JoinAnswer> {
         let members = self.leadership().members;
         // True if the node's data directory has no log and no stored vote. If such a node is listed
@@ -527,8 +529,7 @@ impl Member {
                     self.note_joined(id);
                     Ok(())
                 }
-                // The node sent two requests at the same moment, and the other request has added
-                // the node.
+                // A concurrent request of the same node has added it already.
                 Err(ChangeFailure::IdInUse) => Ok(()),
                 Err(failure) => Err(failure),
             },

@@ -107,8 +107,7 @@ pub struct Member {
     leadership: watch::Sender<Leadership>,
     /// Wakes the task in `lead`, which then checks leadership again.
     reconfirmation: Arc<Notify>,
-    /// The apply thread. It applies log entries and opens and closes write slots, one job at a
-    /// time.
+    /// The apply thread. Applies log entries and opens and closes write slots, one job at a time.
     apply: Worker,
     /// Set while this node hands leadership over. The slots stay closed.
     paused: AtomicBool,
@@ -213,8 +212,7 @@ impl Member {
         Some(database)
     }
 
-    /// Returns, for each write slot, the session that holds the slot and the queue of waiting
-    /// writers.
+    /// Returns the holder and the waiting writers of each write slot.
     pub fn write_slots(&self) -> Vec<write::SlotUse> {
         self.databases.lock().values().map(|database| database.slot().used_by()).collect()
     }

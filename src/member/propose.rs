@@ -142,12 +142,13 @@ impl Proposer {
         self.discarded = Some(id);
         let written = self.member.core.write(command::discard(store.id(), id), term).await;
         let proposal = Proposal { store: store.clone(), ids: Vec::new(), in_flight: None };
-        // An error needs no retry: a later delta or term discards the parts as well.
+        // A failed discard is not retried: a later delta or term discards the parts as well.
         let _ = self.sender.send((written, proposal)).await;
     }
 }
 
-/// Takes as many deltas as fit into one entry.
+/// Collects `first` and the small deltas after it for one entry, until their total size reaches
+/// [`limits::ENTRY_GATHERED_BYTES`]. The last delta may bring the total above that size.
 fn gather(store: &Arc<Store>, first: Outgoing) -> (Vec<Bytes>, Vec<DeltaId>) {
     let mut size = first.bytes.len() + DELTA_OVERHEAD_BYTES;
     let (mut bytes, mut ids) = (vec![first.bytes], vec![first.id]);
@@ -176,8 +177,8 @@ async fn watch_proposals(member: Arc<Member>, mut receiver: mpsc::Receiver<Propo
             member.published.notify_one();
         }
         let Err(failure) = applied else { continue };
-        // Rewinds only if a delta of the failed entry is still pending. Otherwise the database was
-        // rewound already, and its pending deltas belong to a later epoch and must stay.
+        // Rewinds only if a delta of the failed entry is still pending. The database may have been
+        // rewound already. Then its pending deltas belong to a later epoch and must stay.
         let Some(id) = ids.iter().find(|id| store.is_pending(**id)) else { continue };
         member.reconfirm(id.term);
         let rewind = move |stores: &[Arc<Store>]| {

@@ -32,8 +32,9 @@ use quire_base::{DatabaseName, Freshness, ReadLevel};
 /// Time limit of [`Member::try_to_catch_up`].
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 
-/// Time that [`round`] waits for the cheap round, which only asks voters for their term. After this
-/// time, openraft's round runs as well.
+/// A quorum round has two forms. The *cheap round* only asks the fastest voters for their term.
+/// *openraft's round* asks all voters. [`round`] waits this long for the cheap round, and then
+/// starts openraft's round as well.
 const TERMS_ALONE_MAX: Duration = Duration::from_millis(10);
 
 /// Starts the task that runs the quorum rounds. `runtime` is the runtime of the clients, so that a
@@ -99,16 +100,17 @@ impl Member {
     /// Confirms by a quorum that this node leads, and that everything committed before is applied
     /// here. Returns the index of the last such entry.
     pub async fn confirm_by_quorum(&self) -> Result<u64, Failure> {
+        self.leading_term()?;
         self.wait_for_round(false).await
     }
 
-    /// Like [`Member::confirm_by_quorum`], for a read on a follower.
+    /// On the leader: does [`Member::confirm_by_quorum`] for a follower that wants to read.
     pub async fn confirm_for_follower(&self) -> Result<u64, Failure> {
+        self.leading_term()?;
         self.wait_for_round(true).await
     }
 
     async fn wait_for_round(&self, is_remote: bool) -> Result<u64, Failure> {
-        self.leading_term()?;
         if planted(Bug::StaleRead) {
             return Ok(self.core.applied_index().unwrap_or(0));
         }
@@ -116,9 +118,10 @@ impl Member {
         self.reads.join(Reader { tell, is_remote });
         self.reads.expect_the_crowd();
         let confirmed = receiver.await;
-        // When many clients read, `expect_the_crowd` gives the operating system's scheduler a hint
-        // for the next sleep of this thread. The hint must be given again here: during the wait,
-        // the thread may have slept, or the task may have moved to another thread.
+        // If many clients read, `expect_the_crowd` lets a client program on the same core send
+        // several requests before Linux runs this thread again. The thread reads them together.
+        // The call affects only the next sleep of the calling thread. During the wait above, the
+        // thread may have slept, or the task may have changed threads. So the call is repeated.
         self.reads.expect_the_crowd();
         confirmed.unwrap_or(Err(Failure::NotLeader))
     }
@@ -163,8 +166,7 @@ impl Member {
         Ok(self.find_database(name))
     }
 
-    /// Waits until this node may answer a read at `level`. Fails if this node cannot meet the
-    /// level.
+    /// Waits until this node may answer a read at `level`. Fails if the level cannot be met.
     pub async fn check_level(&self, level: Freshness) -> Result<(), Failure> {
         match level.level {
             ReadLevel::Local => self.confirm_local(level.staleness_max).await,
@@ -181,7 +183,7 @@ impl Member {
 
     async fn confirm(&self) -> Result<(), Failure> {
         if self.leading_term().is_ok() {
-            self.confirm_by_quorum().await.map(drop)
+            self.wait_for_round(false).await.map(drop)
         } else {
             // The future is boxed because it is large. Without the box it would enlarge the future
             // of every read, even on the leader.

@@ -76,8 +76,8 @@ impl Member {
         !self.has_damaged_copy() && self.lease.check().is_ok()
     }
 
-    /// Returns true if this member has stopped being a candidate for leadership because one of its
-    /// copies is damaged. The only voter of a cluster never stops being a candidate.
+    /// Returns true while this member avoids leadership because one of its copies is damaged. A
+    /// member begins to avoid leadership only if another member is a voter.
     pub fn has_damaged_copy(&self) -> bool {
         self.repairs.stood_down.load(Ordering::Acquire)
     }
@@ -235,8 +235,8 @@ impl Watch {
             match member.repair(&store).await {
                 Ok(()) => drop(self.last_logged.remove(&store.id())),
                 Err(why) => {
-                    // Failed repairs of a large copy must not keep the disk busy. So the pause
-                    // grows by four times the duration of the attempt.
+                    // Failed repairs of a large copy must not keep the disk busy. So a longer
+                    // attempt is followed by a longer pause.
                     let after = member.env.clock.monotonic();
                     let alone = member.core.view().members.len() <= 1;
                     let pause = if alone { PAUSE_ALONE } else { PAUSE };
@@ -252,8 +252,8 @@ impl Watch {
         true
     }
 
-    /// Compares each copy in which the fence has refused a delta with the leader's copy. The
-    /// refusal may mean that the two copies differ.
+    /// Checks each copy for which the fence has refused a delta. Such a copy may differ from the
+    /// leader's copy, so the two are compared.
     async fn settle_doubts(&mut self, member: &Member) {
         if member.env.clock.monotonic() < self.compare_after {
             return;
@@ -339,7 +339,7 @@ impl Member {
         self.core.set_candidate(up);
     }
 
-    /// Returns true if no other member votes.
+    /// Returns true if no other member is a voter.
     fn alone(&self) -> bool {
         let members = self.core.view().members;
         !members.iter().any(|member| member.id != self.id && member.votes())
@@ -381,7 +381,8 @@ impl Member {
         self.env.executor.blocking(compare).await
     }
 
-    /// Repairs `store` from another member's copy and puts the repaired copy in place.
+    /// Repairs `store` and puts the repaired copy in place. If there is no other member to fetch
+    /// pages from, the copy serves only its undamaged pages.
     async fn repair(self: &Arc<Member>, store: &Arc<Store>) -> Result<(), String> {
         if store.awaits_catching_up() {
             return self.readmit(store).await;

@@ -1,9 +1,10 @@
 //! Choice of the next change of a role, by the rules of dqlite's role management.
 //!
-//! A cluster grows to an odd number of voters, at most the target ([`Targets`]). Of two members
-//! only one votes: with two votes the cluster would stop when either member fails. Further members
-//! become *stand-bys*, up to their target, and the rest are *spares*. Both get the log, but do not
-//! vote. Stand-bys are the first choice for a new voter.
+//! A cluster grows to an odd number of voters, at most the target ([`Targets`]). A cluster that
+//! grows to two members keeps one voter, because two voters would stop when either one fails.
+//! Members that do not vote become *stand-bys*, up to their target. The rest are *spares*. Both
+//! kinds get the log. If a stand-by and a spare are equally good as a new voter, the stand-by is
+//! chosen.
 //!
 //! A demotion never takes the number of voters below the target, even if members are offline or
 //! removed. Otherwise a write would be on fewer disks. Another member replaces an offline voter in
@@ -26,7 +27,7 @@ pub(crate) struct Known {
     pub online: bool,
     /// True if the member answers and has nearly the whole log, so it can be promoted at once.
     pub ready: bool,
-    /// Id of the member's failure domain, or `None` until the member has reported it.
+    /// Number of the member's failure domain, or `None` until the member has reported it.
     pub failure_domain: Option<u64>,
     /// Weight for the choice of voters. Lower weights are preferred.
     pub weight: u64,

@@ -3,11 +3,11 @@
 //! only its *reserve* is free, the space that the node needs to keep running.
 //!
 //! Each node checks its own disk, and followers report their free space with each acknowledgement.
-//! The leader refuses writes while its own disk is full. It also refuses them when fewer than a
-//! majority of the voters have free space.
+//! The leader refuses writes while its own disk is full. It also refuses them when another voter is
+//! full and fewer than a majority of the voters have free space.
 //!
-//! One full follower does not stop writes. It accepts entries until its reserve is nearly used up,
-//! and catches up once it has free space. A leader with a full disk hands leadership over.
+//! A full follower accepts entries until its reserve is nearly used up, and catches up once it has
+//! free space. A leader with a full disk hands leadership over.
 //!
 //! *Invariant*: only one task measures the free space. A write just reads the flag that this task
 //! sets.
@@ -28,15 +28,16 @@ use quire_base::{NodeId, limits};
 /// Interval between two checks of the disk.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// A voter that has not answered for this long is ignored in the check of free space.
+/// A voter that has not answered for this long counts neither as full nor as having free space. It
+/// still counts in the total number of voters.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 
 /// Time that a leader with a full disk waits before it hands leadership over. The wait lets the
 /// other voters report their free space.
 const FULL_MAX: Duration = Duration::from_secs(1);
 
-/// Least free space that a voter needs to take over leadership. With less space, the new leader's
-/// disk would be full a moment later.
+/// Least free space beyond the reserve that a voter needs to take over leadership. With less space,
+/// the new leader's disk would be full a moment later.
 const ROOM_TO_LEAD_BYTES: u64 = 4 * limits::LOG_SEGMENT_BYTES;
 
 /// Last logged state: the nodes with full disks, and whether writes are refused.
@@ -120,12 +121,13 @@ impl Member {
         }
         self.short_of_room.store(short.refuses, Ordering::Relaxed);
         // The result is only for the log message. A follower must not log that writes are refused,
-        // because one full follower does not stop writes.
+        // because only the leader decides that.
         short.refuses &= leads;
         Some(short)
     }
 
-    /// Returns the other voters that answered recently, if `such` is true for their free bytes.
+    /// Returns the other voters that answered recently and for which `such` is true. `such` gets a
+    /// voter's free bytes beyond its reserve, so 0 means a full disk.
     fn others_with(&self, such: impl Fn(u64) -> bool) -> Vec<NodeId> {
         let mut others = self.core.heard_lately(SILENCE_MAX);
         others.retain(|id| such(self.network.room_bytes(*id).unwrap_or(u64::MAX)));

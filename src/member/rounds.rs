@@ -1,6 +1,6 @@
 //! Queue of the reads that wait for the next *round*. In a round, a quorum confirms that this node
 //! still leads. The module `read` runs the rounds. This module also holds the state for lease reads
-//! and local reads, which need no round of their own.
+//! and local reads, which can often skip the round.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -103,7 +103,7 @@ impl Rounds {
         self.is_crowded.store(crowd >= CROWD_MIN, Ordering::Relaxed);
         if crowd >= CROWD_MIN {
             // After the timeout, the round begins with fewer readers.
-            let _ = tokio::time::timeout(GATHER_MAX, self.until_waiting(crowd * 5 / 8)).await;
+            let _ = tokio::time::timeout(GATHER_MAX, self.until_waiting(crowd * 3 / 4)).await;
         }
         self.until_waiting(1).await;
         std::mem::take(&mut self.waiting.lock().readers)

@@ -23,6 +23,7 @@ mod believed;
 mod debts;
 mod describe;
 mod once;
+mod reader;
 mod route;
 mod work;
 
@@ -52,7 +53,8 @@ use work::Work;
 
 /// Sink for requests that expect no rows. A row causes an error.
 struct NoRows {
-    /// Set for a PRAGMA that sets something. Its rows are ignored.
+    /// Set for a PRAGMA that the node replaces by a query, such as `PRAGMA busy_timeout = N`. The
+    /// rows of that query are ignored.
     of_setting: bool,
 }
 
@@ -190,8 +192,8 @@ impl Session {
         self.own.as_ref().is_some_and(|own| own.slot.is_some())
     }
 
-    /// Returns true if the caller may retry `sql` after a failure that executed nothing. `sql` must
-    /// be a single statement, and the session must have no transaction and no own connection.
+    /// Returns true if the caller may retry `sql` after a failure that executed nothing. That is
+    /// the case if `sql` is one statement, and the session has no transaction or own connection.
     pub fn may_repeat(&self, sql: &str) -> bool {
         self.own.is_none() && self.believed.is_none() && only_statement(sql).is_ok()
     }
@@ -372,14 +374,18 @@ impl Session {
             // A statement that was only prepared can leave debts, too.
             debts.add(Debts::of(&own.borrowed.connection));
         }
-        let settled = debts.settle(&self.member, self.database.store(), self.level).await;
+        let settled = match debts.is_empty() {
+            true => Ok(()),
+            false => debts.settle(&self.member, self.database.store(), self.level).await,
+        };
         self.abandon_unsettled(&settled);
         self.follow_transaction(result.is_err());
         settled.and(result).map_err(|failure| debts.for_client(failure))
     }
 
-    /// Ends the open transaction if its debts could not be settled. Each debt is recorded only
-    /// once. So later answers of the transaction would not wait, and could show uncommitted data.
+    /// Ends the open transaction if its debts could not be settled. The connection reports each
+    /// debt only once. If the transaction stayed open, its later answers would not wait for these
+    /// versions, and could show uncommitted data.
     fn abandon_unsettled(&mut self, settled: &Result<(), Failure>) {
         if settled.is_err() && self.in_transaction() {
             self.drop_own();
@@ -431,7 +437,7 @@ impl Session {
         } else {
             self.follow_replacement();
             match work.kind {
-                Kind::Own | Kind::Rollback => Where::Own,
+                Kind::Own => Where::Own,
                 Kind::Write => Where::Slot,
                 Kind::ProbablyRead => Where::Reader,
             }
@@ -439,66 +445,15 @@ impl Session {
         loop {
             let next = match place {
                 Where::Reader => self.run_on_reader(work, debts).await?,
-                Where::Slot => self.run_in_slot(work, debts).await?,
-                Where::Own => return self.run_on_own(work, debts).await,
+                // These two futures are large. The boxes keep the future of a short read small.
+                Where::Slot => Box::pin(self.run_in_slot(work, debts)).await?,
+                Where::Own => return Box::pin(self.run_on_own(work, debts)).await,
             };
             match next {
                 Attempt::Answer(answer) => return Ok(answer),
                 Attempt::Elsewhere(to, back) => (place, work) = (to, back),
             }
         }
-    }
-
-    async fn run_on_reader<S: RowSink + Send + 'static>(
-        &mut self,
-        mut work: Work<S>,
-        debts: &mut Debts,
-    ) -> Result<Attempt<S>, Failure> {
-        // A reader sees only applied versions. So wait until the changes of this request's earlier
-        // statements are applied.
-        debts.settle(&self.member, self.database.store(), self.level).await?;
-        self.member.check_level(self.level).await?;
-        let (described, reader) = self.reader_for(&work.sql).await?;
-        let belongs = match described {
-            Ok(described) if described.needs_own_connection => Some(Where::Own),
-            Ok(described) if !described.readonly => Some(Where::Slot),
-            Ok(_) => None,
-            // This may be a retry of a request that has changed the schema, so that preparing fails
-            // now. The slot's connection looks for the request's stored result before it prepares
-            // the statement.
-            Err(_) if work.request.is_some() => Some(Where::Slot),
-            Err(error) => {
-                self.database.return_reader(reader);
-                return Err(error.into());
-            }
-        };
-        if let Some(place) = belongs {
-            self.database.return_reader(reader);
-            return Ok(Attempt::Elsewhere(place, work));
-        }
-        let quick = match self.place_for(&work) {
-            Some(_place) => {
-                let began = self.member.env().clock.monotonic();
-                let ran = work.try_short_read(&reader.connection);
-                self.note_held_up(&work, began);
-                ran
-            }
-            None => None,
-        };
-        let Some(ran) = quick else {
-            let (query, cancel, sink) = work.into_query();
-            return Box::pin(self.read_on(reader, Some(query), &cancel, sink))
-                .await
-                .map(Attempt::Answer);
-        };
-        let notes = reader.connection.notes();
-        self.busy_timeout = notes.busy_timeout.unwrap_or(self.busy_timeout);
-        let needs_own_connection = ran.is_err() && notes.needs_own_connection;
-        self.database.return_reader(reader);
-        if needs_own_connection {
-            return Ok(Attempt::Elsewhere(Where::Own, work));
-        }
-        Ok(Attempt::Answer(Answer::Done(ran?, work.sink)))
     }
 
     async fn run_in_slot<S: RowSink + Send + 'static>(
@@ -575,8 +530,9 @@ impl Session {
             return Ok(Answer::Done(ran?, work.sink));
         }
         work.request = work.request.filter(|_| writes && !begins);
-        // This thread also serves sockets, so it runs only statements that were fast before. Here a
-        // statement that turns out slow cannot be interrupted and restarted on another thread,
+        // This thread also serves sockets, so it runs a write only if that write was fast before.
+        // It runs another statement, such as COMMIT, only if the transaction had no slow statement.
+        // A statement that turns out slow cannot be interrupted and restarted on another thread,
         // because an interrupt would end the whole transaction. And while the statement runs, this
         // thread cannot receive the client's request to stop it.
         let shape = work.shape();
@@ -588,9 +544,13 @@ impl Session {
             let done = work.write(&own.borrowed.connection);
             (done, (own, work, clock.monotonic().saturating_sub(began)))
         };
-        let (done, (own, work, took)) = match self.member.places.take().filter(|_| is_quick) {
-            Some(_place) => write(),
-            None => self.write_aside(&cancel, write).await?,
+        let here = match self.member.places.take().filter(|_| is_quick) {
+            Some(_place) => Ok(write()),
+            None => Err(write),
+        };
+        let (done, (own, work, took)) = match here {
+            Ok(written) => written,
+            Err(write) => self.write_aside(&cancel, write).await?,
         };
         self.own = Some(own);
         let was_quick = took <= limits::SHORT_STATEMENT_MAX;
@@ -727,8 +687,9 @@ impl Session {
             return;
         }
         if !self.in_transaction() {
-            // If the client still believes in an open transaction, a failed statement has ended it.
-            // `after_own` has already recorded an end by COMMIT or ROLLBACK.
+            // `believed` is the transaction as the client sees it. After a COMMIT or ROLLBACK,
+            // `after_own` has already closed `believed`. So if `believed` is still open, a failed
+            // statement has ended the transaction.
             self.believed.end("a statement in it failed");
             self.once = None;
             if self.own.is_some() {
@@ -743,7 +704,7 @@ impl Session {
 
     /// Takes a place to run `work` on this thread, which also serves sockets. Returns `None` if no
     /// place is free, or if the statement is marked as slow.
-    fn place_for<S: RowSink>(&self, work: &Work<S>) -> Option<Place> {
+    fn place_for<S: RowSink>(&self, work: &Work<S>) -> Option<Place<'_>> {
         if self.database.is_slow(|| work.shape()) { None } else { self.member.places.take() }
     }
 

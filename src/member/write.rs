@@ -62,7 +62,7 @@ struct Queue {
     /// Time that other sessions have waited for this holder, without the wait that began at
     /// `since`.
     waited: Duration,
-    /// Time when the queue last became non-empty. `None` while it is empty.
+    /// Start of the current wait for this holder. `None` while no session waits.
     since: Option<Duration>,
 }
 

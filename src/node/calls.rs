@@ -70,7 +70,8 @@ const MALFORMED: Malformed = Malformed::expected("a join");
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Joined {
     Answered(JoinAnswer),
-    /// Address of the leader; empty if it is unknown or cannot confirm its leadership.
+    /// The caller must ask the leader at this address. The address is empty if the called node
+    /// knows no leader, or is the leader but cannot answer yet.
     AskLeader(String),
 }
 
@@ -236,13 +237,13 @@ impl Hooks {
         self.note(move |stored| stored.with_admission(entries)).await
     }
 
-    /// Returns the number of log entries that this node must have before it may campaign. `None`
-    /// unless the node is known to lack entries that other members have.
+    /// Returns the number of log entries that this node must apply before it may campaign. `None`
+    /// unless the node is new or has lost entries.
     pub(crate) fn entries_needed(&self) -> Option<u64> {
         self.stored.lock().entries_needed
     }
 
-    /// Notes durably that the log has reached [`Hooks::entries_needed`], so the node may campaign.
+    /// Notes durably that this node has applied [`Hooks::entries_needed`] entries.
     pub(crate) async fn note_caught_up(self: &Arc<Hooks>) -> io::Result<()> {
         self.note(|stored| StoredIdentity { entries_needed: None, others: Vec::new(), ..stored })
             .await
@@ -326,7 +327,8 @@ impl Hooks {
         Ok(())
     }
 
-    /// Sets the member, the gate and the founding. Until then, all calls are refused.
+    /// Connects the hooks to the parts of the node that answer calls. Until then, all calls are
+    /// refused.
     pub(crate) fn attach(
         &self,
         member: &Arc<Member>,

@@ -34,7 +34,7 @@ pub(crate) async fn keep(
 ) {
     let mut seen = (None, Duration::ZERO);
     let (mut failed, mut rested) = (false, true);
-    // The last applied entry when the last checkpoint without an error began.
+    // Log id of the entry that was applied last before the latest successful checkpoint.
     let mut tried = None;
     let mut clients_peak_bytes = 0;
     let mut checkpointed = member.env().clock.monotonic();
@@ -110,10 +110,12 @@ pub(crate) async fn keep(
     }
 }
 
-/// Returns true if the overlay or the log is large enough for a checkpoint. Counts only pages that
-/// a checkpoint can free, and only the log after `tried`, the last applied entry at the previous
-/// checkpoint. A checkpoint cannot free pages that a reader still needs, or pages of a database
-/// that it has to skip. Counting them would cause checkpoints without pause.
+/// Returns true if the overlay or the log is large enough for a checkpoint.
+///
+/// Counts only what a new checkpoint can free. Otherwise checkpoints would run without pause.
+/// - Old page images that are kept for a reader do not count.
+/// - A database does not count if it is damaged, or if another program has locked its base file.
+/// - The log counts only after `tried`, the last applied entry at the previous checkpoint.
 fn is_due(member: &Member, log: &Log, limits: &Limits, tried: Option<LogId>) -> bool {
     let foldable = member.catalog().changed().into_iter().map(|store| store.overlay_foldable());
     let (heap, spilled) = foldable.fold((0, 0), |sum, of| (sum.0 + of.0, sum.1 + of.1));

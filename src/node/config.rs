@@ -113,8 +113,8 @@ pub struct Schema {
     pub when_behind: WhenBehind,
 }
 
-/// Reaction of a node that has an older schema than another node. If each of two nodes is ahead in
-/// one part of the level (updates, API extensions), the node exits regardless of this setting.
+/// Reaction of a node that has an older schema than another node. The setting does not apply if one
+/// node has more updates and the other has more API extensions. Then the node always exits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum WhenBehind {

@@ -12,7 +12,7 @@ pub enum NodeError {
 }
 
 impl NodeError {
-    /// True when the operator has to fix the configuration.
+    /// True when the operator has to fix the configuration, the environment or the data directory.
     pub fn is_configuration(&self) -> bool {
         matches!(self, NodeError::Configuration(_))
     }

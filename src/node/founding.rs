@@ -1,6 +1,6 @@
-//! Founds a cluster with one configuration for all nodes: `cluster = ["a:9001", "b:9001",
-//! "c:9001"]`. A node is *empty* until it has a cluster id. An empty node asks all other nodes of
-//! the list for their status, and repeats that until it belongs to a cluster:
+//! Founds a cluster from a list of addresses that all nodes have in their configuration:
+//! `cluster = ["a:9001", "b:9001", "c:9001"]`. A node is *empty* until it has a cluster id. An
+//! empty node asks all other nodes of the list for their status, until it belongs to a cluster:
 //!
 //! - An asked node belongs to a cluster: the asking node joins that cluster.
 //! - An asked node does not answer, or has another list: the asking node waits.
@@ -56,7 +56,8 @@ pub(crate) enum FoundingState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NodeStatus {
     pub standing: FoundingState,
-    /// Id of the sender's cluster; 0 if the sender has none or does not reveal it.
+    /// Id of the sender's cluster, or 0 if the sender has none. An answer has the id only if the
+    /// sender is in the state `Founds` and has the same `list` as the asking node.
     pub cluster: u64,
     /// In an answer: the asking node's id in the answering node's membership, found by address. 0
     /// if no member has that address.

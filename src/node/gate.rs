@@ -60,8 +60,8 @@ const OFFLINE_MIN: Duration = Duration::from_secs(10);
 /// Shortest pause between two reads of this replica's table of nodes.
 const LOOK_MIN: Duration = Duration::from_millis(250);
 
-/// Pause between two reads of the table of nodes while the database does not change. Also the
-/// timeout of one read.
+/// Longest wait for a change before this replica's table of nodes is read again. Also the timeout
+/// of one read.
 const LOOK_MAX: Duration = Duration::from_secs(5);
 
 const TELL_MAX: Duration = Duration::from_secs(2);
@@ -123,7 +123,8 @@ pub(crate) struct NodeGate {
     /// Data directory. An operator may put a patch file there: SQL that the gate runs once.
     dir: PathBuf,
     when_behind: quire_schema::WhenBehind,
-    /// Notified when the table of nodes changes on this replica.
+    /// Wakes the waiting gate, so that it checks the levels again. `follow` and `note_upgraded`
+    /// send this signal.
     signal: Arc<Signal>,
     failed: watch::Sender<Option<String>>,
 }
@@ -354,7 +355,8 @@ impl NodeGate {
         }
     }
 
-    /// Wakes the gate whenever the table of nodes changes on this replica, until the gate is open.
+    /// Wakes the gate whenever the result of `nodes_here` changes, until the gate is open. That
+    /// result has each node's id, level and `pending` flag, but no heartbeats.
     async fn follow(&self) {
         let Ok(name) = DatabaseName::new(&self.database) else { return };
         self.wait_for_leader().await;

@@ -39,7 +39,7 @@ const CHECKSUM: &str = "# checksum = ";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct StoredIdentity {
+pub struct StoredIdentity {
     pub format: u32,
     pub id: NodeId,
     /// Cluster's id as 16 hexadecimal digits. Missing until the node belongs to a cluster.
@@ -92,7 +92,7 @@ impl StoredIdentity {
     }
 
     /// Reads `node.toml`; `None` in a new data directory.
-    pub(crate) fn load(disk: &dyn Disk) -> Result<Option<StoredIdentity>, NodeError> {
+    pub fn load(disk: &dyn Disk) -> Result<Option<StoredIdentity>, NodeError> {
         let bytes = match quire_disk::read_all(disk, PATH) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -142,7 +142,7 @@ impl StoredIdentity {
     }
 
     /// Notes that a leader has let the node in. The leader had applied `entries` entries by then,
-    /// so `entries_needed` is lowered to that number.
+    /// so a larger `entries_needed` is lowered to that number.
     pub(crate) fn with_admission(self, entries: u64) -> StoredIdentity {
         StoredIdentity {
             entries_needed: self.entries_needed.map(|known| known.min(entries)),
@@ -156,7 +156,7 @@ impl StoredIdentity {
     }
 
     /// Writes `node.toml` durably.
-    pub(crate) fn store(&self, disk: &dyn Disk) -> io::Result<()> {
+    pub fn store(&self, disk: &dyn Disk) -> io::Result<()> {
         let more = self.silent
             || self.entries_needed.is_some()
             || self.recovered_at.is_some()
@@ -170,8 +170,9 @@ impl StoredIdentity {
     }
 }
 
-/// Verifies the checksum and returns the text before it. A file of an earlier build has no
-/// checksum, and is returned whole. `None` means that the checksum is wrong or missing.
+/// Verifies the checksum and returns the text before it. Returns `None` if the checksum is wrong,
+/// or if the file begins with [`HEAD`] but has no checksum. A file of an earlier build has neither
+/// `HEAD` nor a checksum, and is returned whole.
 fn checked(text: &str) -> Option<&str> {
     let Some((before, sum)) = text.rsplit_once(CHECKSUM) else {
         return (!text.starts_with(HEAD)).then_some(text);

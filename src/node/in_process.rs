@@ -59,7 +59,7 @@ impl Dial for InProcessDial {
             let (client, node) = tokio::io::duplex(BUFFER_BYTES);
             match self.own.connections.send(Box::new(node)).await {
                 Ok(()) => Ok(Box::new(client) as Box<dyn Stream>),
-                // The node has stopped. A new node may run at the same address, so tries a socket.
+                // The node has stopped. Try a socket: a new node may run at the same address.
                 Err(_) => self.others.dial(address).await,
             }
         })

@@ -1,5 +1,5 @@
-//! Assembles a running node. Applications embed it with [`Node::start`]. It has its own threads
-//! ([`Threads`]), so that the node and the application do not wait for each other.
+//! Assembles a running node. Applications embed a node with [`Node::start`]. The node has its own
+//! threads ([`Threads`]), so that the node and the application do not wait for each other.
 //!
 //! A start binds the address first, so it writes nothing if the address is in use. Then the node
 //! locks the directory, recovers the log, and opens the databases at their last checkpoint.
@@ -65,7 +65,6 @@ use calls::Hooks;
 use error::{REJOIN_ADVICE, cannot_open, failed};
 use founding::Founding;
 use gate::{NodeGate, Parts, Program};
-use identity::StoredIdentity;
 use in_process::InProcess;
 use registration::Belonging;
 
@@ -73,6 +72,9 @@ pub use config::{Config, ConfigError};
 pub use error::NodeError;
 pub use founding::on_this_machine;
 pub use gate::{EXTENSIONS, MODULE, read_extensions};
+// Public only for tests that edit `node.toml`.
+#[doc(hidden)]
+pub use identity::StoredIdentity;
 
 /// Time limit in [`Node::stop`] for making another member a voter in place of this node.
 const LEAVE_MAX: Duration = Duration::from_secs(3);
@@ -158,7 +160,8 @@ impl Node {
     }
 
     /// Starts a node with the caller's surroundings: on its own threads, or on the caller's runtime
-    /// if the executor is [`Executor::Inline`].
+    /// if the executor is [`Executor::Inline`]. The caller must check the configuration with
+    /// [`Config::validate`].
     pub async fn start_on(config: Config, on: Surroundings) -> Result<Node, NodeError> {
         if on.env.executor == Executor::Inline {
             return Node::assemble(config, on, None).await;
@@ -487,7 +490,7 @@ fn has_purpose(config: &Config) -> bool {
     config.bootstrap || config.wait || !config.join.is_empty() || !config.cluster.is_empty()
 }
 
-/// If the configuration sets no address, takes the node's address from the list `cluster`.
+/// If `address` has its default value and `cluster` is set, takes the address from `cluster`.
 async fn at_own_address(config: Config) -> Result<Config, NodeError> {
     // Looking up names may block.
     let found = tokio::task::spawn_blocking(move || {
@@ -515,9 +518,8 @@ fn open_directory(config: &Config) -> Result<Arc<dyn Disk>, NodeError> {
     })
 }
 
-/// Refuses files of a newer build before anything is written. Checks the log and the databases. The
-/// other files have no format number: `StoredIdentity::load` checks the number in `node.toml`
-/// instead.
+/// Refuses a log or databases of a newer build, before anything is written. The format number in
+/// `node.toml` covers the other files. `StoredIdentity::load` checks that number.
 fn refuse_newer_formats(disk: &dyn Disk) -> Result<(), NodeError> {
     let newer = match quire_store::log::newer_format(disk).map_err(failed("the log"))? {
         Some(what) => Some(what),
@@ -557,7 +559,7 @@ async fn identify(
         }
         let listed = cluster.unwrap_or_else(|| founding::number_of(config));
         // A new id is random, so it is very unlikely that another node has it. The id is below
-        // 2^53, so programs that read JSON numbers as `f64` get it exactly.
+        // 2^53, so an `f64` holds it exactly.
         let new = || (env.random.next_u64() >> 11).max(1 << 32);
         let id = match config.id.or(listed) {
             Some(id) => id,

@@ -6,6 +6,9 @@
 //! own address, and every receiver notes that address. So members that restart at new addresses can
 //! find each other before there is a leader.
 //!
+//! Here `node.toml` is the file in the data directory in which the node stores its identity. It is
+//! not the configuration file.
+//!
 //! *Invariant*: a node that was removed from the cluster does not join again automatically.
 
 use std::sync::Arc;
@@ -30,7 +33,8 @@ use super::{NodeError, failed};
 /// Interval at which a listed member checks that the leader still lists it.
 const LOOK: Duration = Duration::from_secs(10);
 
-/// Founds a cluster of this node alone, if `bootstrap` is set and the node was never a member.
+/// Founds a cluster of this node alone, if `bootstrap` is set, `join` is empty, and the node was
+/// never a member.
 pub(crate) async fn found(
     config: &Config,
     core: &Core,
@@ -62,7 +66,8 @@ pub(crate) struct Belonging {
     /// Other nodes' addresses, from the configuration and `node.toml`.
     pub known: Vec<String>,
     /// True if `bootstrap` is set and the configuration names no other node. If such a node lost
-    /// its data directory, it would found a second cluster.
+    /// its data directory, it would found a second cluster. Set to false after the node has warned
+    /// of this risk.
     pub would_found: bool,
     pub founding: Arc<Founding>,
     pub member: Arc<Member>,
@@ -125,7 +130,8 @@ impl Belonging {
         }
     }
 
-    /// Waits until this node has applied the entries that it lacked, and notes that in `node.toml`.
+    /// A node that is new or has lost log entries must apply [`Hooks::entries_needed`] entries
+    /// before it may campaign. Waits until they are applied, and notes that in `node.toml`.
     async fn catch_up(&self) {
         while let Some(entries) = self.hooks.entries_needed() {
             let last = entries.saturating_sub(1);
@@ -190,10 +196,11 @@ impl Belonging {
         match answer {
             JoinAnswer::Member { entries } => {
                 self.member.note_removed(false);
-                // A silent node asks with `Past::Forgot` or `Past::Fresh`. The leader then removes
-                // the node's vote before it answers, so the silence can end. `Past::Member` means
-                // that the node became silent only after it asked.
-                if self.network.promises().is_silent() && past != Past::Member {
+                // A silent node may take part again only after the leader has removed its vote. The
+                // leader does that if `past` is `Forgot`, `Fresh` or `Told`. With another `past`,
+                // the node became silent after it had asked, so it must ask again.
+                let has_no_vote = matches!(past, Past::Forgot | Past::Fresh | Past::Told);
+                if self.network.promises().is_silent() && has_no_vote {
                     let noted = self.hooks.remember_silence(false).await;
                     noted.map_err(|error| format!("cannot write node.toml: {error}"))?;
                     self.network.promises().end_silence();
@@ -250,8 +257,8 @@ impl Belonging {
         kept.map_err(|error| format!("cannot write node.toml: {error}"))
     }
 
-    /// Returns the addresses at which to ask for the leader. The caller starts at the end of the
-    /// list, so the last known leader comes last.
+    /// Returns the addresses at which to ask for the leader. The caller asks them in reverse order.
+    /// The most recent leader is at the end of the list, so it is asked first.
     fn addresses(&self) -> Vec<String> {
         let leadership = self.member.leadership();
         // Members that reported a new address are asked there.
@@ -277,49 +284,10 @@ impl Belonging {
             (false, false, true) => Past::Fresh,
             _ if is_silent => Past::Forgot,
             (false, false, false) => Past::Unknown,
-            // The node may still be receiving its first snapshot.
+            // A leader has said that this node is a member, but the log is empty. This can happen
+            // while the node receives its first snapshot.
             (false, true, true) => Past::Told,
             (true, _, _) | (false, true, false) => Past::Member,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::identity::StoredIdentity;
-    use super::super::{Config, Node};
-    use super::*;
-    use quire_disk::RealDisk;
-
-    /// Past bug: a founder lost its data and was admitted again. It replayed an old membership in
-    /// which it was the only voter. It led the next term, although the cluster had a leader.
-    #[tokio::test(flavor = "multi_thread")]
-    async fn who_lacks_what_the_others_have_does_not_lead() {
-        let dir = tempfile::tempdir().unwrap();
-        let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        let config = Config {
-            data_dir: dir.path().to_owned(),
-            address: free.to_string(),
-            bootstrap: true,
-            ..Config::default()
-        };
-        let leads = async |lacks: Option<u64>, within: Duration| {
-            let disk = RealDisk::open(dir.path()).unwrap();
-            if let Some(stored) = StoredIdentity::load(&*disk).unwrap() {
-                StoredIdentity { entries_needed: lacks, ..stored }.store(&*disk).unwrap();
-            }
-            drop(disk);
-            let node = Node::start(config.clone()).await.unwrap();
-            let mut leadership = node.member().watch_leadership();
-            let led = leadership.wait_for(|now| now.open_term.is_some());
-            let led = tokio::time::timeout(within, led).await.is_ok();
-            node.stop().await;
-            led
-        };
-        let patience = Duration::from_secs(30);
-        assert!(leads(None, patience).await);
-        assert!(!leads(Some(1_000), Duration::from_secs(2)).await);
-        // The log already has more than one entry, so the node lacks nothing.
-        assert!(leads(Some(1), patience).await);
     }
 }

@@ -1,5 +1,5 @@
 //! Reads the undamaged pages of the databases in a data directory, so that an operator can copy
-//! them out. The log is replayed up to the first error, so the pages are as new as possible. The
+//! them out. To get the newest pages, the log is replayed to its end or to the first error. The
 //! node must not run. Nothing is repaired or changed, except that an interrupted checkpoint or
 //! snapshot install is finished.
 //!
@@ -21,13 +21,13 @@ pub struct Salvaged {
     pub name: String,
     pub pages: PageNo,
     pub page_size: usize,
-    /// Reason why later transactions may be missing.
+    /// If the newest transactions may be missing from the pages, the reason.
     pub lost: Option<String>,
     snapshot: Snapshot,
 }
 
 impl Salvaged {
-    /// Reads a page; `false` if it is damaged.
+    /// Reads a page; `false` if it is damaged or does not exist.
     pub fn read(&self, page: PageNo, out: &mut [u8]) -> Result<bool, NodeError> {
         match self.snapshot.read(page, 0, out) {
             Ok(is_there) => Ok(is_there),

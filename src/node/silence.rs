@@ -1,7 +1,8 @@
 //! Keeps a node silent if it may have forgotten its promises ([`crate::raft::promises`]). Also
 //! keeps a file with the promises that this node remembers of other members.
 //!
-//! *Invariant*: `node.toml` marks the node as silent before any change that requires silence.
+//! *Invariant*: a node that has lost log entries is marked as silent in `node.toml` before it
+//! continues without them. The exception is `--accept-loss`.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -178,7 +179,7 @@ mod tests {
         );
         // Past bug: the node asked for `--join`, although the operator had given it.
         assert!(fall_silent(&[], false, vec!["n:2".to_owned()]).unwrap());
-        // The operator can also accept the loss at a later start.
+        // `--accept-loss` does not end the silence of a node that does not know the voters.
         let disk = FakeDisk::new();
         let config = Config { accept_loss: true, ..Config::default() };
         let mut stored =

@@ -1,10 +1,10 @@
 //! Client that sends Raft's append requests to one peer. The client sends the next request without
-//! waiting for the last answer. Answers arrive in the order of the requests.
+//! waiting for earlier answers. Answers arrive in the order of the requests.
 //!
 //! openraft opens a *session* (a stream of requests and a stream of answers) when it has something
-//! to send. This is not the client session of the glossary. openraft may drop a session at any
-//! time, for example when a heartbeat takes too long. The connection stays open for the next
-//! session. Answers to requests of a dropped session are skipped.
+//! to send. This is not the session of an SQL client. openraft may drop a session at any time, for
+//! example when a heartbeat takes too long. The connection stays open for the next session. Answers
+//! to requests of a dropped session are skipped.
 //!
 //! The client closes the connection when the peer breaks the protocol or leaves the oldest request
 //! unanswered for too long. The client also closes the connection when a dropped session has left
@@ -19,9 +19,10 @@
 //! requests.
 //!
 //! If entries are committed before this peer acknowledges them, the quorum does not need this peer.
-//! After a small request to such a peer, the client *pauses*: it takes no request from openraft for
-//! [`PAUSE`]. So the next entries share one request, and one disk sync on the peer. Only one client
-//! of a leader pauses at a time, so that the other peers can still form a quorum.
+//! The client of such a peer *pauses* after a request: it takes no request from openraft for
+//! [`PAUSE`]. So the next entries share one request, and one disk sync on the peer. The client
+//! pauses only if its unanswered requests have less than [`PAUSE_BYTES_MAX`] bytes in total. Only
+//! one client of a leader pauses at a time, so that the other peers can still form a quorum.
 //!
 //! *Invariant*: only the session that sent a request gets the answer, in the order of the requests.
 
@@ -327,7 +328,7 @@ impl AppendLink {
     }
 }
 
-/// True if `request` has no entries, although committed entries follow. This happens when the
+/// True if `request` has no entries, although committed entries follow. This can happen when the
 /// entries that the peer needs are purged from the leader's log. openraft would repeat the empty
 /// request for as long as the session lasts. So the caller ends the session, and openraft chooses
 /// again what to send.

@@ -64,8 +64,8 @@ impl Caller {
     }
 }
 
-/// Request connection to one peer, opened when it is needed. The connection closes when the last
-/// clone of this client is dropped.
+/// Client that sends requests to one peer. It opens its connection when there is a request. The
+/// connection closes when the last clone of this client is dropped.
 #[derive(Clone)]
 pub struct CallClient {
     asked: mpsc::Sender<PendingCall>,

@@ -1,7 +1,8 @@
 //! Changes of the membership: members, roles and addresses. They run on the leader, one at a time.
-//! Each runs to its end in a separate task, even if the caller stops waiting. Before a member gets
-//! a vote, it *catches up*: it receives the log entries that it lacks. Other changes may run
-//! meanwhile.
+//! Once a change has its turn, it runs to its end, even if the caller stops waiting.
+//!
+//! Before a member gets a vote, it *catches up*: it receives the log entries that it lacks. The
+//! change waits for that before it takes its turn, so other changes may run meanwhile.
 //!
 //! openraft knows voters and learners. Quire has two roles without a vote: *stand-by* (the first
 //! choice for a new voter) and *spare*. To openraft both are learners, so Quire stores the role
@@ -51,12 +52,12 @@ const LOOK: Duration = Duration::from_millis(10);
 /// Longest wait for answers from the remaining voters, before a member's vote is removed.
 const ANSWERS_MAX: Duration = Duration::from_secs(2);
 
-/// Reason why the membership was not changed. The texts are dqlite's where dqlite has one.
+/// Reason why a change of the membership failed. The texts are dqlite's where dqlite has one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeFailure {
     #[error("not leader")]
     NotLeader,
-    /// Leadership was lost during the change. The change may still be committed.
+    /// Leadership was lost, or the wait for the commit ended. The change may still be committed.
     #[error("server has lost leadership")]
     LeadershipLost,
     #[error("{}", quire_client::wire::code::MEMBERSHIP_BUSY)]

@@ -105,11 +105,11 @@ pub(crate) fn raft_config(timeouts: &RaftTimeouts) -> Result<Config, ConfigError
         enable_leader_restore: Some(planted(Bug::LeaderRestored)),
         // Without a pre-vote, a node back from a partition raises the term of a healthy cluster.
         enable_pre_vote: Some(true),
-        // At its start, a follower cannot tell a damaged last log record from a record that a crash
-        // left half written. It drops both. So it may start without an entry that it acknowledged.
-        // This setting lets the leader send that entry again. Otherwise replication to this
-        // follower would stop until the next leader, and with debug assertions the leader would
-        // panic.
+        // Damage that leaves zeros at the end of a log can look like a write that a crash cut
+        // short. A follower drops such records at its start. So it may lack an entry that it
+        // acknowledged. This setting lets the leader send that entry again. Otherwise replication
+        // to this follower would stop until the next leader, and with debug assertions the leader
+        // would panic.
         allow_log_reversion: Some(true),
         // openraft must not decide when to make a snapshot. This node reports each of its
         // checkpoints to openraft as a snapshot (`Core::note_checkpoint`).

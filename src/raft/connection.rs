@@ -168,7 +168,7 @@ impl Identity {
     }
 
     /// Records a member's answer to a [`Hello`], the first frame of a connection. Logs a refusal if
-    /// its reason is new.
+    /// its reason is new. A refusal with the temporary cause `NotListedYet` is never logged.
     fn note_answer(&self, node: NodeId, address: &str, refusal: Option<&Rejection>) {
         let mut known = self.members.lock();
         let Some(Rejection { cause, reason }) = refusal else {
@@ -479,8 +479,9 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
         return Err(why.to_owned().into());
     }
     let appends = matches!(channel, Channel::Append | Channel::Snapshot);
-    // A silent node refuses appends and snapshots. The promise in the hello can make this node
-    // silent, but only if the peer names a cluster: any other peer is not a member.
+    // The hello has the promise that the peer remembers of this node. If this node's log has less,
+    // `hear` makes this node silent. A silent node refuses appends and snapshots. A peer without a
+    // cluster id is not a member, so the promise in its hello is ignored.
     if hello.cluster != 0
         && let Err(silent) = identity.promises.hear(identity.node(), hello.promise)
         && appends

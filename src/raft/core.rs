@@ -40,7 +40,8 @@ pub type Raft = RaftOf<Machine>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WriteFailure {
-    /// This node does not lead in that term. The command is in no log.
+    /// This node does not lead in the term given to [`Core::write`], or its lease has run out. The
+    /// command is in no log.
     #[error("not leader")]
     NotAppended,
     /// The command may be in a log. It may still be committed.
@@ -116,7 +117,8 @@ pub struct Core {
 struct CampaignBlocks {
     /// Set while another node should lead, for example because a database is damaged here.
     steps_back: bool,
-    /// Length of the cluster's log when this node joined. `None` after this node has caught up.
+    /// Length that the applied part of the log must reach before this node may campaign. `None`
+    /// after this node has caught up.
     lacks: Option<u64>,
 }
 
@@ -174,7 +176,7 @@ impl Core {
         let _ = tokio::time::timeout(limits::QUORUM_WAIT_MAX, renewed).await;
     }
 
-    /// Has a quorum confirm, after this call began, that this node leads. Then waits until all
+    /// Confirms with a new round of messages to a quorum that this node leads. Then waits until all
     /// earlier commits are applied here. Returns the index that it waited for.
     pub async fn read_index(&self) -> Result<u64, WriteFailure> {
         let round = LinearizerOption::from(ReadPolicy::ReadIndex)
@@ -187,7 +189,7 @@ impl Core {
     }
 
     /// Time since a quorum last confirmed this node as the leader of `term`. `None` if this node
-    /// does not lead in `term`.
+    /// does not lead in `term`, or if no quorum has answered yet.
     pub fn quorum_age(&self, term: u64) -> Option<Duration> {
         let metrics = self.metrics.borrow_watched();
         let leads = leading_term(&metrics) == Some(term);
@@ -237,8 +239,8 @@ impl Core {
         leads(&server).then_some(server.vote.leader_id.term)
     }
 
-    /// Voters other than this node. `None` if this node does not lead in `term`, or if a change of
-    /// the voters is under way.
+    /// Voters other than this node. `None` if this node does not lead in `term`, if this node is
+    /// not a voter, or if a change of the voters is under way.
     pub fn other_voters(&self, term: u64) -> Option<Vec<NodeId>> {
         let server = self.server.borrow_watched();
         let [voters] = &server.membership_config.membership().get_joint_config()[..] else {
@@ -354,9 +356,11 @@ impl Core {
         self.weigh(|against| against.steps_back = !candidate);
     }
 
-    /// Forbids campaigns until this node has applied `entries` entries: the cluster's log length
-    /// when this node was admitted. Before that, this node may know only an old membership in which
-    /// it is the only voter, and could elect itself.
+    /// Forbids campaigns until this node has applied the log up to index `entries - 1`. `None`
+    /// lifts this ban.
+    ///
+    /// The ban is for a node that is new or has lost entries. While that node catches up, its log
+    /// may end at an old membership. If the node is the only voter there, it could elect itself.
     pub fn set_entries_needed(&self, entries: Option<u64>) {
         self.weigh(|against| against.lacks = entries);
         let Some(entries) = entries else { return };

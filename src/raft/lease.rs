@@ -4,11 +4,11 @@
 //!
 //! A restarted node has forgotten its leases, but openraft lets it vote and campaign at once. So
 //! [`LeaseGuard`] keeps the node out of elections for the length of a lease plus the clock drift.
-//! The node refuses votes, pre-votes and leader transfers. It also *asks* for no vote, because it
-//! would vote for itself, and that breaks the lease too.
+//! The node refuses votes, pre-votes and leader transfers. It also sends no requests for votes.
+//! A candidate counts its own vote, and that vote could break the lease too.
 //!
 //! A node without log and vote has granted no lease, so it does not wait. The only voter of a
-//! cluster needs no other vote, so it does not wait either.
+//! cluster sends no requests for votes, so the guard does not delay its election.
 //!
 //! *Invariant*: only this module decides if a lease from before the restart may still be valid.
 //! [`super::network`] and [`super::peers`] check the guard before they send or handle a request for

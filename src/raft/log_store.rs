@@ -1,6 +1,7 @@
 //! openraft's log storage over [`quire_store::log::Log`]. The log gives every guarantee that
-//! openraft asks for. This module only converts types, reads entries in batches, and waits for the
-//! log where openraft requires it. In this file a *page* is such a batch, not a database page.
+//! openraft asks for. This module converts types, and waits for the log where openraft requires it.
+//! It refuses to truncate committed entries. It reads entries in batches. In this file a *page* is
+//! such a batch, not a database page.
 //!
 //! An append returns at once, and its entries are readable. openraft is notified when they are
 //! durable. Saving a vote and truncating the log return only when the change is durable, because
@@ -173,9 +174,9 @@ impl RaftLogReader<TypeConfig> for LogStore {
             let mut cursor = cursor?;
             match cursor.advance(None).await {
                 Ok(Some(entry)) => Some((Ok(entry), Some(cursor))),
-                // The log ends before the range does. A log that has failed may lack committed
-                // entries. In that case return the log's error. Otherwise openraft would count the
-                // whole range as applied.
+                // The log ends before the range does. If the log has failed or stopped, it may lack
+                // committed entries, so the stream returns the log's error. Without an error,
+                // openraft would count the whole range as applied.
                 Ok(None) if cursor.next < end => Some((Err(cursor.store.log.ended()?), None)),
                 Ok(None) => None,
                 Err(LeaderBoundedStreamError::IoError(error)) => Some((Err(error), None)),

@@ -142,10 +142,10 @@ impl Machine {
                 next = entry.id.index + 1;
                 store.discard_stage_before(entry.id.term);
                 if entry.kind == log::EntryKind::Command {
-                    // If a delta in several parts is unfinished at a checkpoint, a restart replays
-                    // the log from `before`. So `before` must be earlier than the delta's first
-                    // part. The last entry that the checkpoint record covers is early enough: it
-                    // does not advance while a database is damaged or catching up.
+                    // A large delta comes in parts, in several entries. If the node restarts before
+                    // the last part, it replays the log from `before`. So `before` must be earlier
+                    // than the first part. The checkpoint record is early enough, because it does
+                    // not advance while a database is damaged or catching up.
                     let before = self.catalog.recorded();
                     catch_up_command(store, &entry.payload, entry.id.index, &before)?;
                 }
@@ -232,8 +232,8 @@ impl Machine {
         Ok(Applied { outcomes })
     }
 
-    /// Rewinds all databases at the first entry of a new term. Also discards deltas of older terms
-    /// that have only some of their parts.
+    /// Rewinds all databases at the first entry of a new term. Also discards each large delta of an
+    /// older term that still waits for its last part.
     fn end_other_terms(&self, applied: &AppliedState, id: LogId) {
         if applied.last.is_none_or(|last| last.term < id.term) {
             self.catalog.discard_stages_before(id.term);
@@ -286,8 +286,8 @@ impl Machine {
         let header = DeltaHeader::decode(&mut Reader::new(bytes)).map_err(io::Error::other)?;
         let Some(store) = self.catalog.by_id(header.database) else { return Ok(Outcome::Missing) };
         if place <= store.place() && !planted(Bug::AppliedTwice) {
-            // The database already has this delta. This happens when the log is replayed after a
-            // restart, because the base can be ahead of the replay.
+            // The database already has this delta. For example, the base can be ahead of the
+            // replay of the log after a restart.
             return Ok(Outcome::Applied);
         }
         self.applied_to(&store, || store.apply(&header, bytes, place))
@@ -403,7 +403,7 @@ pub(super) fn io_error(error: PagesError) -> io::Error {
     }
 }
 
-/// Reads the membership of the checkpoint record. Empty bytes mean a node without a log.
+/// Decodes the membership of an applied state. The bytes are empty until a membership is applied.
 fn stored_membership(bytes: &[u8]) -> io::Result<StoredMembership> {
     if bytes.is_empty() {
         return Ok(StoredMembership::default());

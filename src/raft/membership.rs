@@ -18,8 +18,8 @@ use quire_store::log::LogId;
 /// Layout that this build writes.
 const LAYOUT: u8 = 2;
 
-/// Previous layout, without roles. When it is read, each member without a vote gets the role
-/// `Role::Spare`.
+/// Previous layout, without roles. When it is read, each member gets `Role::Spare`. That role
+/// counts only while the member does not vote.
 const LAYOUT_WITHOUT_ROLES: u8 = 1;
 
 const STANDBY: u8 = 1;

@@ -205,7 +205,7 @@ pub struct PeerRefusal {
 }
 
 impl PeerRefusal {
-    /// Creates a final refusal: a retry would be refused too.
+    /// Creates a refusal with the fate [`Fate::Reject`].
     pub fn new(reason: impl ToString) -> PeerRefusal {
         PeerRefusal { reason: reason.to_string(), fate: Fate::Reject }
     }

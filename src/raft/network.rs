@@ -337,9 +337,9 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                     Ok(answers.map(|answer| answer.map_err(append_error)).boxed())
                 }
                 Err(error) => {
-                    // openraft pauses between attempts only when `input` is read. This attempt
-                    // failed before it read `input`. Without a pause here, openraft would dial the
-                    // peer again at once.
+                    // openraft's own pause between attempts runs inside the stream `input`. This
+                    // attempt failed before it polled `input`, so that pause did not run. Without a
+                    // pause here, openraft would dial the peer again at once.
                     self.failures = failures.saturating_add(1);
                     tokio::time::sleep(pause_after(failures)).await;
                     Err(append_error(error))

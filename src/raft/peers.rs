@@ -150,7 +150,7 @@ pub trait PeerHooks: Send + Sync + 'static {
         let _ = from;
     }
 
-    /// True when this node's log holds an entry or a vote, or once held entries. Must be cheap.
+    /// True when this node's log has a vote or an entry. Purged entries count too. Must be cheap.
     fn has_history(&self) -> bool {
         true
     }
@@ -281,8 +281,8 @@ impl PeerHandler {
     }
 
     fn note_refused(&self, from: NodeId, reason: &str) {
-        // A starting node connects to all addresses in its `cluster` setting, including its own. So
-        // refusing itself is normal, and needs no warning.
+        // A node connects to itself if its `join` or `cluster` setting has its own address in
+        // another spelling. That refusal needs no warning.
         if from == self.identity.node() {
             return tracing::debug!(from, reason, "refused a connection from another node");
         }
@@ -333,9 +333,9 @@ struct Appends {
 }
 
 impl Appends {
-    /// True if another request may be read. If `free_bytes` is 0, only one request runs at a time.
-    /// Otherwise a node with a full disk would accept many entries before its log notices that they
-    /// do not fit.
+    /// True if another request may be read. The running appends must fit into `free_bytes`, the
+    /// free disk space. So on a full disk only one append runs at a time. Without this rule, the
+    /// node would accept many entries before its log notices that they do not fit.
     fn has_room(&self, free_bytes: u64) -> bool {
         self.slots.len() < limits::PEER_APPENDS_IN_FLIGHT_MAX
             && self.bytes as u64 <= free_bytes

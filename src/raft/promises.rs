@@ -2,9 +2,9 @@
 //!
 //! A member's acknowledgements and votes are promises, and its log stores them. A log loses
 //! promises if it is cut short, emptied, or replaced by an older copy. The node itself cannot
-//! detect such a loss. So every member remembers the latest promise of each voter. The leader
-//! learns the promises from acknowledgements, and passes them on to the other members. When two
-//! nodes connect, each sends what it remembers of the other.
+//! always detect such a loss. So every member remembers the latest promise of each voter. The
+//! leader learns the promises from acknowledgements, and passes them on to the other members. When
+//! two nodes connect, each sends what it remembers of the other.
 //!
 //! A member becomes *silent* when a peer remembers a later promise than the member's log holds. A
 //! silent member does not vote, campaign or acknowledge until the leader *removes its vote*, that
@@ -96,8 +96,7 @@ struct Remembered {
 impl Promises {
     /// Sets the log that holds the promises of this node.
     pub fn keep(&self, log: Log) {
-        // `set` fails only on a second call. That call passes the same log, so the error is
-        // harmless.
+        // `set` fails only on a second call, which passes the same log.
         let _ = self.log.set(log);
     }
 

@@ -15,8 +15,9 @@
 //! an install. So an install only renames files and copies no data.
 //!
 //! All methods of a source or a sink may block, so the transfer calls them through
-//! [`Executor::blocking`]. A sink gets one call at a time. When the transfer ends, it drops the
-//! source, and the sink if that is unfinished. A sink may keep received pages for the next attempt.
+//! [`Executor::blocking`]. A sink gets one call at a time. The source is dropped when the transfer
+//! ends. An unfinished sink is dropped then too. It may leave the received pages on disk, for the
+//! sink of the next attempt.
 //!
 //! *Invariant*: no page reaches a base file before [`SnapshotSink::finish`] has verified all of
 //! them. A source always returns the same bytes for the same pages.
@@ -50,9 +51,8 @@ pub struct DatabaseOffer {
     /// Page size: a power of two from 512 to 65,536.
     pub page_bytes: u32,
     pub page_count: u32,
-    /// Name, version, digest and position in the log of the database, as the state machine encodes
-    /// them. The transfer does not decode these bytes. At most [`limits::SNAPSHOT_ABOUT_BYTES_MAX`]
-    /// long.
+    /// The database's name, version, digest and log position, as the state machine encodes them.
+    /// The transfer does not decode these bytes. At most [`limits::SNAPSHOT_ABOUT_BYTES_MAX`] long.
     ///
     /// [`limits::SNAPSHOT_ABOUT_BYTES_MAX`]: quire_base::limits::SNAPSHOT_ABOUT_BYTES_MAX
     pub about: Bytes,

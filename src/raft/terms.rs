@@ -25,14 +25,15 @@ use quire_store::log::Log;
 /// Longest wait for the answer of one voter.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
-/// Each round lowers every voter's `took` by 1/1024. So a voter that was slow once counts as fast
-/// after many rounds, and is asked again.
+/// Each round lowers every voter's recorded answer time (`Voter::took`) by 1/1024. So a voter that
+/// was slow once counts as fast after many rounds, and is asked again.
 const FORGOTTEN_PART: u32 = 1024;
 
 pub(crate) struct TermRounds {
     log: Log,
     network: Network,
-    /// Voters other than this node. Their connections run on the runtime that calls `read_index`.
+    /// Voters other than this node. `read_index` starts a connection task for each voter on the
+    /// caller's tokio runtime. So a round does not need the consensus thread.
     voters: BTreeMap<NodeId, Voter>,
 }
 

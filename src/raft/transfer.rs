@@ -38,7 +38,7 @@ pub(crate) enum TransferError {
     Broken(#[from] io::Error),
     #[error("the receiver failed: {0}")]
     Failed(String),
-    /// This side could not read or write its own databases.
+    /// This side could not read or write its own databases, or could not decompress a chunk.
     #[error("this node failed to handle the snapshot: {0}")]
     Local(io::Error),
 }

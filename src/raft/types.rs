@@ -1,8 +1,9 @@
 //! Names for openraft's generic types. Conversions between openraft's entries, log ids and votes
 //! and the corresponding types of the log on disk ([`quire_store::log`]).
 //!
-//! openraft calls the leader of a term a `LeaderId`. This crate uses the `LeaderId` of standard
-//! Raft, which allows one leader per term. So a log id is a term and an index.
+//! openraft can be configured to allow several leaders in one term. This crate chooses standard
+//! Raft (`leader_id_std`), with at most one leader per term. So a log id needs no node id: it is a
+//! term and an index.
 //!
 //! *Invariant*: a conversion to the log's types and back yields the same value. No conversion
 //! copies a command's bytes.

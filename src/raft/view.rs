@@ -1,7 +1,9 @@
 //! Adapters that let the page store send and receive snapshots.
 //!
-//! *Invariant*: until a source is dropped, it keeps its view (all databases at one log index), and
-//! the log entries after that index are not purged.
+//! [`ViewSource`] sends a *view*: all databases at one log index. [`IncomingSink`] receives it.
+//!
+//! *Invariant*: until a `ViewSource` is dropped, it keeps its view and the log entries after the
+//! view's index ([`PurgeHold`]).
 
 use std::io;
 use std::sync::Arc;

@@ -15,6 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use futures::future::poll_immediate;
+use futures::stream::{FuturesUnordered, Stream, StreamExt};
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -53,7 +55,7 @@ struct Socket {
     place: Arc<SocketState>,
 }
 
-/// Time and size of an incomplete frame when its timeout last started.
+/// Start of the timeout of an incomplete frame, and the bytes that had arrived by then.
 struct Progress {
     at: Instant,
     bytes: usize,
@@ -109,7 +111,11 @@ impl Socket {
     /// Writes `bytes`. Fails when the client reads nothing for `stall_max`.
     async fn send(&mut self, mut bytes: &[u8], stall_max: Duration) -> io::Result<()> {
         while !bytes.is_empty() {
-            let written = tokio::time::timeout(stall_max, self.stream.write(bytes)).await;
+            // Most writes complete at once, so the first attempt sets no timer.
+            let written = match poll_immediate(self.stream.write(bytes)).await {
+                Some(written) => Ok(written),
+                None => tokio::time::timeout(stall_max, self.stream.write(bytes)).await,
+            };
             let stalled = |_| {
                 let what = format!("the client read nothing of its answer for {stall_max:?}");
                 io::Error::new(io::ErrorKind::TimedOut, what)
@@ -262,8 +268,9 @@ async fn part(
     ended: io::Result<ConnectionEnd>,
     context: &ConnectionContext,
 ) {
-    // Removes the peeked bytes, because closing a socket with unread bytes resets the connection.
-    // An error means that the client has gone.
+    // Requests that were only peeked at are still in the socket (see `peek.rs`). Removes them,
+    // because closing a socket with unread bytes resets the connection. An error means that the
+    // client has gone.
     let _ = socket.peek.take(&socket.stream);
     match ended {
         Ok(ConnectionEnd::ByClient | ConnectionEnd::Moves) => {}
@@ -337,6 +344,11 @@ async fn answer_requests(
     light_max: Option<u32>,
 ) -> io::Result<ConnectionEnd> {
     let place = socket.place.clone();
+    // All connections wait for the same stop signal, and polling it takes a lock that they share.
+    // `FuturesUnordered` polls it again only after the signal has fired, not for each request. An
+    // error of `wait_for` means that the sender was dropped, so the node has stopped too.
+    let stop = async { drop(stopping.wait_for(|stop| *stop).await) };
+    let mut stop = FuturesUnordered::from_iter([stop]);
     let mut answered = 0;
     let (mut polling, mut was_polled) = (Polling::default(), false);
     // Set if an operator asked to end the session while the last request ran.
@@ -383,7 +395,7 @@ async fn answer_requests(
             tokio::select! {
                 biased;
                 read = socket.read_more() => read?,
-                () = stopped_and_quiet(&mut stopping) => return Ok(ConnectionEnd::Stopping),
+                () = stopped_and_quiet(&mut stop) => return Ok(ConnectionEnd::Stopping),
                 () = record.asked_to_end() => {}
                 () = client.in_the_way() => client.expire(),
                 () = place.closed(), if may_close => return Ok(ConnectionEnd::ClosedForAnother),
@@ -406,10 +418,10 @@ async fn answer_requests(
     }
 }
 
-/// Waits until the node stops and the client has been idle for a moment.
-async fn stopped_and_quiet(stopping: &mut watch::Receiver<bool>) {
-    // An error means that the sender was dropped, so the node has stopped.
-    let _ = stopping.wait_for(|stop| *stop).await;
+/// Waits until the node stops and the client has been idle for a moment. After the stop signal,
+/// `stop` is an ended stream, so later calls only sleep.
+async fn stopped_and_quiet(stop: &mut (impl Stream + Unpin)) {
+    stop.next().await;
     tokio::time::sleep(limits::SHUTDOWN_QUIET).await;
 }
 
@@ -457,8 +469,8 @@ async fn answer(
 }
 
 /// Sends a part of an answer. Fails if the client reads nothing for `WRITE_STALL_MAX`. Fails
-/// earlier if other sessions have waited too long for the client's transaction, or if an operator
-/// ends the session.
+/// earlier if other sessions have waited too long for the client's transaction. If an operator ends
+/// the session, fails unless the rest of the part is sent within `SHUTDOWN_CLOSE_MAX`.
 async fn send_part(
     socket: &mut Socket,
     client: &mut Client,

@@ -142,7 +142,7 @@ impl Listener {
             let read_word =
                 tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, stream.read_exact(&mut word));
             if matches!(read_word.await, Ok(Ok(_))) && word == PREAMBLE {
-                // The timeout ends idle connections. A peer that needs more entries connects again.
+                // The timeout ends even a busy connection. The peer can then connect again.
                 let lending = peers::lend_entries(stream, identity, &read);
                 let _ = tokio::time::timeout(limits::FRAME_TIMEOUT, lending).await;
             }
@@ -210,7 +210,7 @@ pub struct ConnectionContext {
 }
 
 /// Accepts connections until `stopping` is true. Then waits until the clients are answered and
-/// their connections have ended.
+/// their connections have ended, for at most [`limits::SHUTDOWN_CLOSE_MAX`].
 pub async fn serve(
     mut listener: Listener,
     mut in_process: Listener,
@@ -233,8 +233,8 @@ pub async fn serve(
         };
         match accepted {
             Ok(Accepted { stream, from, descriptors }) => {
-                // The node needs the last descriptors for its files. So it closes the socket that
-                // has been idle longest, even if that socket was active a moment ago.
+                // The node needs the last descriptors for its files. So it closes the least
+                // recently active socket. No minimum idle time applies here.
                 if descriptors == Descriptors::Last && context.sockets.close_silent() {
                     tokio::time::sleep(CLOSE_PAUSE).await;
                 }
@@ -262,7 +262,6 @@ pub async fn serve(
         }
     }
     drop((listener, in_process, serving));
-    // Waits only a limited time for the clients' connections to end.
     let _ = tokio::time::timeout(limits::SHUTDOWN_CLOSE_MAX, served.recv()).await;
     context.closings.log_repeated();
 }

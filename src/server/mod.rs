@@ -7,8 +7,8 @@
 //! | `sockets` | limits on the number of sockets, and of clients with an open database |
 //! | `closings` | log lines about closed connections |
 //! | [`gateway`] | one client's connection: requests in, answers out |
-//! | `cores` | moves a thread that busy-polls a socket off the CPU core of its client |
-//! | `peek` | saves one packet for each query of go-dqlite |
+//! | `cores` | keeps a server thread and its local client on different CPU cores |
+//! | `peek` | avoids a separate TCP acknowledgement for each query of go-dqlite |
 //! | `request` | the answer to each request; `request::batch`: requests with many statements |
 //! | `refusal` | the code and the text of each error |
 //! | `change` | requests that change the members of the cluster |

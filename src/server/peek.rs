@@ -1,4 +1,4 @@
-//! Saves one packet for each query of go-dqlite.
+//! Avoids sending one TCP packet for each query of go-dqlite.
 //!
 //! go-dqlite sends a request as two small packets. If a read then empties the socket, Linux sends a
 //! TCP acknowledgement in a separate packet. So the node only *peeks* at such a request
@@ -12,6 +12,7 @@
 //! before it reads the socket in another way or closes it.
 
 use std::any::Any;
+use std::future::poll_fn;
 use std::io::{self, ErrorKind};
 
 use rustix::net::{RecvFlags, recv};
@@ -43,7 +44,7 @@ impl Peek {
         decoder: &mut FrameDecoder,
     ) -> io::Result<usize> {
         if let Some(socket) = tcp(stream).filter(|_| self.is_wanted || self.bytes > 0) {
-            socket.readable().await?;
+            poll_fn(|context| socket.poll_read_ready(context)).await?;
             if self.bytes > BYTES_MAX / 2 {
                 self.take(stream)?;
             }

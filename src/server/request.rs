@@ -2,7 +2,8 @@
 //! statements and session.
 //!
 //! *Invariant*: a request is checked in this order, and the first failed check gives the error:
-//! this node leads, the database is open, the statement exists, the parameters are valid.
+//! this node leads, the database is open, the statement exists, the parameters are valid. The first
+//! check is skipped for a client that also reads on followers.
 
 mod batch;
 mod end;
@@ -74,8 +75,8 @@ struct Open {
     statements: Statements,
     /// Term in which the database was opened. `None` if the client also reads on followers.
     term: Option<u64>,
-    /// Total time that other sessions had waited for this session's write slot when its last
-    /// statement ended. The limit for an idle transaction counts only the waiting after that.
+    /// Time that other sessions have waited for this session's transaction, as measured at the end
+    /// of the last statement. Only later waiting counts against the limit for an idle transaction.
     waited: Duration,
 }
 
@@ -196,13 +197,13 @@ impl Client {
     }
 
     /// True for a read-only query of a plain dqlite client (one that sent no Hello) that does not
-    /// hold the write slot. Only such a request may run while its bytes are still in the socket:
-    /// see `peek.rs`.
+    /// hold the write slot. The gateway may read such a request with `MSG_PEEK`, which saves a TCP
+    /// packet. `peek.rs` explains why that is safe only for reads.
     pub(crate) fn is_dqlite_read(&self, request: &Request) -> bool {
         let Some(open) = self.open.as_ref().filter(|_| !self.said_hello) else { return false };
         let only_reads = match request {
             Request::Query { statement, .. } => {
-                open.statements.get(*statement).is_some_and(|sql| sql::is_read_only(&sql))
+                open.statements.get(*statement).is_some_and(|sql| sql::is_read_only(sql))
             }
             Request::QuerySql { sql, .. } => sql.as_str().is_some_and(sql::is_read_only),
             _ => false,
@@ -261,21 +262,22 @@ impl Client {
                 opened?
             }
             Request::Prepare { database, sql, tail } => self.prepare(database, &sql, tail).await?,
+            // A statement uses up its request id, even if it is refused.
             Request::Exec { database, statement, params } => {
-                let sql = self.prepared(database, statement);
-                self.exec(sql, &params, cancel).await?
+                let (request, sql) = (self.request.take(), self.prepared(database, statement)?);
+                self.exec(request, &sql, &params, cancel).await?
             }
             Request::ExecSql { database, sql, params } => {
-                let sql = self.check_open(database).and_then(|()| text(&sql));
-                self.exec(sql, &params, cancel).await?
+                let (request, ()) = (self.request.take(), self.check_open(database)?);
+                self.exec(request, text(&sql)?, &params, cancel).await?
             }
             Request::Query { database, statement, params } => {
-                let sql = self.prepared(database, statement);
-                return self.query(sql, &params, cancel, out).await;
+                let (request, sql) = (self.request.take(), self.prepared(database, statement)?);
+                return self.query(request, &sql, &params, cancel, out).await;
             }
             Request::QuerySql { database, sql, params } => {
-                let sql = self.check_open(database).and_then(|()| text(&sql));
-                return self.query(sql, &params, cancel, out).await;
+                let (request, ()) = (self.request.take(), self.check_open(database)?);
+                return self.query(request, text(&sql)?, &params, cancel, out).await;
             }
             Request::Finalize { database, statement } => self.finalize(database, statement),
             Request::Interrupt { .. } => Response::Empty,
@@ -322,7 +324,7 @@ impl Client {
             Request::Checkpoint { database } => self.checkpoint(&database).await?,
             Request::Status => Response::StatusOk(admin::status(&self.member)),
             // This request must never fail. The client sends the next statement without waiting for
-            // this answer, so that statement would run without its id.
+            // this answer. After a failure here, the statement would run without its id.
             Request::RequestId { id, age_ms, .. } => {
                 let (id, age) = (RequestId(id), Duration::from_millis(age_ms));
                 self.request = Some(Once { id, age, sent_after: self.answered });
@@ -604,7 +606,7 @@ impl Client {
 
     fn prepared(&mut self, database: u32, statement: u32) -> Result<Arc<str>, Refusal> {
         self.check_open(u64::from(database))?;
-        let sql = self.open.as_ref().and_then(|open| open.statements.get(statement));
+        let sql = self.open.as_ref().and_then(|open| open.statements.get(statement).cloned());
         sql.ok_or_else(|| Refusal::new(code::NOTFOUND, code::NO_STATEMENT))
     }
 
@@ -617,8 +619,8 @@ impl Client {
         Ok(open)
     }
 
-    /// Charges `bytes` for a decoded request to the client's memory account, unless they are few.
-    /// The decoded request can be larger than its frame.
+    /// Charges the `bytes` of a large decoded request to the client's memory account. The decoded
+    /// request can be larger than its frame.
     fn hold_decoded(&self, bytes: usize) -> Result<Option<Held>, Refusal> {
         let held = (bytes > limits::REQUEST_BYTES_FREE).then(|| self.account.hold(bytes as u64));
         held.transpose().map_err(|why| Refusal::new(code::NOMEM, &why.to_string()))
@@ -626,21 +628,20 @@ impl Client {
 
     async fn exec(
         &mut self,
-        sql: Result<impl AsRef<str>, Refusal>,
+        request: Option<Once>,
+        sql: &str,
         params: &Params,
         cancel: &Cancel,
     ) -> Result<Response, Refusal> {
-        // The statement uses up its request id, even if it fails.
-        let request = self.request.take();
         let _decoded = self.hold_decoded(params.len() * size_of::<Value>())?;
-        let (sql, given) = (sql?, values(params)?);
-        self.record.begin(sql.as_ref());
+        let given = values(params)?;
+        self.record.begin(sql);
         let member = self.member.clone();
         let open = self.opened(request)?;
-        let may_repeat = open.session.may_repeat(sql.as_ref());
+        let may_repeat = open.session.may_repeat(sql);
         let term = member.leading_term().ok();
         let (clock, began) = (&member.env().clock, member.env().clock.monotonic());
-        let mut ran = open.session.exec(sql.as_ref(), given, cancel).await;
+        let mut ran = open.session.exec(sql, given, cancel).await;
         // The statement may be retried below, but only if `commit_timeout` has not passed. After
         // that time the client would not wait for the retry.
         let may_repeat =
@@ -651,11 +652,11 @@ impl Client {
             member.wait_for_leader(limits::LEASE_GAP_WAIT_MAX).await;
             if member.leading_term().ok() == term {
                 open.take_request(request, &member);
-                ran = open.session.exec(sql.as_ref(), values(params)?, cancel).await;
+                ran = open.session.exec(sql, values(params)?, cancel).await;
             }
         }
         open.waited = open.session.waited();
-        if matches!(ran, Err(Failure::NotLeader)) && sql::control(sql.as_ref()).is_some() {
+        if matches!(ran, Err(Failure::NotLeader)) && sql::control(sql).is_some() {
             // A transaction control statement such as BEGIN failed. The client may have sent more
             // statements already. Closing the database keeps them from running without a
             // transaction.
@@ -671,19 +672,18 @@ impl Client {
 
     async fn query(
         &mut self,
-        sql: Result<impl AsRef<str>, Refusal>,
+        request: Option<Once>,
+        sql: &str,
         params: &Params,
         cancel: &Cancel,
         out: &mut BytesMut,
     ) -> Result<Served, Refusal> {
-        // The statement uses up its request id, even if it fails.
-        let request = self.request.take();
         let _decoded = self.hold_decoded(params.len() * size_of::<Value>())?;
-        let (sql, values) = (sql?, values(params)?);
-        self.record.begin(sql.as_ref());
+        let values = values(params)?;
+        self.record.begin(sql);
         let sink = RowsSink::new(self.takes_nul, &self.account);
         let open = self.opened(request)?;
-        let answer = open.session.query(sql.as_ref(), values, cancel, sink).await;
+        let answer = open.session.query(sql, values, cancel, sink).await;
         open.waited = open.session.waited();
         self.rows(answer, cancel, out).map(Served::Written)
     }

@@ -27,7 +27,8 @@ pub struct SchemaReporter {
     pub database: String,
     /// Clock that measures the time since the last heartbeats.
     pub clock: Arc<dyn Clock>,
-    /// Shortest time without a heartbeat after which a node counts as offline.
+    /// Lower bound for the offline threshold, which is stored in the database. A node counts as
+    /// offline when its last heartbeat is older than the threshold.
     pub offline_min: Duration,
 }
 

@@ -2,7 +2,8 @@
 //!
 //! Each connection writes to its own [`SessionRecord`], which [`SessionRecords`] finds by number.
 //! An operator's request to end a session is noted in the record. The connection's own task
-//! ([`super::gateway`]) ends the session between two requests.
+//! ([`super::gateway`]) then cancels the running statement, if there is one. Between two requests,
+//! the task tells the operator what has ended: the statement, the transaction or the connection.
 //!
 //! *Invariant*: a statement locks only the record of its own connection. So statements of different
 //! connections never wait for each other in this module.
@@ -11,11 +12,13 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
+use std::task::Poll;
 use std::time::Duration;
 
+use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use tokio::net::{TcpStream, UnixStream};
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
 
 use crate::member::Member;
 use crate::member::write::SlotUse;
@@ -53,7 +56,8 @@ pub struct SessionRecord {
     state: Mutex<State>,
     /// Set while an operator wants the session to end.
     is_asked: AtomicBool,
-    asked: Notify,
+    /// Waker of the connection's task.
+    asked: AtomicWaker,
     all: Arc<SessionRecords>,
 }
 
@@ -115,7 +119,7 @@ impl SessionRecords {
             clock,
             state: Mutex::new(state),
             is_asked: AtomicBool::new(false),
-            asked: Notify::new(),
+            asked: AtomicWaker::new(),
             all: self.clone(),
         });
         let number = open.last;
@@ -218,15 +222,14 @@ impl SessionRecord {
         self.is_asked.load(Ordering::Acquire)
     }
 
-    /// Waits until an operator wants the session to end.
+    /// Waits until an operator wants the session to end. Only the connection's task may wait here,
+    /// because `asked` stores only one waker.
     pub async fn asked_to_end(&self) {
-        loop {
-            let asked = self.asked.notified();
-            if self.is_asked_to_end() {
-                return;
-            }
-            asked.await;
-        }
+        std::future::poll_fn(|context| {
+            self.asked.register(context.waker());
+            if self.is_asked_to_end() { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
     }
 
     /// Answers the waiting operators.
@@ -244,7 +247,7 @@ impl SessionRecord {
         let mut state = self.state.lock();
         state.asking.push(operator);
         self.is_asked.store(true, Ordering::Release);
-        self.asked.notify_waiters();
+        self.asked.wake();
         ended
     }
 

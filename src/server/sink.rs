@@ -1,6 +1,7 @@
 //! Encoder that writes rows from SQLite straight into Rows messages. A small result is one message.
-//! For a large result of a read-only query, each message is sent before the next one is built. The
-//! rows of a statement that writes are held until the statement is committed.
+//! A large result is streamed or held. With `Delivery::Stream`, each message is sent before the
+//! next one is built. With `Delivery::Hold`, all messages are held until the statement has ended.
+//! Statements that run in the write slot use `Hold` for a large result.
 //!
 //! *Invariant*: with `Delivery::Stream`, only one message is in memory at a time.
 
@@ -13,14 +14,15 @@ use crate::sqlite::{Columns, Delivery, RowSink, SqlError, ValueRef};
 use quire_base::memory::{Account, Exhausted, Held};
 use quire_client::wire::{self, Batch, Declared, End, RowsEncoder};
 
-/// Limit of a result that is held until its transaction is committed.
+/// Size limit of a result with `Delivery::Hold`.
 const HELD_BYTES_MAX: usize = 64 << 20;
 
 /// Memory for rows is charged to the client's memory account in multiples of this size.
 const STEP_BYTES: usize = 64 << 10;
 
-/// Bytes of column names that are not charged to the client's account. Usual results have fewer.
-const NAMES_BYTES_FREE: usize = 4 << 10;
+/// A result up to this size is not charged to the client's account. A charge is slow, because it
+/// updates a counter that all threads share.
+const BYTES_FREE: usize = 4 << 10;
 
 /// First size of the buffer, enough for a usual row.
 const FIRST_BYTES: usize = 256;
@@ -29,8 +31,8 @@ pub(crate) struct RowsSink {
     /// Memory that is charged to the client's account for the messages in `out`.
     held: Held,
     encoder: RowsEncoder,
-    /// Bytes of the column names beyond `NAMES_BYTES_FREE`. They are charged twice, because the
-    /// encoder and the message each have a copy.
+    /// Bytes of the column names. They count twice, because the encoder and the message each have a
+    /// copy.
     names_bytes: usize,
     declared: Vec<Declared>,
     out: BytesMut,
@@ -80,7 +82,7 @@ impl RowsSink {
             _ => 0,
         });
         let bytes = self.out.len() + 2 * self.names_bytes + bytes.sum::<usize>();
-        if bytes as u64 <= self.held.bytes() {
+        if bytes <= BYTES_FREE || bytes as u64 <= self.held.bytes() {
             return Ok(());
         }
         let refused =
@@ -114,8 +116,7 @@ impl RowsSink {
 
 impl RowSink for RowsSink {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
-        let names_bytes: usize = columns.names().map(str::len).sum();
-        self.names_bytes = names_bytes.saturating_sub(NAMES_BYTES_FREE);
+        self.names_bytes = columns.names().map(str::len).sum();
         self.make_room(&[])?;
         self.encoder = RowsEncoder::new(columns.names().map(str::as_bytes));
         self.declared = columns.each(|column| Declared::of(column.declared)).collect();

@@ -44,9 +44,9 @@ impl Statements {
         Ok(u32::try_from(at).unwrap_or(u32::MAX))
     }
 
-    pub(crate) fn get(&self, statement: u32) -> Option<Arc<str>> {
+    pub(crate) fn get(&self, statement: u32) -> Option<&Arc<str>> {
         let at = usize::try_from(statement).ok()?;
-        self.texts.get(at)?.clone()
+        self.texts.get(at)?.as_ref()
     }
 
     /// Drops a text. Returns false if there was none.
@@ -73,7 +73,8 @@ mod tests {
         }
         assert!(statements.add("SELECT 1").unwrap_err().contains("4096 prepared statements"));
         assert!(statements.remove(7) && !statements.remove(7));
-        assert_eq!((statements.get(7), statements.add("SELECT 2")), (None, Ok(7)));
-        assert_eq!(statements.get(7).as_deref(), Some("SELECT 2"));
+        assert_eq!(statements.get(7), None);
+        assert_eq!(statements.add("SELECT 2"), Ok(7));
+        assert_eq!(statements.get(7).map(|sql| &**sql), Some("SELECT 2"));
     }
 }

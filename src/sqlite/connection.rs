@@ -28,7 +28,9 @@ use quire_client::wire::{Value, ValueRef};
 use quire_store::pages::{PagesError, Store};
 
 mod batch;
+mod error;
 mod once;
+mod rows;
 
 use super::guard::{Guard, Notes, defines_reserved};
 use super::heap::{self, Heap};
@@ -37,11 +39,15 @@ use super::query::{OpenQuery, Prepared, Row, Statement, StatementCache};
 use super::stop::{Cancel, STEPS_BETWEEN_CHECKS, Stop, TimeLimit};
 use super::temp::TempSpace;
 use super::{functions, pragma, vfs};
+use error::{rewound, timed_out, with_cause};
+use rows::{RefusalNotingSink, step_all, step_rows, tell_columns};
 
 pub use batch::BatchStatement;
+pub use error::SqlError;
 pub use once::{Request, RequestClock, Retention};
+pub use rows::{Column, Columns, Delivery, RowSink};
 
-/// Most prepared statements that a connection caches for the node's internal SQL. Clients'
+/// Limit of the prepared statements that a connection caches for the node's internal SQL. Clients'
 /// statements have a separate cache.
 const OWN_STATEMENTS_MAX: usize = 16;
 
@@ -53,126 +59,6 @@ const FORGET_SCHEMA: &str = "PRAGMA writable_schema = RESET";
 
 /// Bytes of SQL text that `first_statement_bytes` gives to SQLite in its first attempt.
 const FIRST_PIECE_BYTES: usize = 4 << 10;
-
-/// Error of a statement, in SQLite's own words.
-#[derive(Debug, thiserror::Error)]
-#[error("{message}")]
-pub struct SqlError {
-    pub code: i32,
-    pub message: String,
-    /// Error of the database file that caused this one, if there is one.
-    pub cause: Option<Box<PagesError>>,
-}
-
-impl SqlError {
-    pub fn new(code: i32, message: &str) -> SqlError {
-        SqlError { code, message: message.to_owned(), cause: None }
-    }
-
-    pub fn primary(&self) -> i32 {
-        self.code & 0xff
-    }
-
-    /// True when this error can make SQLite roll back the transaction, even in a statement that
-    /// only reads.
-    fn undoes(&self) -> bool {
-        matches!(self.primary(), ffi::SQLITE_NOMEM | ffi::SQLITE_IOERR | ffi::SQLITE_FULL)
-    }
-
-    /// True when a [`Cancel`] stopped the statement. An interrupt by the time limit has another
-    /// message, so it does not count.
-    pub fn is_interrupted(&self) -> bool {
-        self.primary() == ffi::SQLITE_INTERRUPT && self.message == INTERRUPTED
-    }
-}
-
-impl From<rusqlite::Error> for SqlError {
-    fn from(error: rusqlite::Error) -> SqlError {
-        let fallback = error.to_string();
-        match error {
-            rusqlite::Error::SqliteFailure(error, message) => SqlError {
-                code: error.extended_code,
-                message: message.unwrap_or(fallback),
-                cause: None,
-            },
-            rusqlite::Error::SqlInputError { error, msg, .. } => {
-                SqlError { code: error.extended_code, message: msg, cause: None }
-            }
-            _ => SqlError { code: ffi::SQLITE_ERROR, message: fallback, cause: None },
-        }
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Column<'a> {
-    pub name: &'a str,
-    /// Declared type, if this is a column of a table.
-    pub declared: Option<&'a str>,
-}
-
-/// Result columns of a statement. SQLite is asked for the names only when they are read.
-#[derive(Clone, Copy)]
-pub struct Columns<'a>(Source<'a>);
-
-#[derive(Clone, Copy)]
-enum Source<'a> {
-    Statement(&'a Statement),
-    /// Columns without a prepared statement: those of a stored result, or of a batch's answer.
-    Listed(&'a [Column<'a>]),
-}
-
-impl<'a> Columns<'a> {
-    pub fn listed(columns: &'a [Column<'a>]) -> Columns<'a> {
-        Columns(Source::Listed(columns))
-    }
-
-    pub fn names(self) -> impl Iterator<Item = &'a str> {
-        self.iter().map(|column| column.name)
-    }
-
-    /// Calls `look` for each column.
-    pub fn each<T>(self, look: impl FnMut(Column<'_>) -> T) -> impl Iterator<Item = T> {
-        self.iter().map(look)
-    }
-
-    fn iter(self) -> impl Iterator<Item = Column<'a>> {
-        let (statement, listed) = match self.0 {
-            Source::Statement(statement) => (Some(statement), &[][..]),
-            Source::Listed(listed) => (None, listed),
-        };
-        statement.into_iter().flat_map(Statement::columns).chain(listed.iter().copied())
-    }
-}
-
-pub trait RowSink {
-    /// Receives the columns. Called once, before the first row, if the statement has columns.
-    fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError>;
-
-    /// Receives one row. An error ends the statement and undoes its changes.
-    fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError>;
-
-    /// Tells the sink that a statement starts or restarts, and how its rows will be sent. Returns
-    /// false to refuse [`Delivery::Quick`]. For other deliveries the result is ignored.
-    fn begin(&mut self, delivery: Delivery) -> bool {
-        let _ = delivery;
-        true
-    }
-
-    /// True when the sink takes no more rows for now. Only [`Connection::read_on`] calls this.
-    fn is_full(&self) -> bool {
-        false
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Delivery {
-    /// All rows in one message. If they do not fit, the statement runs again as `Stream` or `Hold`.
-    Quick,
-    /// The rows are read in slices. Each slice is sent before the next one is read.
-    Stream,
-    /// All rows together, after the statement has ended.
-    Hold,
-}
 
 /// Rule for extra parameters, when a request has more than its statement takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -224,8 +110,8 @@ pub struct ConnectionOptions {
     pub requests: Arc<RequestClock>,
 }
 
-/// A session's values of the SQL functions with the same names. [`Connection::seed`] copies them to
-/// a connection that only this session uses.
+/// A session's values of the SQL functions `last_insert_rowid()`, `changes()` and
+/// `total_changes()`. [`Connection::seed`] copies them to a connection that only this session uses.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counters {
     pub last_insert_rowid: i64,
@@ -478,8 +364,8 @@ impl Connection {
     }
 
     /// Prepares `sql`, calls `with` on the statement, and then caches the statement. A statement
-    /// that changes the connection's state is not cached. Most PRAGMAs take effect while they are
-    /// prepared, so a cached PRAGMA would have no effect the next time.
+    /// that changes the connection's state is not cached, because most PRAGMAs take effect while
+    /// they are prepared.
     fn with_prepared<T>(
         &self,
         sql: &str,
@@ -511,7 +397,7 @@ impl Connection {
             return Err(rewound());
         }
         self.follow_schema(sql)?;
-        if begins_as_read(sql) { Ok(Cow::Borrowed(sql)) } else { self.judge_text(sql) }
+        if Verb::of(sql) == Verb::Select { Ok(Cow::Borrowed(sql)) } else { self.judge_text(sql) }
     }
 
     /// Loads the schema again if another connection has changed it. SQLite itself notices a change
@@ -926,92 +812,4 @@ impl Connection {
         }
         error
     }
-}
-
-/// Sets the cause of `error` to the store's error that the VFS has recorded in `link`, if any.
-fn with_cause(link: &Link, error: SqlError) -> SqlError {
-    let cause = link.take_error().map(Box::new).or(error.cause);
-    SqlError { cause, ..error }
-}
-
-/// Returns the error that a connection gives after a rewind dropped a version that it has seen.
-fn rewound() -> SqlError {
-    let error = PagesError::Rewound;
-    SqlError { code: ffi::SQLITE_IOERR, message: error.to_string(), cause: Some(Box::new(error)) }
-}
-
-/// Replaces the message of an interrupt error by one that names the time limit.
-fn timed_out(error: SqlError, max: Duration) -> SqlError {
-    if error.primary() != ffi::SQLITE_INTERRUPT {
-        return error;
-    }
-    let message =
-        format!("the statement was interrupted: it ran longer than {max:?} (timeouts.statement)");
-    SqlError { message, ..error }
-}
-
-/// Sink that forwards to another sink, and records whether that sink returned an error.
-struct RefusalNotingSink<'a> {
-    sink: &'a mut dyn RowSink,
-    refused: bool,
-}
-
-impl RowSink for RefusalNotingSink<'_> {
-    fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
-        self.sink.columns(columns).inspect_err(|_| self.refused = true)
-    }
-
-    fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
-        self.sink.row(values).inspect_err(|_| self.refused = true)
-    }
-}
-
-/// True when `sql` begins with SELECT at its first byte. Most statements do.
-#[inline]
-fn begins_as_read(sql: &str) -> bool {
-    // This pattern needs half the CPU instructions of a case-insensitive comparison.
-    matches!(
-        sql.as_bytes(),
-        [b'S' | b's', b'E' | b'e', b'L' | b'l', b'E' | b'e', b'C' | b'c', b'T' | b't', ..]
-    )
-}
-
-/// Steps a statement to its end and resets it. Returns the numbers of columns and rows.
-fn step_all(statement: &mut Statement, sink: &mut dyn RowSink) -> Result<(usize, u64), SqlError> {
-    let stepped = step_rows(statement, sink);
-    statement.reset();
-    stepped
-}
-
-/// Steps a statement to its end. If the schema has changed, SQLite prepares the statement again in
-/// the first step, which may change its columns. So the columns are read after that step.
-fn step_rows(statement: &mut Statement, sink: &mut dyn RowSink) -> Result<(usize, u64), SqlError> {
-    let mut columns = None;
-    let mut count = 0;
-    while statement.step()? {
-        let columns = match columns {
-            Some(columns) => columns,
-            None => *columns.insert(tell_columns(statement, sink)?),
-        };
-        // `PRAGMA incremental_vacuum` returns a row without columns for each page. Skips such rows.
-        if columns > 0 {
-            let mut row = Row::new();
-            statement.read_row(&mut row)?;
-            sink.row(&row)?;
-            count += 1;
-        }
-    }
-    match columns {
-        Some(columns) => Ok((columns, count)),
-        None => Ok((tell_columns(statement, sink)?, count)),
-    }
-}
-
-/// Gives the columns to the sink, if there are any. Returns their number.
-fn tell_columns(statement: &Statement, sink: &mut dyn RowSink) -> Result<usize, SqlError> {
-    let count = statement.column_count();
-    if count > 0 {
-        sink.columns(Columns(Source::Statement(statement)))?;
-    }
-    Ok(count)
 }

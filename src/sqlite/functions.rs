@@ -3,8 +3,8 @@
 //! written in Rust here. The answers equal SQLite's, except that `regexp` has the syntax of the
 //! crate `regex`.
 //!
-//! All these functions are deterministic and have no side effects, so indexes, generated columns
-//! and views may use them.
+//! All these functions are deterministic and have no side effects, so views may use them. Indexes
+//! and generated columns may use the mathematical functions and `regexp`.
 
 mod percentile;
 mod series;

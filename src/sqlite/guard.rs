@@ -20,8 +20,8 @@ use super::pragma;
 use quire_base::sql::Verb;
 
 /// Findings of the authorizer about the statement that SQLite prepares. A statement from the cache
-/// is not prepared again, so its notes are empty. Only allowed statements with `keeps_connection`
-/// false are cached.
+/// is not prepared again, so the authorizer finds nothing. Statements that are denied or that set
+/// `keeps_connection` are never cached.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Notes {
     pub needs_own_connection: bool,

@@ -186,7 +186,8 @@ impl Link {
     /// Records why a call to the database file failed. The VFS can give SQLite only an error code.
     pub fn note_error(&self, error: PagesError) {
         let noted = &mut self.notes.lock().error;
-        // `Ended` (the node has stopped) is never replaced. Later errors are only its consequences.
+        // A later error must not replace `Ended` (the node stopped during a commit). That error
+        // tells the client that the outcome of the commit is unknown.
         if !matches!(noted, Some(PagesError::Ended)) {
             *noted = Some(error);
         }

@@ -4,9 +4,10 @@
 //! So these PRAGMAs succeed on any connection and change nothing. Only a small `cache_size` takes
 //! effect, on an unshared connection.
 //!
-//! Many PRAGMAs take effect while they are *prepared*, so the node must step in before they run. If
-//! SQLite would answer such a setting with a row, [`replace`] substitutes a query for the current
-//! value. Otherwise the authorizer tells SQLite to ignore the PRAGMA ([`judge`]).
+//! Many PRAGMAs take effect while they are *prepared*, so skipping their execution is not enough.
+//! The node disables a PRAGMA in one of two ways. If SQLite would answer the PRAGMA with a row,
+//! [`replace`] turns the PRAGMA into a query that returns the current value. Otherwise the
+//! authorizer tells SQLite to ignore the PRAGMA ([`judge`]).
 //!
 //! *Invariant*: the functions are pure. Unknown PRAGMAs are denied.
 
@@ -111,7 +112,8 @@ pub(super) fn judge(name: &str, value: Option<&str>, shared: bool) -> Verdict {
     }
     if name.eq_ignore_ascii_case("busy_timeout") {
         // The timeout differs between sessions, so reading it needs an unshared connection. A
-        // PRAGMA that sets the timeout is handled by `replace`, not here.
+        // new timeout takes effect through `replace`. A value that `replace` cannot parse arrives
+        // here and is ignored.
         return if value.is_some() { Verdict::Ignore } else { Verdict::Own { keeps: false } };
     }
     let (decided, fixed, session) =

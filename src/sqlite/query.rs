@@ -18,6 +18,7 @@ use super::connection::{Column, SqlError};
 /// Values of a row, valid until the next step.
 pub(crate) type Row<'a> = SmallVec<[ValueRef<'a>; 16]>;
 
+/// A prepared statement. The pointer is null if the SQL text is empty or has only comments.
 pub(crate) struct Statement(*mut ffi::sqlite3_stmt);
 
 // SAFETY: SQLite lets any thread use a statement, one at a time. The type is not Sync, so two
@@ -41,7 +42,7 @@ fn no_memory() -> SqlError {
 /// Reads a C string of SQLite. `None` for null.
 ///
 /// # Safety
-/// `text` must be null or a C string that is valid until the statement is stepped.
+/// `text` must be null or a C string that stays valid while the result is used.
 unsafe fn text<'a>(text: *const c_char) -> Option<&'a str> {
     // SAFETY: by the contract above.
     (!text.is_null()).then(|| unsafe { CStr::from_ptr(text) }.to_str().unwrap_or_default())
@@ -204,8 +205,7 @@ impl Statement {
         // their length, as SQLite demands. They are valid until the next step.
         unsafe {
             let bytes = |start: *const u8| match start.is_null() {
-                // A null pointer means either that SQLite is out of memory or that the blob is
-                // empty.
+                // SQLite returns null when it is out of memory, and also for an empty blob.
                 true => (!self.lacks_memory()).then_some(&[][..]),
                 false => {
                     let len = usize::try_from(ffi::sqlite3_column_bytes(self.0, at)).unwrap_or(0);

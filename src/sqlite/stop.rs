@@ -17,8 +17,7 @@ use quire_base::Clock;
 /// Steps of SQLite's virtual machine between two checks.
 pub(crate) const STEPS_BETWEEN_CHECKS: i32 = 1000;
 
-/// Budget of a short statement, as a number of checks by the progress handler. The steps that this
-/// budget allows take well below a millisecond.
+/// Budget of a short statement, in calls of the progress handler: well below a millisecond of work.
 const QUICK_LOOKS_MAX: i64 = 8;
 
 const NOT_QUICK: i64 = i64::MAX;
@@ -148,7 +147,7 @@ impl Stop {
         late
     }
 
-    /// Returns the time limit if that limit stopped the last statement. Clears `timed_out`.
+    /// Returns the time limit if the last statement timed out. Clears `timed_out`.
     pub(crate) fn take_timed_out(&self) -> Option<Duration> {
         let timed_out = self.timed_out.swap(false, Ordering::Relaxed);
         self.limit.as_ref().filter(|_| timed_out).map(|limit| limit.max)

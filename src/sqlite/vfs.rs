@@ -138,9 +138,9 @@ struct MainFile {
     synced: bool,
     /// Delta of `written`, with the publish permit. `None` if no page differs.
     frozen: Option<Frozen>,
-    /// Address of the store, version and epoch that the pages in SQLite's page cache come from.
+    /// Origin of the pages in SQLite's page cache: the store's address, the version and the epoch.
     cached: Option<CacheKey>,
-    /// Copy of the bytes at `PROBE_OFFSET` in the version of `cached`, not inverted. With this
+    /// Copy of the header's bytes at `PROBE_OFFSET`, in the version that `cached` names. With this
     /// copy, `probe` need not read page 1. `None` after each change of `cached`.
     probed: Option<[u8; PROBE_BYTES]>,
 }
@@ -462,15 +462,14 @@ unsafe extern "C" fn x_open(
             let link = OPENING.take();
             File::Main(Box::new(MainFile::new(link.ok_or(ffi::SQLITE_CANTOPEN)?)))
         } else if flags & ffi::SQLITE_OPEN_MAIN_JOURNAL != 0 {
-            // Only its own connection uses the journal.
+            // No other connection reads this journal, so a temporary file is enough.
             File::Temp(TempFile::new(limits::JOURNAL_HEAP_BYTES_MAX))
         } else if name.is_null() {
             File::Temp(TempFile::new(limits::TEMP_HEAP_BYTES_MAX))
         } else {
             return Err(ffi::SQLITE_CANTOPEN);
         };
-        // SAFETY: `raw` has szOsFile bytes, and `flags_out` is null or valid. x_close frees the
-        // box.
+        // SAFETY: `raw` has szOsFile bytes. `flags_out` is null or valid. x_close frees the box.
         unsafe {
             (*raw.cast::<RawFile>()).file = Box::into_raw(Box::new(opened));
             (*raw).pMethods = &raw const METHODS;
@@ -708,7 +707,7 @@ unsafe extern "C" fn x_current_time_int64(
     })
 }
 
-/// Registers the VFS. It reuses some functions of SQLite's default VFS, such as `xRandomness`.
+/// Registers the VFS, which reuses some functions of SQLite's default VFS, such as `xRandomness`.
 fn register() -> bool {
     // Our allocator must be installed before SQLite's first use. If that fails, the node still
     // works with SQLite's default allocator.

@@ -1,6 +1,6 @@
 //! Feeds random bytes and altered golden messages to the codec of the client protocol. The golden
-//! messages are the valid examples in `messages.txt`. The fuzzer in `fuzz/` also runs
-//! `wire::check`. The allocator counts the memory that decoding takes.
+//! messages are the valid examples in `messages.txt`. The test runs the fuzzer's check of the codec
+//! (`fuzz/src/wire.rs`) on these bytes. It also checks how much memory decoding allocates.
 
 use bytes::Bytes;
 use proptest::prelude::*;

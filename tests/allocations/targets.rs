@@ -138,9 +138,9 @@ fn store_and_delta(page_count: u32, pages: &[u32]) -> (Arc<Store>, DeltaHeader, 
     (store, header, bytes)
 }
 
-/// A delta is invalid if it names a page twice, or if it grows the database and omits a new page.
-/// The digest is an XOR of hashes, so it can match in both cases. Past bug: such deltas were
-/// applied, and the resulting version was unreadable.
+/// A delta must list its pages in ascending order, each page once, and must include every new page.
+/// The digest is an XOR of hashes, so it can match although a delta breaks these rules. Past bug:
+/// such deltas were applied, and the resulting version was unreadable.
 #[test]
 fn a_delta_names_each_page_once_and_all_new_ones() {
     for (page_count, pages) in [(2, &[1, 1][..]), (2, &[2, 1]), (4, &[4]), (u32::MAX, &[3])] {

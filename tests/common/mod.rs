@@ -33,7 +33,7 @@ impl Member {
     }
 
     /// Like [`Member::new`], but also returns a disk on which the test can set a hook. The hook
-    /// runs before each use of the database's `.db` file.
+    /// runs before each read, write, sync or change of length of the database's `.db` file.
     pub fn hooked(page_size: usize) -> (Member, hook::HookDisk) {
         let disk = FakeDisk::unrecorded();
         let hooked = hook::HookDisk::new(disk.clone());

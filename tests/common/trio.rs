@@ -70,7 +70,7 @@ impl Net {
         let door = self.doors.lock().get(to).cloned().ok_or_else(refused)?;
         door.try_send(Box::new(far)).map_err(|_| refused())?;
         let pipe = tokio::spawn(async move {
-            // Ends when either side closes.
+            // Ends when both sides have closed, or when a write to a closed side fails.
             let _ = copy_bidirectional(&mut a, &mut b).await;
         });
         if let Some(from) = from {

@@ -95,8 +95,7 @@ fn check_cut(run: &Run, calls: u64, seed: u64) {
         }
     }
     assert_eq!(store.verify().expect(&what).digest, run.digests[run.digests.len() - 1]);
-    // After one more checkpoint, the last version must survive a cut that loses all unsynced
-    // writes.
+    // After one more checkpoint, the last version must survive the loss of all unsynced writes.
     catalog.applied().last = None;
     catalog.checkpoint().expect(&what);
     drop((store, catalog));
@@ -110,8 +109,8 @@ fn every_cut_opens_and_nothing_that_was_recorded_is_lost() {
     let calls = run.disk.calls();
     let mut cuts = 0;
     for n in 0..=calls {
-        // The cut loses all unsynced writes, keeps all, or keeps a random part. Keeping all is the
-        // same as a snapshot of a running node's volume.
+        // Seed 0 loses all unsynced writes. Seed 1 keeps them all, like a copy of the disk that is
+        // taken while the node runs. Any other seed keeps a random part.
         for seed in [n % 2, 2 + n, 1000 + n] {
             check_cut(&run, n, seed);
             cuts += 1;

@@ -30,10 +30,11 @@ fn step(writer: &Connection, step: usize) {
     }
 }
 
-/// Before a fold overwrites a page of the base, it keeps the old image for open readers. Past bug:
-/// one reader's version was older than the base before the fold, and a second reader's version was
-/// newer. Only the first reader used the kept image. The second reader read the base file during
-/// the fold, and got a page that was too new or damaged.
+/// Before a fold overwrites a page of the base, it keeps the old image for open readers.
+///
+/// Past bug: a fold began with two open readers. The first was at a version below the base, the
+/// second at a version above the base. Only the first reader used the kept image. The second read
+/// the base file during the fold, and got a page that was too new or damaged.
 #[test]
 fn every_reader_sees_its_version_at_every_step_of_every_fold() {
     let mut replicas = Replicas::new();

@@ -170,7 +170,7 @@ impl<'a> Modules<'a> {
     }
 
     /// Returns the module that defines the item `path`, where `path` is written in the module
-    /// `from`. Returns `None` for an item of another crate.
+    /// `from`. Returns `None` unless `path` begins with `crate`, `super` or a child of `from`.
     fn resolve(&self, from: &'a str, path: &str) -> Option<&'a str> {
         let mut at = from;
         for name in path.split("::") {

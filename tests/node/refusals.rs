@@ -42,7 +42,8 @@ fn pragmas_that_would_change_the_file_or_the_node() {
 }
 
 /// Nearly every SQLite program begins with some of the pragmas below. Past bug: these pragmas
-/// failed with "not authorized". Now they change nothing, and any answer is the current value.
+/// failed with "not authorized". Now they succeed and change nothing. A pragma that returns a
+/// value returns the node's setting, not the requested one.
 #[test]
 fn settings_that_the_node_decides_are_accepted_and_change_nothing() {
     let mut replicas = Replicas::new();
@@ -102,7 +103,7 @@ fn settings_that_the_node_decides_are_accepted_and_change_nothing() {
     run(&writer, "VACUUM; INSERT INTO t VALUES(2)");
     replicas.replicate();
     assert_eq!(replicas.one("PRAGMA page_size"), "4096");
-    // A text with several statements still runs to its end if it begins with ignored pragmas.
+    // Statements that follow such pragmas in the same text still run.
     run(&writer, "PRAGMA journal_mode=WAL; PRAGMA synchronous=1; INSERT INTO t VALUES(3)");
     assert_eq!(one(&writer, "SELECT count(*) FROM t"), "3");
 }
@@ -267,7 +268,8 @@ fn a_name_that_sqlite_is_given_opens_once_and_for_its_own_connection_only() {
     }
 }
 
-/// Past bug: the parser needed gigabytes for a pattern of some megabytes, outside of every limit.
+/// Past bug: parsing a REGEXP pattern of some megabytes took gigabytes of memory. No limit counted
+/// that memory.
 #[test]
 fn a_long_pattern_is_refused() {
     let replicas = Replicas::new();

@@ -468,17 +468,15 @@ fn rewinds_while_another_thread_commits() {
     replicas.replicate();
 }
 
-/// A connection checks that no rewind has dropped a version that it saw, and then takes a new
-/// snapshot. Here a rewind happens between these two steps. Past bug: the connection used the new
-/// snapshot with the schema of the dropped version.
+/// Past bug: a connection first checked for a rewind, and then took its new snapshot. After a
+/// rewind between these two steps, it used the new snapshot with the schema of a dropped version.
 #[test]
 fn a_rewind_between_the_look_and_the_snapshot() {
     let (replicas, writer) = replicas();
     drop(writer);
     let store = &replicas.leader.store;
     for round in 0..50 {
-        // The pending versions are large, so the rewind is slow. The reader below then probably has
-        // to wait for its snapshot until the rewind is done.
+        // The pending versions are large, so the rewind is slow and probably overlaps a read below.
         let writer = replicas.writer();
         let table = format!("CREATE TABLE mine{round}(a, b)");
         let fill = format!(

@@ -40,7 +40,7 @@
 //! | units: table exists, created, their failures; select, insert failing | `engine::the_engines_own_statements_fail` |
 //! | units: hooks | `engine::hooks_are_called_before_each_change`; corrected: the hook runs before a flattened schema too |
 //! | **query helpers** | |
-//! | IsRetriableError, six | `errors::which_errors_are_transient`; by kind, not by text |
+//! | IsRetriableError, six cases | `errors::which_errors_are_transient`; by error kind, not text |
 //! | Transaction: begin, func, rollback, commit | `check::transactions`; "tx done": not needed, commit and rollback consume the transaction |
 //! | Count | `check::the_check_fails` for its errors; other tests use it too |
 //! | SelectStrings, SelectIntegers, UpsertObject, DeleteObject | not needed: the driver returns Rust types, and the SQL is written out |
@@ -50,14 +50,14 @@
 //! | OpenFailure | `check::open` |
 //! | PingFailure | `nodes::start_without_a_leader` |
 //! | NodeAdd, NodesCount, NodeName, NodeRename, NodeRemove, NodePending, Operation | `nodes::node_operations`, `nodes::more_than_one_node_matches` |
-//! | NodeIsOutdated, four | `nodes::node_is_outdated` |
+//! | NodeIsOutdated, four cases | `nodes::node_is_outdated` |
 //! | NodeHeartbeat, IsOffline | `nodes::heartbeats_and_thresholds` |
 //! | nodeinfo Version | `real::side_rows` |
 //! | EnterExclusive, ExitExclusive | `check::the_exclusive_lock`, `check::the_exclusive_lock_times_out`; corrected: a caller that has timed out never gets the lock |
-//! | Accept's preconditions, five | `real::the_join_gate`, `real::clustering_is_enabled_by_the_first_node`, `nodes::accepted` |
+//! | Accept's preconditions, five cases | `real::the_join_gate`, `real::clustering_is_enabled_by_the_first_node`, `nodes::accepted` |
 //! | Upgraded | `wait::a_node_that_notifies_unblocks_one_that_waits` |
 //! | **LXD extras** | |
-//! | EnsureSchema_*, "behind" as HTTP 412 | `wait::a_node_that_is_behind`: an option |
+//! | EnsureSchema_*, "behind" as HTTP 412 | `wait::a_node_that_is_behind`: see `WhenBehind` |
 //! | NotifyUpgradeCompleted | `wait::the_others_are_told_of_a_migration` |
 //! | MaybeUpdate_*, TriggerUpdate_* | not needed: the gate starts no programs |
 //! | DqliteVersionTooNew | not needed: there is one protocol |
@@ -65,10 +65,11 @@
 //! | Test_waitUpgradeSchema, 20 rows | `tables::wait_upgrade_schema` |
 //! | Test_waitUpgradeAPI, 7 rows | `tables::wait_upgrade_api` |
 //! | Test_waitUpgradeSchemaAndAPI, 4 rows | `tables::wait_upgrade_schema_and_api` |
-//! | Test_updateFromV1, twelve; Test_updateFromV1ClusterMembers | `engine::modules_that_grow`; `engine::modules`, `real::side_rows`: a database without modules |
+//! | Test_updateFromV1, twelve cases | `engine::modules_that_grow` |
+//! | Test_updateFromV1ClusterMembers | `engine::modules`, `real::side_rows` |
 //! | extensions: names, registry, same version, 10,000 | `tables::names_of_extensions`, `tables::a_registry_of_extensions` |
 //! | extensions: JSON, DB value | `real::side_rows` |
-//! | **additions** | |
+//! | **additions** | the originals lack these tests; the left column says what is tested |
 //! | the wait misses no notification and can be cancelled | `wait::a_notification_before_the_wait_is_not_lost`, `wait::the_wait_can_be_cancelled` |
 //! | two nodes migrate together | `real::two_nodes_migrate_together` |
 //! | leader change during Ensure | `real::the_leader_changes_during_the_migration`, `upgrade::killed` in `cluster-tests` |

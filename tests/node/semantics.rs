@@ -105,8 +105,9 @@ fn a_transaction_over_the_limit_is_full_and_nothing_else() {
     // The limit counts each changed page once. So 2000 updates of the same rows stay below it.
     let again = "UPDATE t SET x = randomblob(2000)";
     run(&writer, &format!("BEGIN; {}; COMMIT", vec![again; 2000].join(";")));
-    // This transaction changes existing pages before it reaches the limit. Its rollback must
-    // restore these pages, although the limit is already reached.
+    // The next transaction updates existing rows and then exceeds the limit. Its rollback writes
+    // the old pages back, and the limit applies to these writes too. The connection must still
+    // work afterwards.
     let fill = format!("{} INSERT INTO t SELECT i, randomblob(1000) FROM c", numbers(200));
     run(&writer, &fill);
     run(&writer, "BEGIN; UPDATE t SET x = randomblob(900)");

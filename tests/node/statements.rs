@@ -354,8 +354,9 @@ fn a_statement_that_has_committed_is_not_given_up() {
     let (mut given_up, mut done) = (0, 0);
     for _ in 600..1200 {
         run(&writer, "INSERT INTO t VALUES(0)");
-        // Once an UPDATE was interrupted, the table's size is near the step limit. Each size then
-        // gets more repetitions, because the interrupt hits a different step each time.
+        // The first interrupt shows that the table is now large enough to reach the step limit.
+        // From then on, the UPDATE is repeated more often for each table size. SQLite checks the
+        // limit only at intervals, so each repetition may be interrupted at a different step.
         let (repetitions, done_before) = (if given_up == 0 { 5 } else { 60 }, done);
         for _ in 0..repetitions {
             writer.take_published();
@@ -644,8 +645,8 @@ async fn the_first_statements_of_known_programs_pass() {
             let told = ask(&mut session, sql).await;
             let told = told.unwrap_or_else(|error| panic!("{program}: {sql}: {error}"));
             assert!(told == *answer || *answer == ANY, "{program}: {sql}: {told}");
-            // Most programs send a PRAGMA that sets a value with `exec`, which expects no rows.
-            // That must work too, even if the PRAGMA has an answer.
+            // Most programs send a PRAGMA that sets a value with `exec`, not as a query. So `exec`
+            // must accept such a PRAGMA, even if the PRAGMA returns a row.
             if sql.starts_with("PRAGMA") && sql.contains(['=', '(']) {
                 exec(&mut session, sql).await.unwrap();
             }
@@ -808,7 +809,7 @@ fn a_value_that_can_be_written_can_be_read() {
     let replicas = Replicas::new();
     let writer = replicas.writer();
     run(&writer, "CREATE TABLE t(x)");
-    // SQLite applies the length limit to the whole row. So 16 bytes are left for the row's header.
+    // SQLite's length limit applies to the whole row, so the blob leaves room for the row's header.
     let longest = usize::try_from(limits::VALUE_BYTES_MAX).unwrap() - 16;
     try_run(&writer, "INSERT INTO t VALUES(?)", &[Value::Blob(vec![7; longest].into())]).unwrap();
     let mut encoded = Encoded(0);

@@ -39,7 +39,7 @@ const FILES: [&str; 11] = [
 /// This file exists only during a checkpoint.
 const CHECKPOINT_FILE: &str = "databases/shop.ckpt";
 
-/// Files that a node must survive the loss of, even if no other member has an intact copy.
+/// A node must recover from the loss of any of these files, even without help from other members.
 const REPLACEABLE: [&str; 6] = [
     "checkpoint",
     "checkpoint.copy",

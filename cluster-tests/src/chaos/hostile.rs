@@ -1,5 +1,5 @@
 //! Hostile clients try to exhaust a cluster's resources. All kinds run at once, while ordinary
-//! clients write and read from the same IP addresses.
+//! clients write and read. Some hostile clients have the same IP address as the ordinary clients.
 //!
 //! | client | action |
 //! |---|---|
@@ -32,7 +32,7 @@ use tokio::task::JoinSet;
 use crate::raw::{Raw, open};
 use crate::{Cluster, Options, PATIENCE, quire_on, wait_for};
 
-/// Loopback addresses that hostile and ordinary clients share.
+/// Loopback addresses from which hostile clients connect. Ordinary clients use the first one.
 const SOURCES: [Ipv4Addr; 4] = [
     Ipv4Addr::new(127, 0, 0, 1),
     Ipv4Addr::new(127, 0, 0, 2),
@@ -296,8 +296,8 @@ pub async fn run(plan: Plan) -> Result<Counts> {
         cluster.addresses(),
         quire_client::Options {
             connections_max: ORDINARY,
-            // Longer than `timeouts.transaction`, so that a call outlasts a transaction that blocks
-            // it.
+            // Longer than `timeouts.transaction`, the longest time that a transaction blocks
+            // others.
             call_timeout: PATIENCE,
             ..quire_client::Options::default()
         },
@@ -379,8 +379,8 @@ pub async fn run(plan: Plan) -> Result<Counts> {
     ensure!(rows == [acknowledged], "{acknowledged} rows were acknowledged, {rows:?} are there");
     ensure!(most < MEMORY.1 + MEMORY_BEYOND_BYTES, "a node had {most} bytes in memory");
     try_join_all(before.map(async |(id, before)| released(&cluster, id, before?).await)).await?;
-    // A node logs "this is a bug" if its consensus thread blocks, or if reserved memory is never
-    // released.
+    // A node logs "this is a bug" if, for example, its consensus thread blocks or a closed
+    // connection leaves memory reserved.
     for id in 1..=3 {
         let log = cluster.log(id);
         let line = log.lines().find(|line| line.contains("this is a bug"));

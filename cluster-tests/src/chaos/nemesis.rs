@@ -7,7 +7,8 @@
 //! namespace would not help: it adds a fixed offset to the monotonic clock, so durations stay the
 //! same. Clocks that jump are tested in the simulation.
 //!
-//! *Invariant*: after healing, no link is cut or slow, all members run, and no disk is full.
+//! *Invariant*: after [`World::heal`] of each fault, no link is cut or slow, all members run, and
+//! no disk is full.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -268,7 +269,8 @@ impl World {
         Ok(())
     }
 
-    /// Heals all possible faults at the end of a run.
+    /// Heals all links, and resumes or restarts all members, at the end of a run. Does not remove
+    /// disk limits.
     pub async fn heal_all(&mut self) -> Result<()> {
         self.relay.heal();
         for id in self.members.clone() {

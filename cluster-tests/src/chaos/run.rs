@@ -85,8 +85,8 @@ pub struct Plan {
     pub clients: Option<usize>,
     /// Number of Go clients, and also of Python clients.
     pub others: u32,
-    /// True when the Rust clients read from any member at the read level `Local`. Such reads can be
-    /// stale, which tests that the checkers notice stale reads.
+    /// True when the Rust clients read from any member at the read level `Local`. This tests that
+    /// the checkers notice stale reads.
     pub stale: bool,
     pub seed: u64,
     /// Directory for the timeline picture, and for the evidence of a violation.
@@ -439,8 +439,8 @@ impl<'a, W: Workload> Run<'a, W> {
         .await
     }
 
-    /// Draws the timeline picture. Of a long history, the picture shows only a sample of the
-    /// successful operations.
+    /// Draws the timeline picture. If the history is long, only a sample of its successful
+    /// operations is drawn.
     fn draw(&mut self, history: &[Event<W::Op>]) -> Result<()> {
         let every = history.len() / BARS_PLAIN + 1;
         let drawn = |(at, event): &(usize, &Event<W::Op>)| {

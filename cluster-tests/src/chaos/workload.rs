@@ -52,7 +52,7 @@ pub trait Workload: Send + Sync + 'static {
     const NAME: &'static str;
     /// Default number of clients.
     const CLIENTS: usize;
-    /// One operation in this many runs as a transaction of several statements.
+    /// An operation gets [`Style::Many`] with a chance of 1 in this number.
     const MANY_ONE_IN: u64;
     const SCHEMA: Schema;
 
@@ -77,8 +77,8 @@ fn integer(rows: &Rows) -> Option<i64> {
     }
 }
 
-/// Draws one of the `keys` keys that are in use now. After each `period_ms`, the next `keys` higher
-/// keys take their place.
+/// Draws a key from the range that is in use now. The range has `keys` keys, and moves up by that
+/// many after each `period_ms`.
 fn key_of_now(turn: &Turn<'_>, keys: u64, period_ms: u64) -> u32 {
     let elapsed = u64::try_from(turn.elapsed.as_millis()).unwrap_or(u64::MAX);
     u32::try_from(elapsed / period_ms * keys + turn.chance.below(keys)).unwrap_or(u32::MAX)
@@ -334,7 +334,6 @@ impl Workload for Lists {
 fn list_of(rows: &Rows) -> Vec<i64> {
     let text = match rows.rows.first().and_then(|row| row.first()) {
         Some(Value::Text(text)) => text.to_string(),
-        // SQLite may return a single number as an integer.
         Some(Value::Integer(value)) => value.to_string(),
         _ => return Vec::new(),
     };

@@ -296,8 +296,7 @@ fn unread(history: &[Transaction], lists: &Lists<'_>) -> impl Iterator<Item = (u
 /// Builds the graph of all reasons why one transaction comes before another.
 fn dependencies(history: &[Transaction], appends: &Appends, lists: &Lists<'_>) -> Graph {
     let mut graph = Graph::new(history.len());
-    // A transaction has certainly happened if its outcome is `Done`, or a read saw one of its
-    // values.
+    // A transaction has certainly happened if it is `Done`, or a read saw one of its values.
     let mut happened: Vec<bool> =
         history.iter().map(|event| event.outcome == Outcome::Done).collect();
     for (key, (list, _)) in &lists.longest {

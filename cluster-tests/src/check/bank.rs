@@ -38,7 +38,8 @@ pub struct Checked {
 }
 
 impl Checked {
-    /// Returns an error if no read was explained, because then only the sums were checked.
+    /// Returns an error if there were reads but none was explained. Then only the sums and the
+    /// signs of the balances were checked.
     pub fn suffices(&self) -> Result<(), Violation> {
         if self.reads > 0 && self.explained == 0 {
             let reads = self.reads;

@@ -101,8 +101,9 @@ impl Graph {
     }
 
     /// Returns a circle, if there is one. Searches with only ww edges first, then also with wr
-    /// edges, then also with rw edges. Then repeats these searches with the time edges included.
-    /// Takes the first circle of at most [`SHORT`] transactions, or else the shortest.
+    /// edges, then also with one rw edge, then with any number of rw edges. Then repeats these four
+    /// searches with the time edges included. Takes the first circle of at most [`SHORT`]
+    /// transactions, or else the shortest.
     pub fn anomaly(&self) -> Option<Anomaly> {
         let (ww, wr, rw) = (Kind::Ww.bit(), Kind::Wr.bit(), Kind::Rw.bit());
         let mut best: Option<Vec<Step>> = None;
@@ -164,9 +165,8 @@ impl Graph {
                 best_length = length;
                 best = Some(first.map(|edge| (start, edge)).into_iter().chain(path).collect());
             }
-            // Stopping here never hides that the graph has a circle. If `first` is `None`, the
-            // first start has already given one. Otherwise `anomaly` searches again without first
-            // edges.
+            // A search with fixed first edges may give up without a circle. That hides nothing:
+            // `anomaly` then searches without fixed edges, where every start gives a circle.
             if visits > VISITS_MAX && (best.is_some() || first.is_some()) {
                 break;
             }

@@ -2,7 +2,7 @@
 //! inspected and checked again. The format is JSON lines: the first line has the number of
 //! operations, and each further line has one operation.
 //!
-//! *Invariant*: a loaded history equals the saved one. A truncated or damaged file is an error.
+//! *Invariant*: a loaded history equals the saved one. A missing or malformed line is an error.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, BufWriter, Write};

@@ -9,7 +9,7 @@
 //! |---|---|---|
 //! | [`adya`] | transactions that append to lists and read them | strict serializability |
 //! | [`register`] | single reads, writes and swaps | linearizability of each key |
-//! | [`bank`] | transfers and reads of all accounts | the sum; each balance, if cheap to check |
+//! | [`bank`] | transfers and reads of all accounts | constant sum; balances match the transfers |
 //! | [`set`] | adds and reads of the whole set | linearizability of the set |
 //!
 //! [`history`] keeps a history in a file, to check it again.

@@ -17,10 +17,12 @@
 //! - an unknown change is ignored if no operation needs its result
 //! - unknown operations with the same effect are interchangeable, so a state only counts them
 //! - an unknown operation takes effect directly before an operation that needs it, or never
-//! - a state is dropped if an otherwise equal state has used a subset of its unknown operations
+//! - state A *covers* state B if they differ only in that B has used additional unknown operations;
+//!   B is then dropped
 //!
-//! *Invariant*: the check is exact for up to [`STATES_MAX`] states of a key. With more states, the
-//! check returns the error "undecided". The history may then be right or wrong.
+//! *Invariant*: the check is exact, unless it returns the error "undecided". The history may then
+//! be right or wrong. That error comes if a key has more than [`STATES_MAX`] states to examine, or
+//! more than `UNDER_WAY_MAX` pending operations.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -29,10 +31,10 @@ use super::{Event, Outcome, RegisterOp, Violation};
 /// Limit of states to examine for one key.
 pub const STATES_MAX: usize = 4_000_000;
 
-/// Limits of the states to keep at a time. The check of a key is tried with each limit in turn, and
-/// keeps the states that used the fewest unknown operations. The first limit is nearly always
-/// enough for a correct history. Only an attempt that stayed within its limit can prove a
-/// violation.
+/// Limits on the number of states that the checker keeps at a time. At a limit, the checker keeps
+/// the states that used the fewest unknown operations. If the check of a key fails after states
+/// were dropped, it is repeated with the next limit. The first limit is nearly always enough for a
+/// correct history.
 const WIDTHS: [usize; 3] = [32, 2_048, usize::MAX];
 
 /// Limit of pending operations on one key, without unknown ones.
@@ -129,8 +131,7 @@ struct State {
     used: Used,
 }
 
-/// A set of states. Of two states that differ only in `used`, one is dropped if its `used` includes
-/// all of the other's.
+/// A set of states in which no state covers another (see the module's comment).
 #[derive(Default)]
 struct States(BTreeMap<(Value, u128), Vec<Used>>);
 
@@ -156,8 +157,8 @@ impl Open {
 }
 
 impl States {
-    /// Adds a state. Returns false and adds nothing if the set has an otherwise equal state that
-    /// used a subset of the same unknown operations.
+    /// Adds `state`, and drops the states that it covers. Returns false and changes nothing if the
+    /// set already has `state`, or a state that covers it.
     fn insert(&mut self, state: State) -> bool {
         let known = self.0.entry((state.value, state.done)).or_default();
         if known.iter().any(|other| uses_no_more(other, &state.used)) {
@@ -355,8 +356,7 @@ impl<'a> Register<'a> {
         Ok(())
     }
 
-    /// Marks as done each pending read or other operation that changes nothing, if it agrees with
-    /// the state's value.
+    /// Marks as done each pending operation that changes nothing and agrees with `state.value`.
     fn settle(&self, state: &mut State) {
         for (place, at) in self.under_way() {
             if self.acts[at].changes_nothing_at(state.value) {
@@ -507,7 +507,7 @@ impl<'a> Register<'a> {
         let event = self.events[at];
         let value = |value: &Value| match value {
             Some(value) => value.to_string(),
-            None => "a value that no operation wrote".to_owned(),
+            None => "a value that no operation read".to_owned(),
         };
         let values: BTreeSet<String> = before.iter().map(|state| value(&state.value)).collect();
         let values: Vec<String> = values.into_iter().collect();

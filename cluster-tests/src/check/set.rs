@@ -3,8 +3,8 @@
 //!
 //! The checker compares only pairs of operations. Of two reads, one must have all elements of the
 //! other. An add must come before each read that has its element, and after each read that lacks
-//! it. Longer chains need no check, because all times are on one clock: if the order of a chain
-//! contradicts the times, so does the order of two of its operations.
+//! it. These rules give an order, which must agree with the times of the operations. Pairs are
+//! enough for that too: all times come from one clock, so a wrong order always shows in some pair.
 //!
 //! *Invariant*: the check is exact. It accepts a history if some order explains it, and only then.
 

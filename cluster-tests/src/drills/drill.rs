@@ -1,7 +1,7 @@
 //! A cluster under load, and the checks that all drills share.
 //!
-//! *Invariant*: each node has its own *writer*, a task that keeps inserting rows through that node.
-//! So if the cluster splits into two clusters that both take writes, `Drill::finish` finds that
+//! *Invariant*: each node has its own *writer*, a task that keeps sending inserts to that node. So
+//! if the cluster splits into two clusters that both take writes, `Drill::finish` finds that
 //! acknowledged rows are missing.
 
 use std::collections::BTreeSet;
@@ -108,7 +108,8 @@ impl Drill {
         wait_for(&what, has).await.with_context(|| self.cluster.log(id))
     }
 
-    /// Waits until node `id` exits with this code, and with this sentence in its last line.
+    /// Waits until node `id` exits. Checks the exit code, and that `sentence` is in the last log
+    /// line that begins with `quire: `.
     pub async fn exits(&mut self, id: usize, code: i32, sentence: &str) -> Result<()> {
         let ended = self.cluster.wait_for_end(id).await?;
         let log = self.cluster.log(id);

@@ -167,7 +167,7 @@ pub async fn clock_wrong() -> Result<()> {
     let (leader, follower) = drill.leader_and_follower().await?;
     let client = drill.cluster.client()?;
     let (shop, id) = (client.database("shop"), client.request_id());
-    // This statement fails if it is executed twice. So it shows if a repeated request runs again.
+    // This statement fails if the cluster executes the repeated request a second time.
     let sql = "CREATE TABLE once(x)";
     shop.execute_once(&id, sql, ()).await?;
     faults.begin(&drill, leader, "day-ahead")?;

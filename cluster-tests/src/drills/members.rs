@@ -204,7 +204,7 @@ fn earlier_program() -> Result<PathBuf> {
     Ok(root.join("target/earlier/target/release/quire"))
 }
 
-/// Upgrades a cluster from an earlier release of Quire, node by node. The nodes use the gate.
+/// Upgrades a cluster from an earlier release of Quire, node by node. The schema gate is on.
 pub async fn earlier_version() -> Result<()> {
     let earlier = earlier_program()?;
     let schema = tempfile::tempdir()?;

@@ -277,7 +277,7 @@ pub async fn bulk_load(size: Size) -> Result<()> {
             .then_some(()))
     };
     // The next checkpoint frees the memory and files. It may be a minute away, which is the timeout
-    // of `wait_for`. So one timeout is allowed.
+    // of `wait_for`. So the first timeout is ignored.
     if wait_for("a checkpoint", is_small).await.is_err() {
         wait_for("the leader to free memory and files", is_small).await?;
     }

@@ -1,7 +1,7 @@
 //! The faults of a simulation, drawn from the seed. Each lasts a limited time, and some overlap.
 //!
 //! *Invariant*: after [`Faults::heal`] every node runs or is starting, every network link works,
-//! and every clock is right. Data that a fault has removed from a disk is not restored.
+//! and no clock is shifted. Data that a fault has removed from a disk is not restored.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -23,20 +23,20 @@ pub const LATENCY: Duration = Duration::from_millis(8);
 /// Longest time between the beginnings of two faults. Each run uses one of these values.
 const PAUSES_MS: [u64; 4] = [2_000, 4_000, 8_000, 16_000];
 
-/// Time limit of a graceful stop.
+/// Time allowed for a graceful stop. If the stop takes longer, the node's restart waits for it.
 const STOP_MAX: Duration = Duration::from_secs(8);
 
 /// Limit of requests that wait for the simulated operator, such as a leadership transfer.
 const ASKED_MAX: usize = 8;
 
-/// Longest duration of a fault.
+/// A fault lasts 100 ms plus a random time below this limit.
 const LASTS_MS: u64 = 9_000;
 
 /// Pause between the end of a *twin* and the next fault. A twin is a second node that runs on a
 /// copy of a member's directory.
 const AFTER_TWIN: Duration = Duration::from_secs(2);
 
-/// A step that ends a fault.
+/// A scheduled step. It ends a fault, or upgrades a node.
 #[derive(Clone, Debug)]
 enum Repair {
     Start(NodeId),
@@ -64,7 +64,7 @@ pub struct Faults {
     next: Duration,
     repairs: Vec<(Duration, Repair)>,
     shared: Rc<Shared>,
-    /// True when a member was replaced, which happens once in a run.
+    /// True when a member was replaced, which happens at most once in a run.
     replaced: bool,
     /// Node that will crash and lose data as soon as `is_settled` is true, and the time of its
     /// restart.
@@ -188,8 +188,8 @@ impl Faults {
             11 => self.fill(id, until),
             12 => self.fail(id, until),
             13 => self.ask(Ask::Transfer(1 + self.below(self.nodes()))),
-            // A role change needs more than three nodes. With three, it could leave only two
-            // voters, and then neither voter could safely lose its data.
+            // Runs with three nodes skip role changes. A change could leave only two voters, and
+            // then neither voter could safely lose its data.
             14 if self.nodes() > 3 => {
                 self.ask(Ask::Assign(1 + self.below(self.nodes()), self.below(3)))
             }

@@ -503,8 +503,8 @@ async fn elements(shop: &Database) -> Result<Vec<i64>, DriverError> {
     Ok(rows.into_iter().map(|(element,)| element).collect())
 }
 
-/// Converts a result to an outcome. The driver promises that an operation was not executed if it
-/// fails with any error other than `OutcomeUnknown`.
+/// Converts a result to an outcome. For the workers' writes, the driver promises that an error
+/// other than `OutcomeUnknown` has changed nothing.
 fn outcome<T>(result: &Result<T, DriverError>) -> Outcome {
     match result {
         Ok(_) => Outcome::Done,

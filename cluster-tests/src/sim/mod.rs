@@ -24,7 +24,7 @@
 compile_error!("the simulation needs `--cfg tokio_unstable`, which .cargo/config.toml gives");
 
 mod faults;
-mod invariants;
+pub mod invariants;
 mod load;
 pub mod many;
 mod place;
@@ -45,6 +45,7 @@ use turmoil::Sim;
 use crate::check::Violation;
 use faults::{Faults, LATENCY};
 use invariants::{Invariant, Look};
+pub use load::Histories;
 use load::{Ask, MIGRATION_SILENCE_MAX, Shared};
 use place::{Place, Program, Simulated, host};
 use trace::Trace;
@@ -168,9 +169,9 @@ impl Run {
             run.shared.recovered.get() == run.shared.workers.get()
         })?;
         let recovery = self.trace.now() - healed;
-        // A new node may be able to join only after the simulated operator has removed a member
-        // (seen with seed 41305). The operator stops together with the clients. So wait until all
-        // nodes have joined, and only then stop the clients.
+        // The clients must run until all nodes have joined, because one client is the simulated
+        // operator. Sometimes a new node cannot join until that operator has removed an old member
+        // (seen with seed 41305).
         self.until(LAST_MAX, "every node to join", |run| {
             let mut running = run.places.iter().filter_map(|place| place.member());
             running.all(|member| member.core().applied_index().is_some())

@@ -54,7 +54,8 @@ pub fn address(id: NodeId) -> String {
 }
 
 pub struct Place {
-    /// Number in the host's name. It is also the node's id, until the node is replaced.
+    /// Number in the host's name. It is also the node's id, except after [`Place::replace`] and in
+    /// a place that [`Place::twin`] created.
     pub number: NodeId,
     seed: u64,
     /// Number of places in the cluster.
@@ -70,8 +71,8 @@ pub struct Place {
     disk: RefCell<FakeDisk>,
     /// A copy of the disk, made while the node ran.
     copy: RefCell<Option<FakeDisk>>,
-    /// True when the node has lost data. The node is then configured to join the cluster, even if
-    /// it was the founder.
+    /// True when the disk was emptied or the log was cut. The node is then configured to join the
+    /// cluster, even if it was the founder.
     joins: Cell<bool>,
     member: RefCell<Option<Arc<Member>>>,
     gate: RefCell<Option<watch::Receiver<Gate>>>,
@@ -80,13 +81,12 @@ pub struct Place {
     stopping: Cell<bool>,
     starts: Cell<u64>,
     /// True when the disk was set to fail or to be full, so the node is allowed to end by itself.
-    /// The first start after the disk's repair clears the flag.
     struck: Cell<bool>,
     /// True when the disk has no faults any more. The next start then clears `struck`.
     repaired: Cell<bool>,
     /// Reason why the node ended by itself.
     ended: RefCell<Option<String>>,
-    /// Offset of the node's wall clock from the right time, in seconds.
+    /// Seconds by which a fault has shifted the node's wall clock.
     off: Arc<AtomicI64>,
     trace: Rc<Trace>,
 }
@@ -382,8 +382,8 @@ impl Clock for Simulated {
     }
 }
 
-/// Clocks of a node: a monotonic clock that begins at the node's start, and a wall clock that is
-/// wrong by `off` seconds.
+/// Clocks of a node: a monotonic clock, and a wall clock that is shifted by `off` seconds. At each
+/// start of the node, the monotonic clock begins at zero, and the wall clock at [`BEGIN`].
 struct Wall {
     begun: Instant,
     off: Arc<AtomicI64>,

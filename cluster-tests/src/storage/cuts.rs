@@ -206,8 +206,9 @@ pub(super) async fn record_reception(seed: u64) -> Result<Run> {
     let from = ledger.now();
     nodes.run(3).await;
     run::agree(&nodes).await?;
-    // Cuts should also hit the end of the snapshot's installation. So record until node 3 has
-    // removed its install record (the file `incoming/install`) and made a checkpoint.
+    // Cuts should also hit the end of the snapshot's installation. So the recording continues until
+    // node 3 has made a checkpoint. Only an installation uses the file `incoming/install`, so a
+    // disk call that names this file proves that node 3 got a snapshot.
     nodes.member(3).checkpoint().await?;
     let installed =
         nodes.disks[&3].transcript().iter().any(|call| call.contains("incoming/install"));

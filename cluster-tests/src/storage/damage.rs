@@ -1,7 +1,7 @@
 //! Test R4 of docs/reliability.md: a file of a stopped node is damaged. Bits or bytes change, the
 //! file is truncated, or a block is replaced. The new block is zeros, data from another position,
 //! or an older version of the block. Any file of the data directory can be hit, except temporary
-//! files. That includes the files of a snapshot that the node was receiving.
+//! files. The files of a snapshot that the node was receiving can be hit too.
 //!
 //! The node must refuse to start and say why, or else answer every read correctly or not at all.
 //! Log records may be lost only if the damage reaches the very end of the log. Such damage looks
@@ -103,9 +103,9 @@ pub fn alone(seed: u64, damages: u64) -> Result<Counts> {
     Ok(counts)
 }
 
-/// Records a run of a lone node, and returns its data directory at four moments. The first is after
-/// the clean stop, and the second after a random power cut. The other two are normally after power
-/// cuts during checkpoints.
+/// Records a run of a lone node, and returns four images of its data directory. The first image is
+/// taken after the clean stop, and the second after a random power cut. Each of the other two is
+/// taken, by random choice, after a power cut during a checkpoint or after the clean stop.
 fn images(seed: u64) -> Result<(Run, Vec<Image>)> {
     let run = on_a_stopped_clock(cuts::record_alone(seed))?;
     let disk = &run.disks[&1];
@@ -167,7 +167,8 @@ fn end_the_log(disk: &FakeDisk) -> Result<()> {
     Ok(())
 }
 
-/// Starts a node on `disk`, and returns bounds for exactly the transactions that the node holds.
+/// Starts a node on `disk`, and reads which transactions it holds. The returned [`Bounds`] require
+/// all these transactions, and allow no later ones.
 async fn what_is_there(ledger: &Ledger, disk: FakeDisk) -> Result<Bounds> {
     let mut nodes = run::nodes_again([(1, disk)]);
     nodes.try_run(1).await?;

@@ -50,7 +50,7 @@ const ALL: [FailingNode; 4] =
 struct Failing {
     nth: u64,
     fault: Fault,
-    /// True when all later calls fail, too.
+    /// True when all later calls fail, too. With `reads`, 1000 reads in a row fail.
     stays: bool,
     reads: bool,
 }
@@ -117,7 +117,7 @@ async fn one(
     count(counts, "transactions not acknowledged", ended.failed);
     count_reached(counts, ended.reached);
 
-    // The power fails on all nodes. Good disks with the same content replace the old ones.
+    // The power fails on all nodes. They restart on disks that no longer fail.
     drop(nodes);
     let after = disks.iter().map(|(id, disk)| {
         disk.heal();
@@ -212,8 +212,8 @@ async fn work(
     let (at, mut more) = (failing.made(disk) + failing.nth, 0);
     for number in 0..TRANSACTIONS_MAX {
         more += u64::from(failing.made(disk) > at);
-        // Stop `MORE` transactions after the failing call. If a read is to fail, stop after about
-        // 40 at the latest: transactions rarely read from the disk, so running more would not help.
+        // After the failing call, run only `MORE` further transactions. Transactions rarely read
+        // from the disk, so give up on a failing read after about 40 transactions.
         if more > MORE || failing.reads && number > 40 {
             break;
         }

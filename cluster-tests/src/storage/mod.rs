@@ -3,9 +3,9 @@
 //!
 //! The nodes run on one thread, on disks in memory, with a simulated clock ([`crate::memory`]). The
 //! clock moves only while all tasks wait, so tens of thousands of restarts take minutes. [`cuts`]
-//! cuts the power at every call to the disk. [`damage`] changes bytes of a stopped node. [`fails`]
-//! makes calls fail. A sweep is a series of such faults. It takes a seed and the number of faults,
-//! and returns its counts.
+//! cuts the power after a chosen disk call. [`damage`] changes bytes of a stopped node. [`fails`]
+//! makes calls fail. A *sweep* is a function that tests a series of such faults. A sweep takes a
+//! seed and the number of faults, and returns [`Counts`].
 //!
 //! A ledger ([`run`]) records when each transaction was sent and when it was acknowledged. The same
 //! transactions run on plain SQLite, which gives the expected content after each one ([`ops`]).

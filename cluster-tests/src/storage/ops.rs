@@ -12,7 +12,7 @@ use quire_client::wire::{Value, ValueRef};
 
 use super::Dice;
 
-/// Hash of a database's content without the node's own tables. `None` if there is no content.
+/// Hash of a database's content without the node's own tables. `None` before the first transaction.
 pub type Content = Option<u64>;
 
 pub type Statement = (String, Vec<Value>);

@@ -1,6 +1,8 @@
 //! Turns on known bugs, one at a time, to check that the tests find them. A *rung* is a kind of
-//! test; docs/reliability.md lists the rungs (this is R9) and the bugs that no rung here finds.
-//! `FOUND` names the rung that must find each bug. Each attempt runs in its own process.
+//! test. docs/reliability.md numbers the rungs, and this file is rung R9.
+//!
+//! `FOUND` lists the bugs that this file turns on, each with the rung that must find it.
+//! docs/reliability.md lists the other known bugs. Each attempt runs in its own process.
 //! `storage.rs` and `sim.rs` run the same rungs without a bug.
 
 use std::collections::BTreeSet;

@@ -47,7 +47,7 @@ fn what_must_hold_holds_in_every_simulation() {
     // Checks that the clients got work done, because an idle cluster would pass all other checks.
     assert!(acknowledged > done * 100);
     // A seed must give the same trace again, or a bug could not be reproduced. Seeds 13, 16 and 17
-    // also cover the schema gate: some nodes start with an older schema, so the others must wait.
+    // also cover the schema gate: their nodes restart one by one with a newer schema.
     for seed in [1, 13, 2, 16, 3, 17].into_iter().take(crate::short_or_ci(2, 6) as usize) {
         assert_eq!(many(None).one(seed).report.map(|report| report.trace), Ok(traces[&seed]));
     }

@@ -143,7 +143,7 @@ async fn a_request_that_is_not_known_fails_and_its_connection_goes_on() -> Resul
         let failure = raw.answer().await?.failure();
         assert_eq!(failure, Some((code, text.to_owned())), "{:?}", &bytes[..8]);
     }
-    // The requests about members (types 12 to 19) have only layout version 0, so 1 is refused.
+    // Request types 12 (Add) to 19 (Weight) have only layout version 0, so version 1 is refused.
     for kind in 12..=19 {
         raw.send_bytes(&frame(3, kind, 1, &[9; 24])).await?;
         let failure = raw.answer().await?.failure();
@@ -557,11 +557,9 @@ fn segments(dir: &Path) -> Result<Vec<(PathBuf, usize)>> {
     paths.into_iter().map(written).collect()
 }
 
-/// The node repairs a single damaged byte in the middle of its log. For larger damage see
-/// `log_damage.rs`. Damage in the last record looks like an interrupted write, so the node drops
-/// that record, starts, and receives the lost entries again. Past bug: the leader could not handle
-/// a follower's log that had become shorter. In a debug build, the leader exited. In a release
-/// build, it sent that follower nothing for the rest of the term.
+/// The node restores a single damaged byte in the middle of its log. Several damaged bytes in the
+/// last record look like an interrupted write. The node drops that record and receives its entries
+/// again. Past bug: when a follower's log became shorter, the leader stopped sending to it.
 #[tokio::test]
 async fn a_byte_in_the_middle_of_the_log_is_put_back_and_a_torn_end_is_cut() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -578,8 +576,6 @@ async fn a_byte_in_the_middle_of_the_log_is_put_back_and_a_torn_end_is_cut() -> 
         cluster.restart(3)?;
         cluster.wait_for_leader().await?;
     }
-    // Appends a new entry, so that the log does not end with entries that the last start copied to
-    // the new segment. Those entries are known to be synced.
     database.execute("INSERT INTO t VALUES(-1)", vec![]).await?;
     ensure!(cluster.quire(&["digest", "damage"])?.status.success());
     cluster.kill(3)?;
@@ -597,15 +593,19 @@ async fn a_byte_in_the_middle_of_the_log_is_put_back_and_a_torn_end_is_cut() -> 
     cluster.wait_for_leader().await?;
     ensure!(cluster.quire(&["digest", "damage", "--deep"])?.status.success());
     ensure!(dir.join("log/damaged").read_dir()?.count() == 1);
+    // Next, the test damages the last record so that it looks like an interrupted write. But the
+    // log now ends with records that the restart copied to a new segment. A bad copied record never
+    // counts as an interrupted write. So this INSERT first appends a new record.
     database.execute("INSERT INTO t VALUES(-2)", vec![]).await?;
     ensure!(cluster.quire(&["digest", "damage"])?.status.success());
     cluster.kill(3)?;
 
     let (path, end) = segments(&dir)?.into_iter().rfind(|(_, end)| *end > 128).context("none")?;
-    flip(&path, end - 1)?;
+    (end - 4..end).try_for_each(|at| flip(&path, at))?;
     cluster.restart(3)?;
     cluster.wait_for_leader().await?;
-    let digest = cluster.quire(&["digest", "damage", "--deep"])?;
-    assert!(digest.status.success(), "{digest:?}");
-    Ok(())
+    wait_for("the node to catch up", async || {
+        Ok(cluster.quire(&["digest", "damage", "--deep"])?.status.success().then_some(()))
+    })
+    .await
 }

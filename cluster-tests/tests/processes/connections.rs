@@ -239,8 +239,8 @@ async fn stranger(address: &str, promise: Promise) -> Result<PeerConnection> {
 }
 
 /// Past bug: any computer could make a node believe that the node had forgotten a promise. The node
-/// then stayed silent. That computer could also get the cluster's id, and send all requests of the
-/// members' protocol except a vote request.
+/// then stayed silent. That computer could also get the cluster's id, and the node answered its
+/// requests in the members' protocol. `a_stranger_gets_no_vote` tests vote requests.
 #[tokio::test]
 async fn a_stranger_is_not_believed_and_learns_no_cluster_id() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -465,7 +465,7 @@ async fn an_operator_ends_a_statement() -> Result<()> {
     let runs = |line: &serde_json::Value| line["running"] == true;
     let interrupted = Some((9, "interrupted: an operator ended it".to_owned()));
     for begin in [false, true] {
-        // The first query never returns a row, the second never stops.
+        // Both queries are endless. `count(*)` returns no row, and `x` keeps returning rows.
         for select in ["count(*)", "x"] {
             if begin {
                 raw.run("BEGIN").await?;
@@ -516,8 +516,8 @@ async fn a_thousand_clients_may_connect_at_one_moment() -> Result<()> {
     Ok(())
 }
 
-/// For a read, the node only peeks at the request, and removes it from the socket after answering.
-/// That saves a TCP packet. But if a process dies with unread bytes in a socket, the kernel resets
+/// To save a TCP packet, the node may leave a read-only query in the socket (see
+/// `src/server/peek.rs`). But if a process dies with unread bytes in a socket, the kernel resets
 /// the connection. After a reset, the Go client sends the request again, so a write could run
 /// twice. Therefore the node must remove a write from the socket before executing it.
 #[tokio::test]

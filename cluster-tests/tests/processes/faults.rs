@@ -64,7 +64,8 @@ impl Load {
         Ok(load)
     }
 
-    /// Returns the time from `since` to the first acknowledgement of a later write.
+    /// Waits until a write that began after `since` is acknowledged. Returns the time from `since`
+    /// to the acknowledgement of the newest such write.
     async fn acknowledged_again(&self, since: Instant) -> Result<Duration> {
         let since = since.duration_since(self.began);
         wait_for("a write to be acknowledged", async || {

@@ -18,7 +18,8 @@ struct Exchange {
     /// Bytes of dqlite's answer. `None` if dqlite closed the connection.
     recorded: Option<Vec<u8>>,
     /// Quire's answer and the reason for the difference, if Quire does not answer as dqlite does.
-    /// The reason "LEADER" stands for an answer that [`node`] builds.
+    /// The reason "LEADER" comes without bytes: the answer names this cluster's leader, so the
+    /// function [`node`] builds it during the test.
     ours: Option<(Vec<u8>, String)>,
 }
 

@@ -1,6 +1,6 @@
 //! Large transactions and databases on three nodes. Other databases stay usable, memory stays below
 //! `limits::memory_bytes_max`, and a full disk refuses only writes. With `QUIRE_LONG=1` the data is
-//! ten times as large. `--nocapture` shows the measurements.
+//! ten times as large, except in the test of the full disk. `--nocapture` shows the measurements.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -179,7 +179,8 @@ async fn a_large_database_costs_little_memory_when_idle() -> Result<()> {
     Ok(())
 }
 
-/// Inserts until the disk stays full, also after checkpoints have purged the log.
+/// Inserts rows until 20 inserts in a row find the disk full. One refusal is not enough, because a
+/// checkpoint may free space in the log. Returns the number of inserted rows.
 async fn fill(raw: &mut Raw) -> Result<u64> {
     let (mut acknowledged, mut refused) = (0, 0);
     while refused < 20 {

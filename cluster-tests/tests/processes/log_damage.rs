@@ -102,8 +102,7 @@ async fn a_follower_fetches_what_its_log_lost_and_catches_up() -> Result<()> {
         cluster.restart(id)?;
     }
     cluster.wait_for_leader().await?;
-    let rows = shop.query("SELECT count(*), sum(length(body)) FROM t", params![]).await?;
-    ensure!(format!("{rows:?}").contains('6'), "{rows:?}");
+    assert_eq!(shop.query_as::<i64>("SELECT count(*) FROM t", ()).await?, [6]);
     same_digests(&cluster).await?;
     let log = cluster.log(damaged).split_off(before);
     ensure!(!log.contains("damaged"), "{log}");

@@ -25,6 +25,7 @@ mod planted;
 mod python;
 mod real_input;
 mod recover;
+mod relay;
 mod requests;
 mod snapshots;
 mod start;

@@ -574,8 +574,9 @@ async fn members_that_have_moved_tell_the_others() -> Result<()> {
         listed(&cluster).await?;
         insert(&cluster.client()?, 1).await?;
     }
-    // All members move at once. The first node has no `--join` addresses. Past bug: that node
-    // announced itself only at the members' old addresses, and stayed alone when another node led.
+    // All members move at once. Node 1 has no `--join` addresses, so it knows only the old
+    // addresses of the others. Past bug: node 1 sent its new address only to those old addresses.
+    // If another node became the leader, node 1 stayed cut off from the cluster.
     cluster.kill_all()?;
     for moved in 1..=3 {
         cluster.readdress(moved)?;

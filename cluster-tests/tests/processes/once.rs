@@ -23,7 +23,7 @@ fn id(number: u8) -> Request {
     Request::RequestId { database: 0, id: [number; 16], age_ms: 0 }
 }
 
-/// Sends a statement with an id in one write. Returns the answer to the statement.
+/// Sends a request id and a statement together. Returns the answer to the statement.
 async fn once(raw: &mut Raw, number: u8, statement: Request) -> Result<Said> {
     raw.send(&[id(number), statement]).await?;
     ensure!(raw.answer().await? == Said::Message(Response::Empty));
@@ -105,8 +105,8 @@ async fn what_cannot_carry_an_id_is_refused_and_not_run() -> Result<()> {
     assert!(said.failure().is_some_and(|(_, text)| text.contains("open transaction")), "{said:?}");
     raw.run("COMMIT").await?;
     assert_eq!(raw.integer("SELECT count(*) FROM t").await?, 0);
-    // A statement uses up its id even if the statement fails. So the script after it has no id, and
-    // is not refused.
+    // An id applies only to the next statement, even if that statement fails. So the script after
+    // the failed statement has no id, and is not refused.
     once(&mut raw, 1, exec_sql("INSERT INTO nothing VALUES(1)")).await?;
     raw.run("INSERT INTO t VALUES(1); INSERT INTO t VALUES(2)").await?;
     let tables = "SELECT count(*) FROM sqlite_schema WHERE name LIKE '%quire%'";
@@ -212,8 +212,8 @@ async fn a_repeat_while_the_first_still_runs() -> Result<()> {
 
 /// Past bug: a request was delayed until the node had executed its retry and had forgotten the id.
 /// So the node executed the request a second time. Now the node assumes that a request may have
-/// been sent right after the previous answer on its connection. If the node has forgotten ids since
-/// that answer, it refuses the request.
+/// been sent right after the previous answer on its connection. If the node has forgotten an id
+/// that was stored after that answer, it refuses the request.
 #[tokio::test]
 async fn a_first_sending_that_a_repeat_has_overtaken_is_not_run_again() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -332,9 +332,9 @@ impl AsyncWrite for LosingStream {
     }
 }
 
-/// Returns the number of leader changes to make. `QUIRE_TEST_MOVES` overrides the number. That name
-/// needs the prefix `QUIRE_TEST_`: the nodes inherit the variable, and refuse to start with any
-/// other unknown `QUIRE_` variable.
+/// Returns the number of leader changes to make. `QUIRE_TEST_MOVES` overrides the number. The nodes
+/// inherit this variable, and an unknown `QUIRE_` variable keeps a node from starting. But nodes
+/// ignore names that begin with `QUIRE_TEST_` or `QUIRE_LONG`.
 fn moves() -> usize {
     let asked = std::env::var("QUIRE_TEST_MOVES").ok().and_then(|count| count.parse().ok());
     let long = std::env::var_os("QUIRE_LONG").is_some();

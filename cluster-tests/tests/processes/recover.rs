@@ -194,7 +194,7 @@ async fn old_members_that_come_back_are_told_and_stop() -> Result<()> {
             cluster.address(1)
         );
         ensure!(cluster.log(id).contains(&says), "{}", cluster.log(id));
-        // The old members cannot start again.
+        // An old member cannot start with its old data directory. It can join with an empty one.
         cluster.restart(id)?;
         ensure!(cluster.wait_for_end(id).await? == Some(2), "node {id} has started again");
         std::fs::remove_dir_all(cluster.dir(id))?;

@@ -324,8 +324,9 @@ async fn leadership_that_comes_back_finds_an_empty_connection() -> Result<()> {
 }
 
 /// go-dqlite asks which node leads, and then sends Open to that node. Past bug: if the leader
-/// changed in between, Open failed and the application got the error. Now a node accepts Open on a
-/// connection on which it has just named itself as the leader.
+/// changed in between, Open failed and the application got the error. Now a node that has named
+/// itself as leader on this connection reports success for Open. The next request gets "not
+/// leader", so the client searches for the leader again.
 #[tokio::test]
 async fn open_is_answered_where_the_client_was_sent_a_moment_ago() -> Result<()> {
     let cluster = Cluster::start(3).await?;
@@ -358,8 +359,8 @@ async fn a_node_that_stops_answers_idle_clients_ahead() -> Result<()> {
     Ok(())
 }
 
-/// Every node refuses a Cluster or Describe request with an unknown format number. A Weight request
-/// may have any number.
+/// Every node refuses a Cluster or Describe request with an unknown format number. Every node
+/// accepts any weight in a Weight request.
 #[tokio::test]
 async fn formats_that_are_not_known_are_refused_everywhere() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -417,7 +418,7 @@ async fn rows_in_parts_say_not_leader_when_leadership_is_lost() -> Result<()> {
     for raw in [&mut early, &mut late] {
         raw.run("BEGIN").await?;
     }
-    // `early` reads only its first rows. The node has to wait with the remaining rows.
+    // `early` reads only its first rows, so its query is still running when the leader changes.
     early.send(&[query_sql("SELECT a FROM t")]).await?;
     ensure!(matches!(early.response().await?, Response::Rows(_)));
     for id in &followers {

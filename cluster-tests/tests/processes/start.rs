@@ -208,7 +208,7 @@ async fn a_directory_of_an_early_build_opens() -> Result<()> {
     let mut raw = cluster.raw("shop").await?;
     assert_eq!(raw.integer("SELECT count(*) FROM t WHERE word > ''").await?, 5);
     raw.run("INSERT INTO t(word) VALUES('and goes on')").await?;
-    // The node would log a warning if it had lost its votes in reading the old directory.
+    // The node must read the old files without a warning.
     ensure!(!cluster.log(1).contains("WARN"), "{}", cluster.log(1));
     Ok(())
 }

@@ -106,7 +106,7 @@ async fn a_cluster_comes_up_loses_a_node_stops_and_is_resumed() -> Result<()> {
         let last = log.rsplit_once("stopping").map_or("", |(_, last)| last);
         assert!(last.contains("the parent process ended"), "node {id}: {log}");
         assert!(!last.contains("no other node became leader"), "node {id}: {log}");
-        // Past bug: if node 1, which founds the cluster, was the last node to be told to stop, it
+        // Past bug: while the cluster was being founded, the last node to learn the cluster's id
         // wrongly logged that it had lost its data.
         assert!(!log.contains("its data directory is empty"), "node {id}: {log}");
     }

@@ -468,7 +468,7 @@ async fn expand_then_contract() -> Result<()> {
     fleet.check_migrated(&[2, 3, 4, 5]).await
 }
 
-/// With an invalid schema directory, the node exits with an error that names the wrong file or
+/// With an invalid schema directory, the node exits with an error that names the invalid file or
 /// line. The node writes nothing.
 #[tokio::test]
 async fn a_schema_directory_that_is_none() -> Result<()> {
@@ -551,8 +551,8 @@ async fn the_last_node_is_killed_in_the_middle_of_its_migration() -> Result<()> 
 }
 
 /// With `--advertise`, a member has a second address, for clients. Past bug: the leader wrote both
-/// addresses into the member's row of `quire_nodes`. A node searches for its row by its first
-/// address alone, so the node could miss the row.
+/// addresses into the member's row of `quire_nodes`. A node searches for its row only by the
+/// address that other members use, so the node could miss the row.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_row_keeps_its_address_when_clients_get_another_one() -> Result<()> {
     let mut fleet = Fleet::old().await?;

@@ -5,7 +5,7 @@
 //! A [`Worker`] is a lane that runs closures and returns their results.
 //!
 //! *Invariant*: two threads never run a lane's handler at once. After each [`Lane::poke`] the
-//! handler runs at least once, unless it has panicked.
+//! handler runs at least once, unless the lane was stopped or the handler has panicked.
 
 use std::collections::VecDeque;
 use std::io;
@@ -77,6 +77,8 @@ impl Executor {
     /// Runs `work`, which may block, in the blocking pool of the caller's runtime (see
     /// [`threads`]). `None` when the runtime is shutting down, `work` panicked, or the system
     /// cannot start a thread.
+    ///
+    /// In a simulation the caller runs `work` itself, and a panic reaches the caller.
     pub async fn blocking<T: Send + 'static>(
         self,
         work: impl FnOnce() -> T + Send + 'static,

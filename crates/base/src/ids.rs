@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// Id of a member. Never 0. Node 1 founds the cluster.
+/// Id of a member. Never 0. A node that founds a cluster alone gets id 1 by default.
 pub type NodeId = u64;
 
 /// Role of a member. The numbers are those of the dqlite protocol and are stored on disk.
@@ -59,8 +59,8 @@ impl MemberInfo {
 /// never changes a new one of the same name.
 pub type DatabaseId = u64;
 
-/// Unique id of a delta. Each delta also names the delta before it. A database's first delta names
-/// [`DeltaId::NONE`].
+/// Id of a delta, unique within its database. Each delta also names the delta before it. A
+/// database's first delta names [`DeltaId::NONE`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DeltaId {
     /// Term of the leader that made the delta.

@@ -66,7 +66,8 @@ pub const SOCKETS_SPARE: usize = 512;
 /// When file descriptors run out, the node may close a socket that has been idle for this long.
 pub const SOCKET_SILENCE_MIN: Duration = Duration::from_secs(1);
 
-/// File descriptors reserved for files and members. At most a quarter of the process's limit.
+/// File descriptors reserved for files and members. If a quarter of the process's limit is less
+/// than this number, the node reserves only that quarter.
 pub const DESCRIPTORS_RESERVED: u64 = 2 * BASES_OPEN_MAX as u64 + 256;
 
 /// Interval at which the node logs why connections were closed, with a count for each reason.
@@ -125,8 +126,8 @@ pub const BUSY_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 /// Threads for SQL. They run all statements except the short ones.
 pub const SQL_THREADS_MAX: usize = 32;
 
-/// Stack that SQLite may use for one statement. SQLite limits each kind of nesting separately, so a
-/// statement that combines them could still overflow the stack.
+/// Stack that SQLite may use for one statement. SQLite's own limits are not enough: each covers
+/// only one kind of nesting. A statement that combines several kinds could overflow the stack.
 pub const SQL_STACK_BYTES_MAX: usize = 2 << 20;
 
 /// Stack size of a thread that runs SQL. Most of the stack is a reserve for recursions in SQLite
@@ -145,8 +146,8 @@ pub const LONG_STATEMENTS_MAX: usize = 20;
 /// Long writes that may run in addition to [`LONG_STATEMENTS_MAX`].
 pub const LONG_WRITES_MORE: usize = 6;
 
-/// A long query is interrupted if `LONG_STATEMENTS_MAX` long statements already run. The query then
-/// waits at most this long for one of them to end, and runs again.
+/// A query is interrupted if it becomes long while `LONG_STATEMENTS_MAX` long statements run. The
+/// query then waits up to this time for one of those statements to end, and runs again if one does.
 pub const LONG_QUERY_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Requests to change the members that run at the same time. Further ones wait.
@@ -198,9 +199,8 @@ pub const SHORT_STATEMENT_MAX: Duration = Duration::from_millis(1);
 
 const _: () = assert!(IDLE_WRITER_MAX.as_millis() < BUSY_TIMEOUT.as_millis());
 
-/// A database remembers each request that has an id, with its result, to answer a retry without
-/// executing it again. This is the largest such result, rows included. With a larger result the
-/// request fails.
+/// Largest result of a request with an id, rows included. With a larger result the request fails.
+/// The database remembers such results, to answer a retry without executing the request again.
 pub const REQUEST_RESULT_BYTES_MAX: usize = 64 << 10;
 
 /// Bytes that are counted for each remembered request, in addition to the size of its result.
@@ -216,8 +216,9 @@ pub const REQUESTS_KEPT_FOR: Duration = Duration::from_secs(60 * 60);
 /// The newest requests, up to this size, are remembered at any age: several hundred requests.
 pub const REQUESTS_BYTES_MIN: u64 = 1000 * REQUEST_OVERHEAD_BYTES;
 
-/// Greatest assumed difference between the speeds of two clocks: 100 means 1/100. The node adds
-/// this fraction to the age that a client reports for a request id. Leases have their own margin.
+/// Margin for a client's clock that runs slower than the node's clock. With a request id, a client
+/// reports how long ago it first sent the request. The node adds 1/`CLOCK_DRIFT_PARTS` of that time
+/// before it checks if the request may have been forgotten. Leases have their own margin.
 pub const CLOCK_DRIFT_PARTS: u32 = 100;
 
 const _: () = assert!(REQUEST_RESULT_BYTES_MAX as u64 * 16 < REQUESTS_BYTES_MAX);
@@ -234,12 +235,12 @@ pub const SPILL_BYTES_MAX: u64 = 16 << 30;
 
 /// Size limit of a database's old page images. When a checkpoint overwrites pages, it keeps the old
 /// images in files for readers of older versions: dumps, long queries and transfers to members.
-/// Beyond this limit, or when the disk is nearly full, the oldest readers fail because their
+/// Beyond this limit, or when the disk is nearly full, all these readers fail because their
 /// snapshot is too old.
 pub const PRESERVED_BYTES_MAX: u64 = 4 << 30;
 
-/// Memory that tracks each changed page until the next checkpoint: the position of its image, its
-/// hash, and its entries in lookup tables.
+/// Memory that the node needs for each changed page until the next checkpoint, without the page's
+/// image. Covers the position of the image, the page's hash, and entries in lookup tables.
 pub const PAGE_BOOKKEEPING_BYTES: usize = 320;
 
 /// Anonymous memory of a node, without page images and deltas. Covers the log's cache and write
@@ -265,8 +266,8 @@ const _: () = assert!(ENTRY_BYTES_MAX < LOG_SEGMENT_BYTES as usize / 2);
 /// of an append request.
 pub const PEER_FRAME_BYTES_MAX: usize = 16 << 20;
 
-/// Largest request on the request channel, the connection for calls between nodes apart from
-/// replication. Small, because nodes outside of the cluster may use this channel, too.
+/// Largest request on the *request channel*: the connection between nodes for all but appends and
+/// snapshots. Small, because nodes outside of the cluster may use this channel, too.
 pub const PEER_REQUEST_BYTES_MAX: usize = 64 << 10;
 
 /// Append requests that a replication stream sends ahead of their answers.
@@ -338,7 +339,8 @@ pub const JOIN_PAUSE: Duration = Duration::from_millis(200);
 /// Timeout of a starting node's checks of other nodes, such as the check of their cluster id.
 pub const JOIN_CHECK_MAX: Duration = Duration::from_millis(200);
 
-/// Timeout of one attempt to join. Meanwhile the leader sends the missing data.
+/// Timeout of one request to join. The leader may have to wait for other changes of the members
+/// before it answers.
 pub const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Size of all temporary files of SQLite.

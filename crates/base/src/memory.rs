@@ -156,7 +156,7 @@ impl Held {
     pub fn resize(&mut self, bytes: u64) -> Result<(), Exhausted> {
         if bytes > self.bytes {
             self.account.take(bytes - self.bytes)?;
-        } else {
+        } else if bytes < self.bytes {
             self.account.give_back(self.bytes - bytes);
         }
         self.bytes = bytes;
@@ -182,7 +182,10 @@ impl Held {
 
 impl Drop for Held {
     fn drop(&mut self) {
-        self.account.give_back(self.bytes);
+        // Even giving back 0 bytes would write to the counter that all threads share.
+        if self.bytes > 0 {
+            self.account.give_back(self.bytes);
+        }
     }
 }
 

@@ -29,7 +29,7 @@ bugs! {
     AckBeforeSync = "ack-before-sync",
     /// A vote is durable before the node reports it.
     VoteNotSynced = "vote-not-synced",
-    /// The log reports a vote as durable only after all entries that were queued before the vote.
+    /// A vote is reported durable only when all entries that were queued before it are durable.
     VoteBeforeEntries = "vote-before-entries",
     /// After a failed sync nothing is reported durable.
     SyncErrorIgnored = "sync-error-ignored",

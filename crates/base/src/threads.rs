@@ -83,9 +83,9 @@ pub(crate) fn lower_priority() {
     }
 }
 
-/// Makes this thread of the clients' runtime use Linux's `SCHED_BATCH` during its next sleep. When
-/// a request wakes the thread, the thread then does not preempt a client program on the same core.
-/// That program can send many requests in a row, and this thread reads them together.
+/// Gives this thread of the clients' runtime Linux's scheduling policy `SCHED_BATCH` for its next
+/// sleep. With that policy, a thread that wakes up does not preempt the program on its core. So a
+/// client on the same core can send many requests in a row, and this thread reads them together.
 pub fn expect_requests() {
     EXPECTS_REQUESTS.set(true);
 }
@@ -277,7 +277,8 @@ fn clients_runtime() -> io::Result<Runtime> {
 /// Interval at which [`relieve`] checks for threads that are busy for long.
 const RELIEF: Duration = Duration::from_millis(20);
 
-/// Time after which [`rest`] blocks the reserve thread again, unless the thread is still needed.
+/// [`rest`] blocks one thread of the clients' runtime as a reserve. A woken reserve thread works
+/// for this long. Then it is blocked again, unless it is still needed.
 const REST_AFTER: Duration = Duration::from_secs(10);
 
 /// Wakes a sleeping thread of the clients' runtime when another thread is busy for long.

@@ -25,7 +25,7 @@ const WAITING_MAX: usize = 1024;
 /// Files that wait for the closing thread. `None` while that thread is not running.
 static WAITING: Mutex<Option<Vec<File>>> = Mutex::new(None);
 
-/// Open file. If it is large and was removed, dropping it hands it to the closing thread.
+/// Open file. When dropped, a large removed file usually goes to the closing thread.
 pub(crate) struct OpenFile(Option<File>);
 
 impl From<File> for OpenFile {

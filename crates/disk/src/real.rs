@@ -287,10 +287,9 @@ impl DiskFile for RealFile {
                 self.lock_bytes(libc::F_UNLCK, SHARED_FIRST, SHARED_BYTES)
             }
             SqliteLock::Exclusive => {
-                // Locks the PENDING byte before the SHARED bytes. PENDING keeps new readers out
-                // while current readers finish. If a reader still holds the SHARED bytes, this call
-                // fails. PENDING then stays locked until the caller asks for `Reserved` or
-                // `Unlocked`.
+                // Locks the PENDING byte first, which keeps new readers out. If a reader still
+                // holds the SHARED bytes, this call fails. PENDING then stays locked until the
+                // caller asks for `Reserved` or `Unlocked`.
                 self.lock_bytes(libc::F_WRLCK, RESERVED_BYTE, 1)?;
                 self.lock_bytes(libc::F_WRLCK, PENDING_BYTE, 1)?;
                 self.lock_bytes(libc::F_WRLCK, SHARED_FIRST, SHARED_BYTES)

@@ -22,8 +22,9 @@ impl Room {
     /// Value of `beyond_bytes` before the first measurement.
     pub const UNKNOWN: u64 = u64::MAX - 1;
 
-    /// Stores a measurement of the free space, `available_bytes`. `needed_bytes` is the threshold
-    /// of `is_reserve_low`, which returns true when less than this is free.
+    /// Stores a measurement. `available_bytes` is the free space, and `reserve_bytes` is the size
+    /// of the reserve. `needed_bytes` is the part of the reserve that the Raft log needs for its
+    /// next file. If less than `needed_bytes` is free, `is_reserve_low` returns true.
     pub fn set(&self, available_bytes: u64, reserve_bytes: u64, needed_bytes: u64) {
         self.spent.store(available_bytes < needed_bytes, Ordering::Relaxed);
         let beyond = available_bytes.saturating_sub(reserve_bytes).min(Room::UNKNOWN);

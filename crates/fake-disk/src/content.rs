@@ -100,8 +100,7 @@ mod tests {
     use super::Content;
 
     proptest! {
-        /// A `Content` behaves like a `Vec<u8>`, and later changes do not affect its earlier
-        /// clones.
+        /// A `Content` behaves like a `Vec<u8>`, and changes do not affect its earlier clones.
         #[test]
         fn it_is_bytes(
             calls in prop::collection::vec((0..20_000_usize, 0..9_000_usize, any::<u8>()), 1..20)

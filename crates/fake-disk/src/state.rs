@@ -17,8 +17,7 @@ const SECTOR_BYTES: u64 = 512;
 /// Number of a file, independent of its names.
 pub(super) type InodeId = u64;
 
-/// Call that changes or syncs a file or directory, or the partial effect of such a call that
-/// failed.
+/// Call that changes or syncs a file or directory, or the partial effect of a failed call.
 #[derive(Clone, Debug)]
 pub(super) enum Op {
     Create { path: String },
@@ -163,8 +162,8 @@ impl State {
         if self.is_dir(dir) { Ok(()) } else { Err(no_such_name()) }
     }
 
-    /// Applies a call, which the caller has checked to be valid. Returns the new file, if the call
-    /// creates one.
+    /// Applies a call, which the caller has checked to be valid. Returns the file for `Op::Create`
+    /// and `Op::Temp`. If the file of `Op::Create` exists already, it is emptied and returned.
     pub(super) fn apply(&mut self, op: &Op) -> Option<InodeId> {
         match op {
             Op::Create { path } => return Some(self.create(path)),

@@ -153,8 +153,8 @@ fn blocks_of_elsewhere_and_files_that_end_early() {
     assert_eq!(disk.cut(Cut::Keep).bytes("d/f").unwrap().len(), 5999);
 }
 
-/// Cuts the power of two disks at the same moment, for each moment of a workload. Each disk must
-/// keep the last write that it received before that moment.
+/// Cuts the power of two disks at the same moment, for each moment of a workload. The cut keeps
+/// unsynced writes (seed 1), so each disk must have its last write before that moment.
 #[test]
 fn disks_that_share_a_count_are_cut_at_one_moment() {
     let count = Arc::new(AtomicU64::new(0));

@@ -201,8 +201,8 @@ impl Builder {
 
     /// Sets this node's id, name and address. The gate then adds this node's row to `quire_nodes`.
     ///
-    /// Without a registration, the caller must add the rows of a cluster's nodes. The gate then
-    /// adds a row only to an empty table, and marks this node as the only user of the database.
+    /// Without a registration, the caller must add the rows of a cluster's nodes. If the table is
+    /// still empty, the gate adds one row that marks this node as the only user of the database.
     pub fn registration(mut self, registration: Registration) -> Builder {
         self.parts.registration = Some(registration);
         self
@@ -216,7 +216,8 @@ impl Builder {
     }
 
     /// Sets the time limit of one call to the `Cluster`, including all retries; 30 s by default.
-    /// The time in which this node runs schema updates does not count.
+    /// The time in which this node runs schema updates does not count. `Cluster::start` and
+    /// `Cluster::connect` take their limit as an argument instead.
     pub fn timeout(mut self, timeout: Duration) -> Builder {
         self.parts.timeout = timeout;
         self

@@ -151,7 +151,7 @@ pub enum Error {
         expected: u64,
     },
     /// The database has more updates of one module than this program knows. This is an error even
-    /// if the sums over all modules are equal.
+    /// if the database and the program have the same total number of updates.
     #[error(
         "schema version '{current}' of module {module} is more recent than expected '{expected}'"
     )]
@@ -200,9 +200,9 @@ pub enum Error {
     /// A node cannot join, because its schema updates differ from those of the cluster's nodes.
     #[error("schema version mismatch: cluster has {cluster}, expects {own}")]
     SchemaMismatch {
-        /// Level of the cluster's nodes.
+        /// Schema version of the cluster's nodes, as text.
         cluster: String,
-        /// Level of the new node.
+        /// Schema version of the new node, as text.
         own: String,
     },
     /// A node cannot join, because its API extensions differ from those of the cluster's nodes.
@@ -253,7 +253,7 @@ pub enum Error {
     /// Error of the database.
     #[error(transparent)]
     Database(#[from] DatabaseError),
-    /// The backup or another file operation failed. The text has the path and the cause.
+    /// The backup or another file operation failed.
     #[error("{0}")]
     File(String),
     /// Any other error. An application's own code, such as a schema update, can return it too.
@@ -300,7 +300,7 @@ impl Error {
         self.database().is_some_and(|error| error.kind == DatabaseErrorKind::OutcomeUnknown)
     }
 
-    /// True when retrying was given up, because no retry or no time for one was left.
+    /// True when the call ran out of retries or of time ([`Error::Retries`]).
     pub fn is_retries(&self) -> bool {
         match self {
             Error::Retries(_) => true,

@@ -1,10 +1,14 @@
 //! Schema gate: publishes this node's level, and migrates when all nodes have the same level.
 //!
 //! The gate first reads the levels of all nodes from `quire_nodes`. It ignores nodes that are still
-//! joining (column `pending`). A level that is neither equal to this node's, nor higher, nor lower,
-//! is an error. A higher level on another node is an error too, unless this node's row and the
-//! database's schema already have this node's level. In that case this node has only restarted,
-//! without an upgrade. If there is no error, this node waits for the nodes with a lower level.
+//! joining (column `pending`). It compares each level with this node's level:
+//!
+//! - If a level cannot be compared, the gate fails. An example is a level with more updates but
+//!   fewer API extensions.
+//! - If a level is higher, the gate fails, unless this node has only restarted without an upgrade.
+//!   The gate recognizes such a restart by two facts: this node's row already holds this node's
+//!   level, and the database already has exactly this node's number of updates.
+//! - If a level is lower and there is no failure, this node waits.
 //!
 //! *Invariant*: one transaction writes this node's level and decides if the node must wait. That
 //! transaction is committed even if the node must wait. The level is written only if it differs
@@ -280,8 +284,9 @@ pub(super) async fn write_detail(tx: &mut dyn Tx, id: i64, level: &Level) -> Res
     Ok(())
 }
 
-/// Writes a backup of the database before the first change. Skips a new database, and a database
-/// that is replicated on several nodes.
+/// Writes a backup of the database before the first change. Skips a database that is replicated on
+/// several nodes. Also skips a database without application tables, unless the change is the patch
+/// file.
 async fn back_up(
     change: Change,
     tx: &mut dyn Tx,

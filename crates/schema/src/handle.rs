@@ -109,8 +109,8 @@ impl Cluster {
     /// with [`Error::NotOpen`] until the next [`Cluster::open`].
     pub async fn close(&self) {
         *self.inner.database.write() = None;
-        // Getting the write lock means that all transactions have ended. Each of them ends within
-        // `parts.timeout`. The wait is limited, because an `Exclusive` can hold the lock for
+        // The write lock is free once all transactions have ended, which takes at most
+        // `parts.timeout`. The wait has that limit, because an `Exclusive` can hold the lock
         // longer.
         drop(timeout(self.inner.parts.timeout, self.inner.exclusive.write()).await);
     }
@@ -170,9 +170,12 @@ impl Cluster {
     }
 
     /// Writes this node's level into `quire_nodes`. Then updates the schema, unless other nodes
-    /// must be upgraded first. `address` is where this node listens; an unclustered node does not
-    /// use it. `dir` is the directory of the operator's patch file (`patch.global.sql`), and of the
-    /// backup that is made before a migration.
+    /// must be upgraded first.
+    ///
+    /// `address` is where this node listens, and identifies the node's row. The address is ignored
+    /// if the node has a [`Registration`], or uses its database alone (is *unclustered*). `dir` is
+    /// the directory of the operator's patch file (`patch.global.sql`), and of the backup that is
+    /// made before a migration.
     ///
     /// # Errors
     ///
@@ -230,7 +233,7 @@ impl Cluster {
         let level = self.level()?;
         let (address, registration) = (address.to_owned(), registration.clone());
         let own = Arc::new(Own { level, address, dir: dir.to_owned(), registration });
-        // True once a commit got no answer, so that this node may have migrated. A retry is still
+        // True once a commit got no answer: this node may then have migrated. A retry is still
         // safe, because each attempt applies only the updates that the database lacks.
         let mut in_doubt = false;
         let mut retries = Retries::default();

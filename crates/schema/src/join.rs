@@ -2,7 +2,7 @@
 //! check that a new node must pass to get a row.
 //!
 //! *Invariant*: each name and each address belongs to one node. A node joins only with the level
-//! that all other nodes have.
+//! that all other nodes have. Nodes that are still joining do not count.
 
 use std::cmp::Ordering;
 

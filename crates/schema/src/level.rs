@@ -65,8 +65,8 @@ impl Extensions {
         names.into_iter().try_for_each(|name| self.add(name.as_ref(), name.as_ref()))
     }
 
-    /// Adds extensions that belong to Quire and not to the application, with names that begin with
-    /// `internal:`.
+    /// Adds extensions that belong to Quire and not to the application. Each name in `names` must
+    /// begin with `internal:`.
     ///
     /// # Errors
     ///

@@ -4,8 +4,9 @@
 //! Each node has a row in the table `quire_nodes`. The row holds the node's *level*: the schema
 //! updates and the API extensions of its program. A starting node *publishes* its level: it writes
 //! the level into its row. The node *migrates* (applies the missing updates) only when every other
-//! node has published the same level; until then it waits. A node that is too old for the database
-//! gets an error. So the last node to be upgraded migrates for all, once, in one transaction.
+//! node has published the same level; until then it waits. So the last node to be upgraded
+//! migrates for all, once, in one transaction. A node that is too old for the database gets an
+//! error.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), quire_schema::Error> {
@@ -46,8 +47,8 @@
 //! | `query`, `retry`, `error` | small queries, retries, errors |
 //!
 //! *Invariant*: a migration is committed only in a transaction that has read the same level in
-//! every node's row. If several nodes try to migrate, the first to commit does it. The others then
-//! find no missing update.
+//! every node's row. If several nodes try to migrate, the database's write lock lets one run at a
+//! time. After one has committed, the others find no missing update.
 
 #![warn(missing_docs, unreachable_pub)]
 

@@ -132,7 +132,7 @@ impl LocalTx {
         work: impl FnOnce(&mut Connection) -> Result<T, DatabaseError> + Send + 'static,
     ) -> Result<T, DatabaseError> {
         // The transaction moves to the blocking thread as `lent`, and comes back after `work`. If
-        // the caller drops this future, `lent` is dropped after `work`, which rolls back.
+        // the caller drops this future, `work` still finishes. Dropping `lent` then rolls back.
         let mut lent = LocalTx { connection: self.connection.take() };
         let done;
         (*self, done) = blocking(move || {

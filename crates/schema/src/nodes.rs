@@ -182,8 +182,8 @@ pub async fn nodes_count(tx: &mut dyn Tx) -> Result<u64, Error> {
 ///
 /// # Errors
 ///
-/// [`Error::LocalNodeNotFound`]: no node has this address, or the node's level is still zero (no
-/// updates and no extensions).
+/// [`Error::LocalNodeNotFound`]: no node has this address, the node is pending, or its level is
+/// still zero (no updates and no extensions).
 pub async fn is_outdated(tx: &mut dyn Tx, address: &str) -> Result<bool, Error> {
     let nodes = all(tx).await?;
     let own = nodes.iter().find(|node| node.address == address);

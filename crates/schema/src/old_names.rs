@@ -52,8 +52,8 @@ pub(super) async fn note_node(
 }
 
 /// Renames the gate's tables, and drops the tables of Quire 0.1 that the gate no longer uses. An
-/// application may still use one of the latter. So such a table stays if it has rows, or if an
-/// applied update of the application mentions it (`is_named`).
+/// application may still use such a table. So the table stays if it has rows, or if an applied
+/// update of the application mentions it (`is_named`).
 pub(super) async fn rename(tx: &mut dyn Tx, is_named: impl Fn(&str) -> bool) -> Result<(), Error> {
     tx.execute("DROP TABLE quire_renaming", params![]).await?;
     for name in RENAMED {

@@ -2,8 +2,8 @@
 //!
 //! A *check* is one call of `Cluster::ensure_schema`, which compares the levels of all nodes. A
 //! [`Watch`] counts the changes of the nodes' rows in `quire_nodes`. A node waits until the count
-//! differs from the count before its last check. So a change during the check ends the wait at
-//! once. A check also runs every 30 s, in case the watch misses a change.
+//! differs from the count before its last check. So a change during the check counts too.
+//! A check also runs at least every 30 s, in case the watch misses a change.
 //!
 //! *Invariant*: two checks are at least [`PAUSE_MIN`] apart.
 
@@ -154,7 +154,8 @@ impl WaitOptions {
     }
 }
 
-/// Waits until the count of `watch` is above `seen`, or until the next check is due.
+/// Waits until the count of `watch` is above `seen`, or until the next check is due. The wait lasts
+/// at least [`PAUSE_MIN`], unless it is cancelled.
 pub(super) async fn pause(
     watch: &dyn Watch,
     seen: u64,

@@ -2,8 +2,9 @@
 //!
 //! A *case* is a workload with a number of clients, and for `select` a read level. A *round*
 //! measures every case once: on the cluster, and right afterwards on the local file. So other load
-//! on the machine affects both measurements alike. The results are medians over the rounds. Each
-//! client waits for the answer to an operation before it sends the next operation.
+//! on the machine affects both measurements alike. Cases that differ only in the read level share
+//! one local measurement, and `ping` has none. The results are medians over the rounds. Each client
+//! waits for the answer to an operation before it sends the next operation.
 //!
 //! *Invariant*: the cluster and the local file are never under load at the same time.
 

@@ -34,7 +34,7 @@ pub(crate) struct Script<'a> {
     at: usize,
     /// Line number of the byte at `at`.
     line: usize,
-    /// Statement that was read but did not fit into the last batch.
+    /// Statement or dot line that was read but could not join the last batch.
     held: Option<Piece<'a>>,
     left_out: usize,
 }

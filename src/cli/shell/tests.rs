@@ -219,8 +219,9 @@ async fn the_error_names_the_line_and_what_ran_before_stays() {
     assert_eq!(error, Some((6, "UNIQUE constraint failed: t.a".to_owned())));
     assert_eq!(server.csv("SELECT count(*) FROM t").await, "count(*) 2 ");
 
-    // After a failed batch, the shell runs its statements one by one. The temporary table must
-    // still exist then, or the error would be "no such table".
+    // The shell sends both INSERTs in one request. When that request fails, the shell runs them
+    // again one by one. The temporary table must still exist then, or the error would be "no such
+    // table".
     let text = "CREATE TEMP TABLE v(a PRIMARY KEY);\nSELECT 1;\nINSERT INTO v VALUES(1);\n\
                 INSERT INTO v VALUES(1);";
     let (_, error) = server.run(Mode::Csv, text).await;

@@ -32,8 +32,7 @@ impl Session {
         cancel: &Cancel,
         write: impl FnOnce() -> (Done, T) + Send + 'static,
     ) -> Result<(Done, T), Failure> {
-        // The box keeps this future out of the caller's future. Otherwise that future would be
-        // larger for every statement, also for short ones that never get here.
+        // The box keeps the caller's future small for short statements, which never get here.
         let running = Box::pin(self.member.sql_threads.run(Job::Write, None, cancel, write));
         let ((mut done, rest), is_displaced) = running.await?;
         if is_displaced {

@@ -28,7 +28,8 @@ impl Session {
         answer.map_err(|failure| self.after_failure(outside, failure))
     }
 
-    /// Checks that each text is one statement, and that none begins or ends a transaction.
+    /// Checks that each text is one statement, and that none begins or ends a transaction or a
+    /// savepoint.
     fn check_batch(&mut self, statements: &[BatchStatement]) -> Result<(), Failure> {
         for (number, BatchStatement { sql, .. }) in (1..).zip(statements) {
             let wrong = match only_statement(sql) {

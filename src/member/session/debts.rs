@@ -59,6 +59,10 @@ impl Debts {
         }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.published.is_empty() && self.seen.is_empty()
+    }
+
     pub(crate) fn any_published(&self) -> bool {
         !self.published.is_empty()
     }
@@ -102,7 +106,7 @@ impl Debts {
             match resolve(store, delta.waiting, limit).await {
                 Some(Resolution::Applied) => self.has_applied = true,
                 // This delta never reached Raft. The request's later deltas have the same epoch, so
-                // they were dropped with it. The client can safely retry on the leader.
+                // they were dropped with it. `for_client` handles earlier, applied deltas.
                 Some(Resolution::Dropped { proposed: false })
                     if Some(delta.epoch) == last_epoch =>
                 {

@@ -1,7 +1,8 @@
 //! Prepares statements without running them, to learn their parameters and whether they write.
 //!
-//! *Invariant*: preparing can take seconds. So it needs a permit (a *place*) to run on a thread
-//! that serves clients. Without a permit it runs on a thread for SQL.
+//! *Invariant*: preparing never blocks all threads that serve clients, although it can take
+//! seconds. It runs on such a thread only with a permit (a *place*), and there are fewer permits
+//! than threads. If no permit is free, it runs on a thread for SQL.
 
 use std::sync::Arc;
 
@@ -20,7 +21,8 @@ use super::work::Work;
 type Prepared = Result<Described, SqlError>;
 
 impl Session {
-    /// Prepares the first statement of `sql`. Returns its description and its length in bytes.
+    /// Prepares the first statement of `sql`. Returns its description, and the byte offset in `sql`
+    /// at which the statement ends.
     pub async fn describe(&mut self, sql: &str) -> Result<(Described, usize), Failure> {
         let first = sql::pieces(sql).next().ok_or(Failure::EmptyStatement)?;
         let (statement, bytes) = (&Arc::from(first.text), first.start + first.text.len());
@@ -29,7 +31,8 @@ impl Session {
             self.follow_replacement();
             let described = match self.describe_on_reader(statement).await {
                 // The error may come from an outdated schema: this node may have lost leadership
-                // without knowing it. So check the read level, then try again.
+                // without knowing it. So make sure that this node's data is fresh enough for the
+                // session's read level, then try again.
                 Err(_) => {
                     self.member.check_level(self.level).await?;
                     self.describe_on_reader(statement).await?
@@ -64,8 +67,8 @@ impl Session {
     /// Describes a statement on a pooled reader while the open transaction has no snapshot yet.
     /// Preparing the statement on the transaction's connection would take the snapshot. But a
     /// transaction that writes must get the write slot before its snapshot, or another session
-    /// could write in between. Returns `None` if the snapshot is already taken, or if only the
-    /// transaction's connection can describe the statement.
+    /// could write in between. Returns `None` if no transaction is open, if the snapshot is already
+    /// taken, or if the reader cannot describe the statement.
     async fn describe_before_snapshot(&mut self, statement: &Arc<str>) -> Option<Described> {
         let own = self.own.as_ref()?;
         if !self.in_transaction() || own.borrowed.connection.link().holds_version() {
@@ -87,9 +90,9 @@ impl Session {
         } else {
             self.describe_on_own(&work.sql).await?
         };
-        // If preparing fails, running the statement reports the error later. But a statement with a
-        // request id may be the retry of a committed write that changed the schema. It counts as a
-        // write, so that its stored result is looked up.
+        // A statement that cannot be prepared counts as a read, and reports its error when it runs.
+        // With a request id it counts as a write, so that its stored result is looked up. It may be
+        // the retry of a committed write: after a DROP TABLE, preparing it again fails.
         Ok(described.map_or(work.request.is_some(), |it| !it.readonly && !it.explain))
     }
 
@@ -117,8 +120,7 @@ impl Session {
         match self.member.places.take() {
             Some(_place) => Ok(work()),
             None => {
-                // The box keeps this future out of the caller's future. Otherwise that future would
-                // be larger for every statement, also for those that never get here.
+                // The box keeps the caller's future small for statements that never get here.
                 let done = Box::pin(self.member.env().executor.blocking(work)).await;
                 done.ok_or(Failure::LeadershipLost)
             }

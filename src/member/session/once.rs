@@ -79,7 +79,9 @@ impl Session {
             return Err(Failure::Once(ONE_STATEMENT));
         }
         match kind {
-            Kind::Own if Verb::of(sql) != Verb::Begin => Err(Failure::Once(NOT_THIS)),
+            Kind::Own if !matches!(Verb::of(sql), Verb::Begin | Verb::Rollback) => {
+                Err(Failure::Once(NOT_THIS))
+            }
             _ => Ok(()),
         }
     }
@@ -107,7 +109,7 @@ impl Session {
     }
 
     /// Stores the transaction's request id and result just before COMMIT. Does nothing if the
-    /// transaction has not written.
+    /// transaction has no request id, or does not hold the write slot.
     pub(super) fn remember_transaction(&self) -> Result<(), Failure> {
         let (Some(once), Some(own)) = (&self.once, &self.own) else { return Ok(()) };
         if own.slot.is_none() {

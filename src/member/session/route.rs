@@ -10,9 +10,7 @@ use quire_base::sql::{self, Verb};
 pub(crate) enum Kind {
     /// Needs a connection of the session's own.
     Own,
-    /// ROLLBACK. Runs like `Own`, but is not refused if it has a request id.
-    Rollback,
-    /// Any other statement. It is treated as a write, even if it is not valid SQL.
+    /// Treated as a write. This is the default, also for text that is not valid SQL.
     Write,
     /// Looks like a read. Preparing may show that it writes, as `WITH .. INSERT` does.
     ProbablyRead,
@@ -20,8 +18,8 @@ pub(crate) enum Kind {
 
 pub(crate) fn kind_of(sql: &str) -> Kind {
     match Verb::of(sql) {
-        Verb::Rollback => Kind::Rollback,
         Verb::Begin
+        | Verb::Rollback
         | Verb::Commit
         | Verb::Savepoint
         | Verb::Release
@@ -56,7 +54,7 @@ mod tests {
         assert_eq!(kind_of("-- hi\n begin immediate"), Kind::Own);
         assert_eq!(kind_of("insert into t values(1)"), Kind::Write);
         assert_eq!(kind_of("SELECT 1"), Kind::ProbablyRead);
-        assert_eq!(kind_of("rollback;"), Kind::Rollback);
+        assert_eq!(kind_of("rollback;"), Kind::Own);
         assert!(begins_writing("BEGIN /* x */ IMMEDIATE") && !begins_writing("BEGIN"));
         assert!(begins_writing("begin exclusive") && !begins_writing("BEGIN DEFERRED"));
         // `PRAGMA optimize` may run ANALYZE, which writes. SQLite may still report it as read-only.

@@ -54,7 +54,8 @@ impl Query {
 /// Result of a statement that writes.
 pub(crate) struct Done {
     pub result: Result<Ran, SqlError>,
-    /// Counters such as `changes()` after the statement, even if it failed.
+    /// Counters such as `changes()` after the statement, even if it failed. `None` if the statement
+    /// was read-only or did not run.
     pub ran: Option<Ran>,
     pub debts: Debts,
     /// Set if the statement has not run, because it needs a connection of the session's own.

@@ -67,7 +67,7 @@ impl Config {
     ///
     /// # Errors
     ///
-    /// One line: the file cannot be read, a key is unknown, or a value is wrong.
+    /// The file cannot be read, a key is unknown, or a value is wrong. The message has one line.
     pub fn load(
         file: Option<&Path>,
         environment: impl IntoIterator<Item = (String, String)>,
@@ -88,7 +88,7 @@ impl Config {
     ///
     /// # Errors
     ///
-    /// One line: the file cannot be read, a key is unknown, or a value is wrong.
+    /// The file cannot be read, a key is unknown, or a value is wrong. The message has one line.
     pub fn from_file(path: &Path) -> Result<Config, ConfigError> {
         let config = merge(from_file(path)?)?;
         config

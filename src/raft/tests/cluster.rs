@@ -280,7 +280,8 @@ async fn writes_come_back_after_the_leader_is_killed() {
     cluster.stop().await;
 }
 
-/// Followers vote in a later term, and the leader has not heard of it yet.
+/// To confirm a read, the leader asks voters for their term. One follower votes in a later term,
+/// unknown to the leader. The other follower still confirms the leader's term, until it is silent.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_round_of_terms_needs_a_quorum_in_the_leaders_term() {
     let cluster = Cluster::start().await;
@@ -315,7 +316,8 @@ async fn a_round_of_terms_needs_a_quorum_in_the_leaders_term() {
     cluster.stop().await;
 }
 
-/// A restarted leader does not lead, even if no other node leads; see [`leading_term`].
+/// A restarted leader does not lead in its old term, even if no other node leads. openraft's
+/// `as_leader` wrongly says that it does; see [`leading_term`].
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restarted_leader_does_not_go_on_in_its_term() {
     let mut cluster = Cluster::start().await;
@@ -381,8 +383,9 @@ async fn a_follower_behind_the_log_gets_a_snapshot() {
 }
 
 /// Past bug: a leader with stopped followers kept more than one processor busy. Each connection was
-/// refused at once, and openraft dialed again without a pause. openraft pauses only when its stream
-/// of requests is read, and a refused connection never read that stream.
+/// refused at once, and openraft dialed again without a pause. openraft's own pause runs only when
+/// our network code asks openraft for the next append request. After a refused connection, our code
+/// never asked.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_followers_dials_them_now_and_then() {
     /// Limit of dials per second. Replication dials every 400 ms, and heartbeats every 100 ms. That

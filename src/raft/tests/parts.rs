@@ -124,8 +124,8 @@ fn execute(store: &Arc<Store>, first: u32, pages: u32, page_count: u32, seed: u6
     store.publish(frozen).1
 }
 
-/// Appends the next delta or part that `store` has to propose to `history`, and returns the new
-/// entry. Returns `None` if `store` has nothing to propose.
+/// Takes the next outgoing delta or part from `store`, and appends it to `history`. Returns the new
+/// entry, or `None` if `store` has nothing to propose.
 fn next_entry(history: &mut History, store: &Store) -> Option<RaftEntry> {
     let outgoing = store.take_outgoing()?;
     let command = match outgoing.part {

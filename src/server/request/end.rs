@@ -62,7 +62,7 @@ impl Client {
         Said::All
     }
 
-    /// Notes in the session's record that the request has ended, unless more parts follow.
+    /// Notes in the session's record that the request has ended, unless its answer has more parts.
     pub(super) fn note_end(&self, said: Said) -> Said {
         if !matches!(said, Said::Part) {
             let open = self.open.as_ref();

@@ -1,7 +1,7 @@
 //! Batches: several statements as one transaction, or as a part of the open one.
 //!
 //! *Invariant*: after an error, all changes of the batch are undone. The error message gives the
-//! number of the statement that failed.
+//! number of the statement that failed, unless the batch was interrupted.
 
 use quire_client::wire::code;
 use rusqlite::ffi;
@@ -27,7 +27,7 @@ pub struct BatchStatement {
     pub changes: Option<u64>,
 }
 
-/// Sink that refuses rows, since a batch returns none.
+/// Sink for the statements of a batch. It refuses rows, because these statements must return none.
 struct BatchSink;
 
 impl RowSink for BatchSink {
@@ -57,7 +57,8 @@ impl Connection {
     }
 
     /// Runs a short batch outside of a transaction. Returns `None`, and has changed nothing, when
-    /// the batch takes too many steps.
+    /// the batch takes too many steps of SQLite's virtual machine, or `sink` refuses
+    /// [`Delivery::Quick`].
     pub fn try_short_batch(
         &self,
         request: Option<&Request>,

@@ -82,7 +82,8 @@ pub struct Request {
     pub now: Duration,
     /// Time at which this node became leader, on the same clock.
     pub leads_since: Duration,
-    /// Time of arrival, as Unix time. It becomes the `at` of the first row in a new table.
+    /// Time of arrival, as Unix time. While the table has no row, [`RequestClock`] counts on from
+    /// this value.
     pub unix: Duration,
     pub retention: Retention,
 }
@@ -100,14 +101,15 @@ pub struct Request {
 #[derive(Debug, Default)]
 pub struct RequestClock(Mutex<BTreeMap<DatabaseId, Stopwatch>>);
 
-/// Measurement of the time since this node began to lead.
+/// State of the [`RequestClock`] for one database. The clock's time is `at` plus the time that has
+/// passed since `since`.
 #[derive(Debug, Default)]
 struct Stopwatch {
     /// Epoch of the database in which the measurement began. A new epoch restarts the measurement,
     /// because the table may then have other rows.
     epoch: Option<u64>,
     since: Duration,
-    /// Time of the newest row when the measurement began.
+    /// `at` of the newest row when the measurement began.
     at: i64,
     /// Arrival of the last request, on the monotonic clock.
     seen: Duration,

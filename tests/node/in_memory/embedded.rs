@@ -8,12 +8,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use quire::node::{Config, Node};
+use quire::node::{Config, Node, StoredIdentity};
 use quire::sqlite::{Connection, ConnectionOptions, TempSpace, View};
 use quire_base::threads::consensus_blocked;
 use quire_base::{DatabaseName, Randomness as _, SplitMix};
 use quire_client::wire::Value;
 use quire_client::{Client, DriverError, Options};
+use quire_disk::RealDisk;
 use quire_fake_disk::FakeDisk;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -357,4 +358,31 @@ async fn a_leader_comes_and_goes() {
     assert_eq!(rows, written.collect::<Vec<_>>());
     node.stop().await;
     assert_eq!(consensus_blocked(), 0, "consensus used SQLite, a file or a session's socket");
+}
+
+/// Past bug: a founder lost its data and was admitted again. It replayed an old membership in
+/// which it was the only voter. It led the next term, although the cluster had a leader.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_lacks_entries_does_not_lead() {
+    let dir = tempfile::tempdir().unwrap();
+    let [address] = free_addresses();
+    let config = founder(dir.path(), &address);
+    std::fs::create_dir(&config.data_dir).unwrap();
+    let leads = async |lacks: Option<u64>, within: Duration| {
+        let disk = RealDisk::open(&config.data_dir).unwrap();
+        if let Some(stored) = StoredIdentity::load(&*disk).unwrap() {
+            StoredIdentity { entries_needed: lacks, ..stored }.store(&*disk).unwrap();
+        }
+        drop(disk);
+        let node = Node::start(config.clone()).await.unwrap();
+        let mut leadership = node.member().watch_leadership();
+        let led = leadership.wait_for(|now| now.open_term.is_some());
+        let led = timeout(within, led).await.is_ok();
+        node.stop().await;
+        led
+    };
+    assert!(leads(None, PATIENCE).await);
+    assert!(!leads(Some(1_000), Duration::from_secs(2)).await);
+    // The node must apply one entry before it may campaign, and its log already has that entry.
+    assert!(leads(Some(1), PATIENCE).await);
 }

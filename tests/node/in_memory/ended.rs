@@ -78,8 +78,8 @@ fn session_of(member: &Arc<Member>, database: &str) -> Session {
     Session::new(member.clone(), member.find_database(&name).unwrap())
 }
 
-/// Makes the leader rewind and then open its write slots again in the same term. The cause is a
-/// write to the database `third` while the leader has no lease.
+/// Makes the leader rewind, by writing to the database `third` while the leader has no lease. Then
+/// waits until the leader opens its write slots again in the same term.
 async fn rewind_in_term(trio: &Trio, member: &Arc<Member>) {
     let term = trio.without_a_lease(member.id()).await;
     let mut refused = session_of(member, "third");
@@ -111,8 +111,7 @@ async fn a_rewind_ends_transactions_in_the_same_term() {
         }
         exec(&mut first, "INSERT INTO t VALUES(1)").await.unwrap();
         rewind_in_term(&trio, &member).await;
-        // `late` tries to continue its transaction. `first` sends only the statement that ends its
-        // own.
+        // `late` tries to continue its transaction. `first` only ends its transaction.
         assert_ended(&mut late, "INSERT INTO t VALUES(2)").await;
         assert_ended(&mut late, "INSERT INTO t VALUES(3)").await;
         for session in [&mut first, &mut late] {
@@ -254,7 +253,7 @@ async fn a_script_that_has_committed_is_never_called_not_executed() {
     let mut script = Box::pin(exec(&mut session, "INSERT INTO t VALUES(1); SELECT 1 WHERE 0"));
     assert!(futures::poll!(&mut script).is_pending());
     while integers(&client, "SELECT count(*) FROM t").await != [1] {
-        // The paused clock advances only while all tasks wait.
+        // Sleeping lets the paused clock advance: it advances only while all tasks wait.
         sleep(Duration::from_millis(1)).await;
     }
     trio.without_a_lease(member.id()).await;

@@ -119,8 +119,8 @@ async fn ask(session: &mut Session, step: &Step) -> Answer {
     }
 }
 
-/// Tracks which session holds the write slot. A write of another session would wait for the slot,
-/// and block this test, which runs one step at a time. So such a write is given to the holder.
+/// Tracks which session holds the write slot. The test runs one step at a time, so a write that
+/// waits for the slot would block it. The holder therefore runs the other sessions' writes too.
 #[derive(Default)]
 struct Turns {
     /// Session with an open transaction that has written.
@@ -218,9 +218,8 @@ impl Both {
         let mut sqlite = self.plain.run(step.session, &step.sql, &step.params);
         if sqlite.is_err() && ends_transaction(&step.sql) && self.plain.in_transaction(step.session)
         {
-            // A node rolls the transaction back if a script fails at or before its COMMIT or
-            // ROLLBACK (docs/differences.md). Plain SQLite does not, so the test sends the
-            // ROLLBACK.
+            // A node rolls back if a script fails before it ends its transaction
+            // (docs/differences.md). Plain SQLite needs an explicit ROLLBACK.
             self.plain.run(step.session, "ROLLBACK", &[]).unwrap();
         }
         if let (true, Ok(rows)) = (step.is_query, &mut sqlite) {

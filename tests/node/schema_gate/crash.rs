@@ -1,5 +1,5 @@
-//! Power cuts while the gate writes the backup and runs the patch file. The patch file holds an
-//! operator's SQL, which must run exactly once before the updates.
+//! Power cuts while the gate writes the backup and runs the patch file. That file holds an
+//! operator's SQL, which runs before the updates. It must run exactly once.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -43,9 +43,9 @@ async fn new_from_map() {
     assert_eq!(missing, "updates map misses version 2: u is number 3");
 }
 
-/// Only statements that change the schema get a timeout of an hour. Past bug: other statements had
-/// that timeout too. After a lost answer, the gate stayed closed for an hour although all nodes
-/// were running.
+/// Statements get a timeout of an hour only after a change of the schema has begun. Past bug: the
+/// gate's checks had that timeout too. After a lost answer, the gate stayed closed for an hour
+/// although all nodes were running.
 #[tokio::test]
 async fn only_an_update_is_waited_for_patiently() {
     const SHORT: Duration = Duration::from_secs(60);
@@ -130,7 +130,7 @@ async fn apply_after_initial_dump_creation() {
     assert_eq!(flat.dump(&database).await.unwrap(), text);
     assert_eq!(schema(3).ensure(&database).await.unwrap(), 2);
     assert_eq!(versions(&database).await, ["2", "3"]);
-    // The flattened schema (`fresh`) may lack the newest updates. They are applied after it.
+    // The flattened schema (`fresh`) may lack the newest updates. `ensure` then applies them too.
     let (mut flat, database) = (schema(3), local());
     flat.fresh(text);
     flat.ensure(&database).await.unwrap();

@@ -154,8 +154,7 @@ fn registered(id: u64) -> Registration {
     Registration { id, name: format!("n{id}"), address: format!("a{id}") }
 }
 
-/// Returns the gate of the node `own`. The parameter `app` is the number of updates in the
-/// application's module.
+/// Returns the gate of the node `own`, with `app` updates in the application's module.
 fn node(database: &Arc<dyn Database>, own: Registration, app: u64) -> Cluster {
     builder().module(module("app", app)).registration(own).database(database.clone()).build()
 }

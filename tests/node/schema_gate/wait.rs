@@ -185,7 +185,7 @@ async fn a_node_that_is_behind() {
     let other = database.clone();
     tokio::spawn(async move {
         sleep(Duration::from_secs(20)).await;
-        // The operator takes the other node back to its old version.
+        // The operator downgrades the other node: `upgrade` sets its schema version from 3 to 2.
         upgrade(&*other).await;
     });
     let options = WaitOptions { when_behind: WhenBehind::Wait, ..Default::default() };
@@ -228,7 +228,8 @@ fn with_bell(builder: Builder, answer: Option<&'static str>) -> (Arc<Bell>, Buil
     (bell.clone(), builder.notify(bell))
 }
 
-/// After a migration, all other nodes get a notification, whatever they answer.
+/// After a migration, the other nodes get a notification, except a node that is still joining
+/// (`pending`). A failed notification is not an error.
 #[tokio::test]
 async fn the_others_are_told_of_a_migration() {
     let database = Arc::new(Scripted::new());

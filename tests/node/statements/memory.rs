@@ -34,7 +34,7 @@ fn is_out_of_memory(failure: &Failure) -> bool {
         Failure::Sql(error) => {
             error.code == ffi::SQLITE_NOMEM && error.message.contains("limits.memory (33554432 ")
         }
-        // Inside a transaction, running out of memory ends the transaction and is reported so.
+        // The same error inside a transaction, which the node then rolls back.
         Failure::TransactionEnded(why) => why.contains("limits.memory (33554432 "),
         _ => false,
     }
@@ -200,8 +200,7 @@ async fn a_transaction_without_memory_is_whole_or_gone() {
     assert_eq!(ask(&mut session, "PRAGMA integrity_check").await.unwrap(), "ok");
 }
 
-/// Past bug: a blob of 50 MiB was in memory seven times. Here one client may use 64 MiB, half of
-/// `limits.memory`, so a second copy would fail.
+/// Past bug: a blob of 50 MiB was in memory seven times. Here one client may use 64 of the 128 MiB.
 #[tokio::test(start_paused = true)]
 async fn a_large_parameter_is_in_memory_once() {
     let configure = |config: &mut Config| config.limits.memory = Some(128 << 20);

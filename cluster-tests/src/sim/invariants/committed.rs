@@ -16,7 +16,7 @@ pub struct Committed {
     /// Last term in which each node took writes.
     open: BTreeMap<NodeId, u64>,
     /// Highest index that any node had applied at the previous check.
-    before: u64,
+    pub before: u64,
 }
 
 impl Invariant for Committed {
@@ -41,7 +41,7 @@ impl Invariant for Committed {
 }
 
 impl Committed {
-    fn applied(&mut self, node: NodeId, term: u64, index: u64) -> Result<(), Violation> {
+    pub fn applied(&mut self, node: NodeId, term: u64, index: u64) -> Result<(), Violation> {
         let (first, on) = *self.entries.entry(index).or_insert((term, node));
         match first == term {
             true => Ok(()),
@@ -52,7 +52,7 @@ impl Committed {
     }
 
     /// Checks a node that takes writes in `term` and has applied the entries up to `index`.
-    fn takes_writes(&mut self, node: NodeId, term: u64, index: u64) -> Result<(), Violation> {
+    pub fn takes_writes(&mut self, node: NodeId, term: u64, index: u64) -> Result<(), Violation> {
         if self.open.insert(node, term) != Some(term) && index < self.before {
             return Err(Violation(format!(
                 "node {node} takes writes in term {term} having applied {index} entries; {} were \
@@ -61,26 +61,5 @@ impl Committed {
             )));
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn lost_and_changed_entries_are_found() {
-        let mut committed = Committed::default();
-        for (node, term, index) in [(1, 1, 5), (2, 1, 5), (1, 2, 6)] {
-            committed.applied(node, term, index).unwrap();
-        }
-        committed.applied(2, 1, 6).unwrap_err();
-        committed.before = 6;
-        committed.takes_writes(1, 2, 6).unwrap();
-        // Node 1 has applied only 6 of 7 entries. That is allowed, because only its first check in
-        // a term counts. Node 2 begins a new term with 6 of 7, which is a violation.
-        committed.before = 7;
-        committed.takes_writes(1, 2, 6).unwrap();
-        committed.takes_writes(2, 3, 6).unwrap_err();
     }
 }

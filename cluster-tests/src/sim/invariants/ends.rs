@@ -7,7 +7,7 @@ use super::{Invariant, Look};
 use crate::check::Violation;
 
 /// Beginning of the message with which the gate refuses a node's schema.
-const REFUSED: &str = "schema version mismatch";
+pub const REFUSED: &str = "schema version mismatch";
 
 pub struct Ends;
 
@@ -35,22 +35,9 @@ impl Invariant for Ends {
 }
 
 /// Checks the exit reason of a node that had no disk fault.
-fn check(node: NodeId, gated: bool, why: &str) -> Result<(), Violation> {
+pub fn check(node: NodeId, gated: bool, why: &str) -> Result<(), Violation> {
     match gated && why.starts_with(REFUSED) {
         true => Ok(()),
         false => Err(Violation(format!("node {node} has ended: {why}"))),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_end_without_a_reason_is_found() {
-        let refused = format!("{REFUSED}: this node has 2");
-        check(1, true, &refused).unwrap();
-        check(1, false, &refused).unwrap_err();
-        check(1, true, "the log cannot be read").unwrap_err();
     }
 }

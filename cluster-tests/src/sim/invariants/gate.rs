@@ -18,7 +18,7 @@ use crate::check::Violation;
 /// Interval between two checks. A check runs SQL, so it does not run at every step.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// The invariant of this file. Holds the time of its next check.
+/// Holds the time of the next check.
 #[derive(Default)]
 pub struct Gate(Duration);
 
@@ -46,7 +46,7 @@ impl Invariant for Gate {
 }
 
 /// Checks a node that lets clients in.
-fn check(node: NodeId, built_for: u64, version: Option<u64>) -> Result<(), Violation> {
+pub fn check(node: NodeId, built_for: u64, version: Option<u64>) -> Result<(), Violation> {
     match version == Some(built_for) {
         true => Ok(()),
         false => Err(Violation(format!(
@@ -94,18 +94,5 @@ impl RowSink for Found {
             self.0 = u64::try_from(*version).ok();
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_node_outside_of_its_level_is_found() {
-        check(1, 2, Some(2)).unwrap();
-        for version in [Some(1), Some(3), None] {
-            check(1, 2, version).unwrap_err();
-        }
     }
 }

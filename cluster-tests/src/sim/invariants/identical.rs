@@ -50,7 +50,7 @@ impl Invariant for Identical {
 }
 
 impl Identical {
-    fn has(
+    pub fn has(
         &mut self,
         node: NodeId,
         database: u64,
@@ -65,21 +65,5 @@ impl Identical {
                  {digest:032x} on node {node}"
             ))),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn replicas_that_differ_are_found() {
-        let mut replicas = Identical::default();
-        for (node, database, version, digest) in
-            [(1, 1, 5, 7), (2, 1, 5, 7), (1, 1, 6, 8), (2, 2, 6, 9)]
-        {
-            replicas.has(node, database, version, digest).unwrap();
-        }
-        replicas.has(2, 1, 6, 9).unwrap_err();
     }
 }

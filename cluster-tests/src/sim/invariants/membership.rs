@@ -46,7 +46,7 @@ impl Invariant for Membership {
 }
 
 impl Membership {
-    fn became(
+    pub fn became(
         &mut self,
         term: u64,
         voters: BTreeSet<NodeId>,
@@ -75,21 +75,5 @@ impl Membership {
             .map(|place| place.node())
             .collect();
         (1..=100).filter(move |id| !there.contains(id))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_quorum_given_away_is_found() {
-        let ids = |ids: &[NodeId]| ids.iter().copied().collect::<BTreeSet<NodeId>>();
-        let mut members = Membership::default();
-        members.became(1, ids(&[1, 2, 3]), &ids(&[3])).unwrap();
-        members.became(1, ids(&[1, 2, 4]), &ids(&[3])).unwrap();
-        // The old voters 1, 2 and 4 already lack a majority, so this change is no violation.
-        members.became(2, ids(&[2, 4, 5]), &ids(&[1, 2])).unwrap();
-        members.became(2, ids(&[2, 4, 3, 6, 7]), &ids(&[3, 6, 7])).unwrap_err();
     }
 }

@@ -1,18 +1,18 @@
 //! The properties that every simulation must keep, during the run and at its end. Each property has
 //! its own file.
 
-mod bank;
-mod committed;
-mod ends;
-mod gate;
-mod identical;
-mod lists;
-mod membership;
-mod once;
-mod one_leader;
-mod registers;
-mod set;
-mod uncommitted;
+pub mod bank;
+pub mod committed;
+pub mod ends;
+pub mod gate;
+pub mod identical;
+pub mod lists;
+pub mod membership;
+pub mod once;
+pub mod one_leader;
+pub mod registers;
+pub mod set;
+pub mod uncommitted;
 
 use std::rc::Rc;
 use std::sync::Arc;

@@ -9,6 +9,8 @@
 //! This test skips damage to the end of a log, which looks like a write that a power failure
 //! interrupted. [`super::alone`] tests such damage.
 //!
+//! The *ledger* is the test's list of attempted and acknowledged transactions.
+//!
 //! *Invariant*: a database that the leader serves contains every write that the ledger lists as
 //! acknowledged.
 

@@ -139,7 +139,8 @@ proptest::proptest! {
 
 /// The checker must accept every history that the full search (`has_order`) accepts. The checker
 /// does not search for the order of overlapping reads, so it may miss a violation among them.
-/// Therefore it must reject an invalid history only if that history has a single read.
+/// So the test checks the reverse only for histories with a single read: if the checker explains
+/// that read, the full search must accept the history.
 #[test]
 fn it_agrees_with_a_search_through_all_orders() {
     let (mut right, mut wrong) = (0, 0);

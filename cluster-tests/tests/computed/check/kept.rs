@@ -31,7 +31,7 @@ fn a_history_cut_short_is_an_error() -> Result<()> {
     let read = |value| event(1, 1, 2, RegisterOp::Read { key: 1, value });
     save(&path, &[read(1), read(2)])?;
     let whole = std::fs::read(&path)?;
-    // The loop does not try the file without only its last byte: that final newline is optional.
+    // Cuts off at least two bytes. A file that lacks only its final newline is still valid.
     for length in 0..whole.len() - 1 {
         std::fs::write(&path, &whole[..length])?;
         let loaded: Result<Vec<Event<RegisterOp>>> = load(&path);

@@ -82,7 +82,7 @@ fn a_value_without_a_write_is_found() {
 fn a_lost_write_is_found() {
     let history =
         [event(1, 0, 10, write(5)), event(2, 11, 20, write(6)), event(1, 21, 30, read(5))];
-    assert_found(check(&history), "could hold a value that no operation wrote");
+    assert_found(check(&history), "could hold a value that no operation read");
 }
 
 #[test]

@@ -183,7 +183,7 @@ async fn a_full_disk_is_waited_for_and_the_old_leader_is_removed() -> Result<()>
     Ok(())
 }
 
-/// Returns the `rounds` for which the query of `count` runs for about `time`.
+/// Returns an argument for [`count`] that makes its query run for about `time`.
 fn rounds(time: Duration) -> Result<u64> {
     const SAMPLE: u64 = 2_000_000;
     let sqlite = rusqlite::Connection::open_in_memory()?;

@@ -117,12 +117,14 @@ pub(super) struct Versions {
 }
 
 impl Versions {
-    /// Reads the modules' versions in a database with `current` updates in all.
+    /// Reads the version of each module. `current` is the version of the database. `fresh` is true
+    /// if the database had version 0 before this transaction.
     ///
-    /// If `quire_schema_modules` is empty, the versions are derived from `current`. If the database
-    /// was new before this transaction (`fresh`), the first module gets as many of the `current`
-    /// updates as it has, then the second, and so on. If the database was not new, all updates
-    /// belong to the first module.
+    /// If `quire_schema_modules` is empty, the `current` updates are divided among the modules:
+    ///
+    /// - With `fresh`, any updates come from the flattened schema, which has just run. The modules
+    ///   get these updates in order. No module gets more than [`Module::len`].
+    /// - Without `fresh`, the first module gets all updates.
     pub(super) async fn read(
         tx: &mut dyn Tx,
         modules: &[Module],

@@ -2,8 +2,8 @@
 //! it instead of the updates.
 //!
 //! *Invariant*: the text has every definition, except for internal ones: `sqlite_*`, `_quire_*`,
-//! the tables in `BOOKKEEPING` and the gate's view `nodes`. Formatting does not change what a
-//! definition means.
+//! the tables in `BOOKKEEPING`, the gate's view `nodes`, and the shadow tables of virtual tables.
+//! Formatting does not change what a definition means.
 
 use super::{Schema, book};
 use crate::database::{Database, Tx, end};
@@ -67,7 +67,7 @@ async fn dump(tx: &mut dyn Tx, expected: u64) -> Result<String, Error> {
     Ok(text)
 }
 
-/// Breaks lines after commas. Skips commas in quotes, in comments, and in lines with `UNIQUE`.
+/// Breaks lines at each `", "`, except in quotes, in comments, and in lines with `UNIQUE`.
 fn format_table(sql: &str) -> String {
     let mut out = String::new();
     let mut quote: Option<char> = None;

@@ -64,7 +64,7 @@ impl Module {
 ///
 /// [`Error::Statement`]: a statement failed. The statements before it were executed.
 pub async fn script(tx: &mut dyn Tx, file: &str, text: &str) -> Result<(), Error> {
-    // SQLite treats a byte order mark as white space.
+    // Some editors begin a file with a byte order mark.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     for (number, piece) in (1..).zip(sql::pieces(text)) {
         let done = match sql::control(piece.text) {

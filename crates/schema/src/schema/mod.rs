@@ -13,8 +13,8 @@
 //! | `exercise` | one update alone, for tests |
 //!
 //! *Invariant*: an error leaves the database unchanged, the engine's own tables included. The
-//! exception is [`Error::GracefulAbort`], see [`Check`]. The engine knows nothing about nodes: the
-//! gate adds that logic through callbacks.
+//! exceptions are [`Error::GracefulAbort`] (see [`Check`]) and a commit with an unknown outcome.
+//! The engine knows nothing about nodes: the gate adds that logic through callbacks.
 
 mod book;
 mod dump;
@@ -43,12 +43,12 @@ pub use update::{Module, Update};
 /// Name of the module with Quire's own updates.
 pub(super) const OWN_MODULE: &str = "quire";
 
-/// Timeout of a statement in or after an update. It is long, because an update may build the index
-/// of a large table.
+/// Timeout of a statement once a [`Change`] has begun in the transaction. It is long, because an
+/// update may build the index of a large table.
 const STATEMENT_MAX: Duration = Duration::from_secs(3600);
 
-/// Timeout of a statement before any update. Such statements are fast, so a long wait means that
-/// the answer was lost.
+/// Timeout of a statement before the first [`Change`], and of the rollback after an error. Such
+/// statements are fast, so a long wait means that the answer was lost.
 const BOOKKEEPING_MAX: Duration = Duration::from_secs(10);
 
 /// Function that is called after the patch file and before the updates, with the database's
@@ -61,7 +61,8 @@ pub type Check =
 pub type Hook =
     Arc<dyn for<'t> Fn(Change, &'t mut dyn Tx) -> BoxFuture<'t, Result<(), Error>> + Send + Sync>;
 
-/// Function that is called after the last change. Gets the database's version before all changes.
+/// Function that is called after the updates and before the commit, even if no update was missing.
+/// Gets the version that the database had before the updates.
 pub type Finish = Check;
 
 /// Change for which a [`Hook`] is called.

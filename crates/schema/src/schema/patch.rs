@@ -1,5 +1,5 @@
-//! Patch file: SQL that an operator puts into a database's directory. The file runs once, before
-//! everything else at the next start.
+//! Patch file: SQL that an operator puts into the directory that the application passes to
+//! `Cluster::ensure_schema`. The file runs once, at the next start, before the schema updates.
 //!
 //! The transaction that runs the file also stores the file's hash (`digest`), and a file with a
 //! stored hash is skipped. So the file runs only once, even if two nodes have it, or if a crash

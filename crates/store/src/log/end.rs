@@ -1,7 +1,8 @@
-//! File `log.end`: number and length of the newest segment of the log. Without this file, a segment
-//! that was shortened or removed would go unnoticed.
+//! File `log.end`: number and file length of the newest segment of the log. Without this file, a
+//! segment that was shortened or removed would go unnoticed.
 //!
-//! The file is written after the segment's header is durable, and before anything in the segment is
+//! A segment is preallocated, so its file length is known from the start. `log.end` is written once
+//! for each segment: after the segment's header is durable, and before anything in the segment is
 //! acknowledged.
 //!
 //! *Invariant*: the file never names a segment without a durable header.
@@ -24,14 +25,14 @@ pub(super) fn note(disk: &dyn Disk, segment: u64, bytes: u64) {
     }
 }
 
-/// Fails when the newest segment is older or shorter than `log.end` says. Also fails when the last
-/// records of that segment are damaged, and no interrupted write explains the damage. Without
-/// `log.end`, any end is accepted.
+/// Fails when the newest segment is older or shorter than `log.end` says. Also fails when `log.end`
+/// names the newest segment, and that segment ends in damage that no interrupted write explains.
+/// Without a valid `log.end`, any end is accepted.
 pub(super) fn check(disk: &dyn Disk, recovered: &Recovered) -> Result<(), LogError> {
     let Some((segment, bytes)) = read(disk)? else { return Ok(()) };
     let found = match recovered.newest {
-        // A segment newer than `log.end` is accepted. `log.end` is written before any
-        // acknowledgement, so that segment has no acknowledged record, unless that write failed.
+        // A newer segment is valid: the node stopped before it updated `log.end`, or the update
+        // failed.
         Some((number, _)) if number > segment => return Ok(()),
         Some((number, found)) if number == segment => found,
         _ => 0,
@@ -42,8 +43,9 @@ pub(super) fn check(disk: &dyn Disk, recovered: &Recovered) -> Result<(), LogErr
     recovered.damaged_tail.map_or(Ok(()), |offset| Err(LogError::EndDamaged { segment, offset }))
 }
 
-/// Removes `log.end`, so that the log opens even if its newest segment is shortened, missing or has
-/// damaged last records. Called, for example, when an operator accepts the loss of those records.
+/// Removes `log.end`, so that `Log::open` no longer checks for lost or damaged records at the log's
+/// end. Damage before the end is still an error. Called, for example, when an operator accepts the
+/// loss of the last records.
 pub fn forget_end(disk: &dyn Disk) -> io::Result<()> {
     if disk.exists(PATH)? {
         disk.remove(PATH)?;

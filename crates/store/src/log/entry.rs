@@ -60,7 +60,8 @@ impl LogState {
         self.vote.is_none() && self.last.is_none()
     }
 
-    /// Index of the next entry. `None` while the log was never used: then any index is allowed.
+    /// Index of the next entry. `None` if the log has no entry and has purged none: then any index
+    /// is allowed.
     pub fn next_index(&self) -> Option<u64> {
         self.last.map(|last| last.index + 1)
     }
@@ -72,8 +73,8 @@ pub(super) fn index_of(id: Option<LogId>) -> Option<u64> {
 
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// A record is unreadable or missing. An interrupted write is not the cause, because later
-    /// records were written after its sync.
+    /// A record that was already synced is unreadable or missing. So an interrupted write is not
+    /// the cause.
     #[error(
         "segment {segment:016x} of the Raft log is damaged at byte {offset}, so entries \
          {first_index} to {last_index} and the votes there are lost on this node: remove this \

@@ -1,6 +1,7 @@
 //! State that callers of the log share with the writer's lane (`writer.rs`), under one lock that is
 //! held briefly. Contains the queue of calls, a cache of the newest entries, and the disk positions
-//! of the written entries. A call changes this state at once, before the call is durable.
+//! of the written entries. A *call* is a request to append, store a vote, truncate or purge. A call
+//! changes this state at once, before the call is durable.
 //!
 //! *Invariant*: an entry that is not yet written is in the cache.
 
@@ -112,7 +113,8 @@ impl Front {
         self.failed.clone().or_else(|| self.stopped.then(Ended::stopped))
     }
 
-    /// Checks a call and queues it. Returns `done` and the reason when the call is invalid.
+    /// Checks a call and queues it. Returns `done` and the reason if the call is invalid, or if the
+    /// log has failed or stopped.
     pub(super) fn call(&mut self, ask: Request, done: Done) -> Result<(), (Done, io::Error)> {
         if let Some(ended) = self.ended() {
             return Err((done, ended.error()));

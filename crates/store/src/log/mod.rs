@@ -5,12 +5,15 @@
 //! *group*, syncs the group once, and then calls the [`Done`] callback of each call. A [`Done`]
 //! with `Ok` means: this record *and every record before it* are durable.
 //!
-//! Written bytes are never overwritten. After a power cut the last group may be incomplete (a "torn
-//! tail"). The torn tail is cut off, because no `Done` has reported its records as durable. A bad
-//! record before later groups is damage: [`Log::open`] then fails. Each record has a hash of itself
-//! and all records before it (the *hash chain*). [`repair`] restores damaged records if they fit
-//! that chain. After an error of a write or a sync, every later call fails, because the state of
-//! the disk is unknown.
+//! Written records are never overwritten. After a power cut the last group may be incomplete (a
+//! "torn tail"). The torn tail is cut off, because no `Done` has reported its records as durable. A
+//! bad record before later groups is damage: [`Log::open`] then fails. Each record has a hash of
+//! itself and all records before it (the *hash chain*). [`repair`] replaces damaged records, for
+//! example with entries from a peer. The chain must prove that the replacements are the original
+//! records.
+//!
+//! After an error of a write or a sync, every later call fails, because the state of the disk is
+//! unknown.
 //!
 //! The log does not know Raft or the meaning of entries, and does not decide when to purge.
 //! `docs/format.md` describes the files byte by byte.

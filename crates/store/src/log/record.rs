@@ -1,9 +1,11 @@
 //! Encodes and decodes records and segment headers. `docs/format.md` describes the bytes.
 //!
-//! A record is written in two steps. [`push`] appends it to a buffer, with its value of the *hash
-//! chain*: a hash of the record, seeded with the value of the record before it. A *group* is the
-//! records that are synced together. [`seal`] completes all records of a group when the group's
-//! position is known. It adds the group number, a mark on the last record, and the checksums.
+//! Each record stores a hash of its content, seeded with the hash of the previous record. These
+//! hashes are the *hash chain*. Records that are synced together form a *group*.
+//!
+//! A record is written in two steps. First [`push`] appends the record and its hash to a buffer.
+//! When the group's position in the log is known, [`seal`] completes all records of the group. It
+//! adds the group number, a mark on the last record, and the checksums.
 //!
 //! A record's checksum covers its segment number and offset, so the record is valid only at that
 //! position. This rejects misplaced blocks, and client data that looks like a record.
@@ -120,7 +122,8 @@ pub(super) struct SegmentHeader {
     pub previous: u64,
     /// Number of valid bytes in the previous segment.
     pub previous_end: u64,
-    /// Group with which this header was synced.
+    /// Group number of the sync that made this header durable. Equals `first_group`, except in the
+    /// segment that is begun when the log is opened.
     pub group: u64,
     /// Group of the first record.
     pub first_group: u64,
@@ -240,9 +243,9 @@ pub(super) fn may_be_torn(segment: &[u8], at: usize) -> bool {
     if header.iter().filter(|byte| **byte != 0).count() <= 1 {
         return true;
     }
-    // The zeros are searched within the record's first `bytes` bytes. If the magic or the length is
-    // wrong, the write must have been interrupted at or before the magic. Then only the header up
-    // to the end of the magic is searched.
+    // Zeros explain the bad record only if they begin inside it. `bytes` is the record's length,
+    // taken from its header. If the magic or the length is wrong, the zeros must explain that too.
+    // They must then begin before the end of the magic, so `bytes` is `MAGIC_AT.end`.
     let claimed = RECORD_HEADER_BYTES + get_u32(header, 4) as usize;
     let is_plausible = header[MAGIC_AT] == RECORD_MAGIC && claimed <= rest.len();
     let bytes = if is_plausible { claimed } else { MAGIC_AT.end };

@@ -2,16 +2,22 @@
 //!
 //! In this file, the *head* is the segment with the highest number and a valid header. Each header
 //! names the segment before it and the number of valid bytes there. All records before the head
-//! were acknowledged, so a bad record there is damage.
+//! were acknowledged, so a bad record there is damage. Such damage is ignored if the checkpoint
+//! covers all entries of the damaged segment.
 //!
 //! A *group* is the records that share one sync. A *torn tail* is what an interrupted write left at
-//! the end of the log. In the head, the first bad record begins a torn tail, unless a later group
-//! was written. Then the bad record is damage. A later group was written if one of its records is
-//! found, either further on in the head or in a later segment with a bad header. It was also
-//! written if the head's header has a higher group number than the bad record.
+//! the end of the log. Only the last group can be torn. So a bad record in the head is damage if a
+//! later group was written. Each of these facts proves that a later group was written:
 //!
-//! A record of the last group with one changed byte is restored. A bad record of the last group
-//! that no interrupted write explains is a *damaged tail*: the node may have acknowledged it.
+//! - the head contains a record of a later group;
+//! - a later segment with a bad header contains such a record;
+//! - the head's header has a higher group number than the bad record. This is possible because a
+//!   start writes the header *after* the segment's first group (see the copy below).
+//!
+//! Without such proof, the bad record belongs to the last group. If just one byte of the record has
+//! changed, the record is restored. Otherwise the record begins a torn tail, if an interrupted
+//! write can explain it. If not, the record begins a *damaged tail*: the node may have acknowledged
+//! it.
 //!
 //! The last group may exist only in the page cache, because the earlier process may have died
 //! before its sync. Earlier groups are durable: each was synced before the next was written. So the
@@ -61,7 +67,7 @@ pub(super) struct Recovered {
     pub group: u64,
     /// Number of the new segment: higher than any existing one.
     pub next_segment: u64,
-    /// True when the log was empty before the oldest segment.
+    /// True when the log had no entries before the oldest segment in `segments`.
     pub from_the_start: bool,
     /// Last entry that the checkpoint covers. Entries up to this one are not needed.
     covered: Option<LogId>,
@@ -149,8 +155,11 @@ pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recover
 }
 
 impl Recovered {
-    /// Adds the last group to `state`, `index` and `chain`. The group must be sealed for its new
-    /// position, `offset` of `segment`. Fails if a needed entry is missing.
+    /// Adds the last group to `state`, `index` and `chain`. Fails if a needed entry is missing.
+    ///
+    /// `segment` and `offset` are the position of the group's copy. A record's checksum depends on
+    /// its position, so the caller must first call `record::seal` on `last_group` with these
+    /// values.
     pub(super) fn apply_last_group(&mut self, segment: u64, offset: u64) -> Result<(), LogError> {
         let mut replay =
             Replay { state: self.state, index: std::mem::take(&mut self.index), chain: self.chain };
@@ -259,8 +268,9 @@ fn read_head(
     recovered.group = tail.group;
     recovered.filled = Some((file.clone(), tail.end as u64));
     if kept_end == SEGMENT_HEADER_BYTES {
-        // The head has only the last group, and its header may exist only in the page cache. So the
-        // new segment replaces the head and follows the segment before it.
+        // The head has no records before the last group, so the head's header may never have been
+        // synced. Therefore the new segment replaces the head: the new header names the segment
+        // before the head.
         recovered.previous = header.previous;
         recovered.previous_end = header.previous_end;
     } else {

@@ -12,7 +12,7 @@
 //! A search hashes at most [`SEARCH_BYTES_MAX`]. With so few attempts, wrong records are very
 //! unlikely to match the 64 bits of the chain.
 //!
-//! If no records fit the chain, the gap is neither skipped nor guessed. The gap may have contained
+//! If no records fit the chain, the repair fails. Skipping the gap is unsafe: it may have contained
 //! a vote, and a node that forgets its vote could vote twice. See
 //! docs/decisions/0011-a-damaged-log-is-repaired-by-proof.md.
 //!
@@ -139,8 +139,8 @@ pub fn newest_membership(disk: &dyn Disk) -> Result<Option<Entry>, LogError> {
 }
 
 /// Reads consecutive entries from a damaged log, starting at `wanted.start`. Returns about
-/// `bytes_max` bytes. The entries are sent to a peer that repairs its own log. A later record may
-/// have truncated them, so the peer must check them against its hash chain.
+/// `bytes_max` bytes. The entries are sent to a peer that repairs its own log. They may include
+/// entries that were truncated later, so the peer must check them against its hash chain.
 pub fn readable(
     disk: &dyn Disk,
     mut wanted: Range<u64>,
@@ -317,7 +317,9 @@ fn find_gap(disk: &dyn Disk, segment: u64, offset: u64) -> Result<Option<Gap>, L
     }))
 }
 
-/// Reads the good records from `at` on. Returns the first entry's index and the votes before it.
+/// Reads the good records after the gap, from `at` up to the first entry. Returns the index of that
+/// entry, if known, and the votes that were found. `next` is the header of the next segment. Its
+/// vote is returned too, and it gives the index if this segment ends without an entry.
 fn look_behind(
     bytes: &[u8],
     segment: u64,
@@ -426,9 +428,10 @@ impl Gap {
     fn filled(&self, records: &[Record<'_>]) -> Option<Vec<u8>> {
         let mut bytes = self.bytes.clone();
         let (mut at, mut chain, mut group) = (self.lost.start, self.chain, self.group);
-        // The hash chain does not show where the lost groups (the records of one sync) ended. Any
-        // split will do, because all these groups were synced. But the group numbers must lead to
-        // the group after the gap. So each of the last `ends` records ends a group.
+        // The hash chain does not show where the lost groups ended. Any split will do, because all
+        // these groups were synced. Only the count matters: the group numbers must continue up to
+        // the group after the gap. `ends` is the number of groups that must end in the gap. Each of
+        // the last `ends` records becomes the last record of a group.
         let next_group = |group: u64| group.max(self.header.group) + 1;
         let mut ends = match self.behind {
             Behind::Segment(_) => 1,

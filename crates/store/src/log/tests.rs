@@ -340,10 +340,9 @@ fn log_speed() {
     }
 }
 
-/// After a small write, the writer fills the next blocks of the segment with zeros
-/// (`Segment::zero_ahead`). After a large write it does not. The zeros must not overwrite the
-/// records of a large write between two small writes. The zeros also must not make the segment
-/// longer.
+/// After a small write, the writer fills the next blocks with zeros (`Segment::zero_ahead`).
+/// After a large write, it does not.
+/// The zeros must neither overwrite the records of a large write nor make the segment longer.
 #[test]
 fn zeros_ahead_of_small_groups_overwrite_nothing() {
     let disk = FakeDisk::unrecorded();

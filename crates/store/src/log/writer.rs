@@ -1,5 +1,6 @@
-//! Lane that takes the queued calls, writes their records, and runs their callbacks. A *group* is
-//! the records that share one write and one sync.
+//! Lane that writes the log. A *call* is a queued request to append entries, store a vote, truncate
+//! or purge. The lane writes the records of each call, and then runs the call's callback. A *group*
+//! is the records that share one write and one sync.
 //!
 //! A group never spans two segments. A group that does not fit begins the next segment: one write
 //! and one sync cover the segment's header and the group. The next segment (the *spare*) is created
@@ -78,8 +79,10 @@ pub(super) struct Writer {
     /// Number of the last spare segment that could not be created. Avoids repeating the warning.
     spare_failed_for: u64,
     group: u64,
-    /// State and hash chain after all written groups. The next segment header repeats them.
+    /// State of the log after all written groups. The next segment's header stores `state` and
+    /// `chain`.
     state: LogState,
+    /// Hash of the last written record. Each record's hash is seeded with the previous record's.
     chain: u64,
     building: Group,
     calls: Vec<Call>,
@@ -141,7 +144,8 @@ pub(super) fn start(
         offset,
         spare: None,
         spare_failed_for: 0,
-        // The copied last group has the number `group`, and the segment's header has `group + 1`.
+        // `begin_fresh` has used two numbers: `group` for its copy of the log's last group, and
+        // `group + 1` for the new segment's header.
         group: group + 2,
         state,
         chain,
@@ -267,7 +271,8 @@ impl Group {
 }
 
 impl Writer {
-    /// Runs as [`Writer::run`] does. After a panic, queued and later calls get an error.
+    /// Writes the queued calls until the queue is empty. After a panic, queued and later calls get
+    /// an error.
     pub(super) fn run_or_fail(&mut self) {
         if catch_unwind(AssertUnwindSafe(|| self.run())).is_ok() {
             return;
@@ -455,8 +460,8 @@ impl Writer {
     /// Creates the next segment when a quarter of the current segment is full. On a full disk this
     /// is retried with each group, until the segment is needed.
     fn make_spare(&mut self) {
-        // This check runs after each group, and a group usually fills at most a quarter of a
-        // segment. So the spare is created before the current segment is much more than half full.
+        // This check runs only between groups, and a group can fill a quarter of a segment. So the
+        // segment may be almost half full when the spare is created.
         if self.spare.is_some() || self.offset < self.segment.bytes / SEGMENT_PART_PER_GROUP {
             return;
         }

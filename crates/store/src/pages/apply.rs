@@ -4,7 +4,8 @@
 //! If the delta is this node's own and still pending, its pages exist already, and only `applied`
 //! moves up. Any other delta is patched into new page images. Parts are patched as they arrive and
 //! gathered in the *stage* of the database. The stage is not durable: after a restart, replaying
-//! the log builds the stage again. Any other log entry for this database discards the stage.
+//! the log builds the stage again. Another delta of this database discards the stage. So does an
+//! entry of a later term, or a `Discard` command for the staged delta.
 //!
 //! *Invariant*: `applied` moves only over a delta that was made on the applied version of this
 //! database: the delta's `base_version`, `parent` and digests must match. Readers see nothing of a
@@ -81,9 +82,8 @@ impl Store {
         self.catch_up(header, bytes, place)
     }
 
-    /// Applies a delta even while the copy is marked as damaged, when [`Store::apply`] skips
-    /// deltas. A repaired copy keeps that mark until it has caught up with the log through this
-    /// method.
+    /// Like [`Store::apply`], but also applies the delta while the copy is marked as damaged. A
+    /// repaired copy keeps that mark until it has caught up with the log through this method.
     pub fn catch_up(
         &self,
         header: &DeltaHeader,
@@ -171,9 +171,9 @@ impl Store {
         self.stage_part(part, place, before).map_err(|error| self.mark_apply_failure(error))
     }
 
-    /// True when the copy is marked as damaged, so deltas are skipped. Also discards the stage
-    /// then, unless a repaired copy is catching up. That copy's stage belongs to the older entries
-    /// that [`Store::catch_up_part`] replays, not to the skipped entry.
+    /// True when the copy is marked as damaged, so deltas are skipped. In that case also discards
+    /// the stage. But a repaired copy that is catching up keeps its stage, because
+    /// [`Store::catch_up_part`] still needs it.
     fn is_skipping(&self) -> bool {
         let skips = self.damage().is_some();
         if skips && !self.awaits_catching_up() {

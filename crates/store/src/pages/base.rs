@@ -1,5 +1,5 @@
-//! The base file of a database, open only while it is used. A node may have more databases than its
-//! process may open files.
+//! The base file of a database, opened on demand. A node may have more databases than its process
+//! may open files. So the node closes unused bases when too many are open.
 //!
 //! An open base holds SQLite's RESERVED lock, so other programs can read the file but not write it.
 //! A closed base has no lock. If another program changes a page of a closed base, the page no
@@ -131,7 +131,8 @@ impl Slot {
 }
 
 impl NodeWide {
-    /// Closes bases that no caller uses, least recently used first, until at most `max` are open.
+    /// Closes bases that no caller uses, until at most `max` are open. Prefers bases that were not
+    /// used recently.
     pub(super) fn close_bases(&self, max: usize) {
         let mut open = self.open_bases.lock();
         // Two rounds over the list: the first only clears the `used` flag of a recently used base,

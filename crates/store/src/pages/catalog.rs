@@ -176,8 +176,8 @@ impl Catalog {
         self.node.changed().into_iter().filter_map(|id| self.by_id(id)).collect()
     }
 
-    /// Returns the databases that may have deltas for the proposer, and clears their list.
-    /// [`Store::note_outgoing`] lists a database again.
+    /// Empties the list of databases that may have deltas for the proposer, and returns these
+    /// databases. [`Store::note_outgoing`] adds a database to the list.
     pub fn take_outgoing(&self) -> Vec<Arc<Store>> {
         self.node.take_outgoing().into_iter().filter_map(|id| self.by_id(id)).collect()
     }
@@ -370,7 +370,7 @@ pub(super) fn encode_record(record: &CheckpointRecord) -> Vec<u8> {
         }
         None => out.extend_from_slice(&[0; 17]),
     }
-    // All lengths and counts here fit into `u32`, so the conversions cannot fail.
+    // All lengths and counts here fit into `u32`.
     let _ = put_bytes_u32(&mut out, &record.applied.membership);
     let count = u32::try_from(record.databases.len()).unwrap_or(u32::MAX);
     out.extend_from_slice(&count.to_le_bytes());

@@ -2,7 +2,7 @@
 //! docs/format.md. The module knows neither files nor Raft.
 //!
 //! A changed page is stored as *runs*: the ranges of bytes that differ from the previous version. A
-//! page that the transaction added is stored whole.
+//! page is stored whole if the transaction added it, or if its runs would fill a page.
 //!
 //! *Invariant*: decoding never panics. For any two pages `old` and `new`, patching `old` with the
 //! output of `encode_changed` gives `new`.
@@ -12,7 +12,7 @@ use quire_base::{DatabaseId, DeltaId};
 
 use super::page::PageNo;
 
-/// Smallest gap between two runs. Closer runs are joined, because a run's header costs four bytes.
+/// Smallest number of equal bytes between two runs. Closer runs are joined, which saves a header.
 const GAP_BYTES_MIN: usize = 8;
 
 const KIND_RUNS: u8 = 0;
@@ -137,7 +137,7 @@ pub fn encode_whole(number: PageNo, content: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Appends the runs of bytes in which `new` differs from `old`, or the whole page if the runs
-/// would fill a page. Both are one page long. Returns false if nothing differs.
+/// would fill a page. `old` and `new` are each one page long. Returns false if nothing differs.
 pub fn encode_changed(number: PageNo, old: &[u8], new: &[u8], out: &mut Vec<u8>) -> bool {
     debug_assert_eq!(old.len(), new.len());
     let start = out.len();
@@ -149,7 +149,7 @@ pub fn encode_changed(number: PageNo, old: &[u8], new: &[u8], out: &mut Vec<u8>)
     let mut from = 0;
     while let Some((run_start, run_end)) = next_run(old, new, from) {
         let run = &new[run_start..run_end];
-        // A run that is too long for `u16`, or a page of mostly runs, is stored as a whole page.
+        // Stores the whole page if a run is too long for `u16`, or if the runs would fill a page.
         match (u16::try_from(run_start), u16::try_from(run.len())) {
             (Ok(at), Ok(len)) if out.len() - start + 4 + run.len() < new.len() => {
                 out.extend_from_slice(&at.to_le_bytes());
@@ -177,8 +177,9 @@ pub fn encode_changed(number: PageNo, old: &[u8], new: &[u8], out: &mut Vec<u8>)
 /// run ends where at least [`GAP_BYTES_MIN`] equal bytes follow.
 fn next_run(old: &[u8], new: &[u8], from: usize) -> Option<(usize, usize)> {
     let start = first_difference(old, new, from)?;
-    // Skips quickly over *words* (half a gap each) that differ. Fewer than `GAP_BYTES_MIN` equal
-    // bytes lie between the differences of two adjacent words, so the run cannot end there.
+    // For speed, first skips the words (`WORD` bytes each) that contain a changed byte. If two
+    // adjacent words both contain one, at most 6 equal bytes lie between the changed bytes. That is
+    // less than `GAP_BYTES_MIN`, so the run cannot end there.
     const WORD: usize = GAP_BYTES_MIN / 2;
     let words = old[start..].as_chunks::<WORD>().0.iter().zip(new[start..].as_chunks::<WORD>().0);
     let differing = words.take_while(|(old, new)| old != new).count();

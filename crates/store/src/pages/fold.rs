@@ -1,5 +1,6 @@
 //! The checkpoint of one database (fold): copies applied pages into the base file. The version to
-//! which the base moves is the *target*. The overlay keeps the images of a *pinned* version.
+//! which the base moves is the *target*. While a version is *pinned*, the overlay keeps its page
+//! images.
 //!
 //! 1. pin the applied version as the target and reserve space for the growth of the base;
 //! 2. write all changed pages and their hashes to `NAME.ckpt.tmp`; fsync;
@@ -12,7 +13,8 @@
 //! content that step 4 overwrites is never needed for recovery.
 //!
 //! *Invariant*: a page in the base is overwritten only after its new image is durable in
-//! `NAME.ckpt`. Before the overwrite, the overlay saves the old image for readers that need it.
+//! `NAME.ckpt`. Before the overwrite, the overlay saves the old image for readers that need it. If
+//! the old image cannot be saved, the snapshots of these readers become invalid.
 
 use std::io;
 use std::sync::Arc;
@@ -207,8 +209,8 @@ impl Store {
         Ok(written?)
     }
 
-    /// Saves the base's pages that the fold will overwrite or cut off in the overlay, if readers of
-    /// versions below `point` still need them.
+    /// Copies old pages from the base into the overlay, before the fold overwrites them or cuts
+    /// them off. Copies only the pages that readers of versions below `point` still need.
     fn preserve_for_readers(
         &self,
         point: Point,
@@ -472,7 +474,7 @@ mod tests {
         assert_eq!((header, expected.len()), (expected, 80));
     }
 
-    /// A starting node can read a checkpoint file that was built by hand from docs/format.md.
+    /// A starting node can read a checkpoint file with the layout of docs/format.md.
     #[test]
     fn a_start_reads_the_drawn_bytes() {
         let disk = quire_fake_disk::FakeDisk::new();

@@ -4,7 +4,8 @@
 //!
 //! *Invariant*: the holder of the publish permit never waits and uses no file. At most
 //! [`limits::TRANSACTION_HEAP_BYTES_MAX`] of a transaction's pages are in memory. At most
-//! [`limits::ENTRY_BYTES_MAX`] of its delta are in memory, plus one part (see `encoded.rs`).
+//! [`limits::ENTRY_BYTES_MAX`] of its delta are in memory, plus one *part*. A delta that is too
+//! large for one log entry is split into parts (see `encoded.rs`).
 
 use std::io;
 use std::sync::Arc;

@@ -13,8 +13,8 @@
 //! The page store depends neither on SQLite's calls nor on Raft.
 //!
 //! *Invariant*: only applied pages reach the base file. A page of the base file is served only if
-//! it matches its hash. A delta is applied only if it was made on the applied version: its database
-//! id, base version, parent (the id of the previous delta) and digests must all match.
+//! it matches its hash. A delta is applied only if it was made on the applied version. The database
+//! id, version number, id of the previous delta and digests in the delta's header must all match.
 
 mod apply;
 mod base;

@@ -5,8 +5,7 @@
 //!
 //! One entry of a chain may be a *mark* instead of an image. A reader that finds the mark uses the
 //! base. A fold leaves a mark when it copies a page into the base while an older reader still needs
-//! an older image. Without the mark, newer readers would find that older image. In a chain that has
-//! no mark, all images are newer than the base's content of the page.
+//! an older image. Without the mark, newer readers would find that older image.
 //!
 //! *Invariant*: versions ascend in a chain. A chain has at most one mark, which is never the first
 //! entry. An image that a snapshot still uses is never dropped.
@@ -114,8 +113,9 @@ impl Overlay {
         self.below_base.total()
     }
 
-    /// Returns the number of images that are newer than the base. The number may be too low after a
-    /// reader has ended, because `below_base` is counted again only at the next fold.
+    /// Returns the number of images that are newer than the base: `held` minus `below_base`. The
+    /// result may be too low until the next fold. The reason is that `push` can drop an old image,
+    /// which lowers `held` at once, while only a fold updates `below_base`.
     pub(crate) fn above_base(&self) -> Held {
         let (all, below) = (self.held, self.below_base);
         let spilled = all.spilled.saturating_sub(below.spilled);
@@ -133,8 +133,7 @@ impl Overlay {
     /// last version in `keep` stay, too.
     pub(crate) fn push(&mut self, page: PageNo, version: u64, image: Image, keep: &[u64]) {
         self.held.add(&image);
-        // Capacity 1 saves memory: most pages have one image, and a large transaction has many
-        // pages.
+        // Capacity 1 saves memory in large transactions, because most pages have only one image.
         let chain = self.chains.entry(page).or_insert_with(|| Vec::with_capacity(1));
         debug_assert!(chain.last().is_none_or(|(last, _)| *last < version));
         // Only the first `prefix` entries, at or below the last version in `keep`, can be dropped.
@@ -165,8 +164,7 @@ impl Overlay {
     pub(crate) fn rewind(&mut self, page: PageNo, version: u64) {
         if let Some(chain) = self.chains.get_mut(&page) {
             let kept = chain.partition_point(|(at, _)| *at <= version);
-            // Only images are dropped here: `version` is the applied version, and no mark is above
-            // it.
+            // No mark is dropped: `version` is the applied version, and marks are never above it.
             self.held.sub(Held::of(chain.get(kept..).unwrap_or_default()));
             chain.truncate(kept);
             if chain.is_empty() {
@@ -321,9 +319,9 @@ mod tests {
         overlay.folded(6, 1, &[5]);
         assert_eq!((seen(&overlay, 5), seen(&overlay, 6)), (Some(4), None));
     }
-    /// Past bug: the base's content was saved only for the oldest reader, which was at a version
-    /// below the base's. A reader at the base's version did not find the saved image. So that
-    /// reader read the base while a fold was overwriting it.
+    /// Before a fold overwrites a page of the base, the page is saved for the readers that use it.
+    /// Here the base is at version 10, and readers are at versions 7 and 10. Both must get the
+    /// saved page. Past bug: only the older reader got it. The other one read the changing base.
     #[test]
     fn the_base_is_preserved_for_readers_on_both_sides_of_it() {
         let mut overlay = Overlay::new(4);

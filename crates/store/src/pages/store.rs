@@ -7,9 +7,10 @@
 //!
 //! Locks are always taken in this order: stage, publish permit, overlay, state. The *stage*
 //! collects a large delta that arrives in several log entries (*parts*). The *publish permit*
-//! prevents a rewind between the freeze and the publish of a delta. None of these locks is held
-//! during a write to the disk or a read of the base file. Raft also needs the state's lock, so no
-//! thread holds that lock while processing the pages of a transaction.
+//! prevents a rewind between the freeze and the publish of a delta. The store holds none of these
+//! locks while it writes to the disk or reads the base file. But SQLite may write temporary files
+//! while its commit holds the publish permit. Raft also needs the state's lock, so no thread holds
+//! that lock while processing the pages of a transaction.
 //!
 //! *Invariant*: base <= applied <= head. `pending` contains exactly the versions above applied, in
 //! order. A new snapshot reads its version and registers as a reader of that version without
@@ -511,7 +512,7 @@ impl Store {
     }
 
     /// Opens the write slot of a new database, but only in epoch 0. In that epoch the store has
-    /// never published a delta, so Raft cannot commit one of its deltas later. Returns true if the
+    /// never published a delta, so Raft holds no uncommitted delta from it. Returns true if the
     /// slot is now open in `term`.
     pub fn open_new(&self, term: u64) -> bool {
         if self.open_term() == Some(term) {
@@ -671,8 +672,7 @@ impl Store {
         state.wait(version)
     }
 
-    /// Adds this database to the list that the proposer (`member/propose.rs`) checks for new
-    /// deltas.
+    /// Lists this database for the proposer (`member/propose.rs`), which looks for new deltas.
     pub fn note_outgoing(&self) {
         self.node.outgoing.lock().insert(self.id());
     }
@@ -731,8 +731,8 @@ impl Store {
         }
     }
 
-    /// Adds `images` to the overlay and moves applied and head to `point`. For a delta that was not
-    /// pending here: `apply.rs` has computed the images from the bytes of the delta.
+    /// Applies a delta that was not pending on this node: adds `images` to the overlay, and moves
+    /// applied and head to `point`. The caller has computed `images` from the bytes of the delta.
     pub(super) fn link_applied(&self, point: Point, images: Vec<(PageNo, Image)>, place: Place) {
         let mut overlay = self.overlay.write();
         let keep = self.with_state(|state| state.keep());
@@ -754,8 +754,8 @@ impl Store {
         self.progress.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Returns the number of deltas and parts applied so far. A session that waits for its commit
-    /// does not time out while this number grows.
+    /// Returns a counter that grows with each applied delta or part. A session that waits for its
+    /// commit does not time out while this counter grows.
     pub fn progress(&self) -> u64 {
         self.progress.load(Ordering::Relaxed)
     }
@@ -800,8 +800,7 @@ impl Waiting {
     pub async fn resolved(self) -> Resolution {
         match self {
             Waiting::Now(resolution) => resolution,
-            // The receiver fails only if the store was dropped. Raft may still commit the delta, so
-            // the result is `proposed: true`.
+            // The receiver fails only if the store was dropped. Raft may still commit the delta.
             Waiting::Later(receiver) => {
                 receiver.await.unwrap_or(Resolution::Dropped { proposed: true })
             }

@@ -93,8 +93,7 @@ impl Catalog {
         });
         let databases = databases.collect::<Result<_, PagesError>>()?;
         let applied = match only {
-            // The receiver replays the log after this entry, and needs all parts of an incomplete
-            // delta. So the entry must be before the first part of such a delta.
+            // The receiver's replay of the log must include all parts of an incomplete delta.
             None => self.replay_floor(&applied),
             Some(_) => applied.clone(),
         };

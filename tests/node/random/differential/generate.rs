@@ -86,8 +86,8 @@ impl Maker {
         Step { session, sql, params, is_query, is_prepared: is_query && self.one_in(4) }
     }
 
-    /// Returns one statement, and adds values for its parameters to `params`. The values may be in
-    /// another order than the `?` for which they were generated.
+    /// Returns one statement, and adds values for its parameters to `params`. A value may end up at
+    /// another `?` than the one for which it was generated. That does not matter for the test.
     fn statement(&mut self) -> String {
         let held = self.params.len();
         let sql = match self.below(100) {

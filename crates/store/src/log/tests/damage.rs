@@ -73,7 +73,7 @@ fn a_flipped_byte_in_the_segment_that_was_being_filled_is_damage_too() {
             Err(error) => panic!("{error}"),
         }
     }
-    // Second case: a damaged header before valid records.
+    // Second case: the segment's header is damaged, and its records are valid.
     disk.flip("log/0000000000000001.seg", 100, &[1]).unwrap();
     assert!(matches!(try_open(&disk), Err(LogError::Damaged { .. })));
 }
@@ -101,7 +101,7 @@ fn a_flipped_bit_in_the_very_last_group_is_restored() {
 fn more_damage_in_the_very_last_group_is_a_lost_end() {
     let (whole, _) = ten_groups();
     let (path, at) = find(&whole, 47);
-    // The payload, the magic, and the length.
+    // Damages one part of the record at a time: the payload, the magic, or the length field.
     for at in [at + 50, at - 24, at - 42] {
         let disk = whole.cut(quire_fake_disk::Cut::Keep);
         disk.flip(&path, at, &[4, 4]).unwrap();
@@ -201,8 +201,8 @@ fn random_damage_is_detected_or_harmless() {
             Ok(log) => {
                 let got = Model::of(&log);
                 let n = index_span(&got);
-                // A group has 5 entries and 760 bytes, so an overwritten block may destroy the last
-                // two groups.
+                // An overwritten block has up to 1024 bytes. A group has 760 bytes and 5 entries.
+                // So the block may destroy the last two groups: 10 entries.
                 let missing_max = if kind == 0 { 0 } else { 10 };
                 assert!(
                     n + missing_max >= last,
@@ -232,8 +232,7 @@ fn a_missing_segment_is_damage() {
 }
 
 /// Earlier, damage in entries that the checkpoint already contained kept a single node from
-/// starting. In a cluster of three with such damage, each node waited for the others to repair its
-/// log.
+/// starting. In a cluster of three, the nodes waited for one another.
 #[test]
 fn what_the_checkpoint_covers_may_be_damaged() {
     let (whole, model) = ten_groups();
@@ -273,8 +272,7 @@ fn what_the_checkpoint_covers_may_be_damaged() {
 #[test]
 fn a_log_without_its_end_is_refused() {
     let (disk, _) = ten_groups();
-    // Takes the segment with the last entry. The newest file is not suitable: it is an empty
-    // segment that the log created in advance.
+    // Takes the segment with the last entry, because the newest file is an empty spare segment.
     let (path, _) = &find(&disk, 49);
     let len = disk.bytes(path).unwrap().len() as u64;
     for left in [Some(len - 1), Some(2000), Some(600), Some(0), None] {
@@ -296,8 +294,8 @@ fn a_log_without_its_end_is_refused() {
     }
 }
 
-/// A damaged `log.end` is ignored. The log opens as it does for an earlier Quire version, which
-/// wrote no such file.
+/// The file `log.end` has the number and the size of the newest segment. If the file is damaged,
+/// the log opens without it. Logs of earlier Quire versions have no such file either.
 #[test]
 fn a_damaged_note_of_the_end_keeps_no_node_down() {
     let (disk, model) = ten_groups();

@@ -1,4 +1,4 @@
-//! A damaged log is repaired when the original content can be proved, and only then.
+//! A damaged log is repaired only when its hash chain proves the restored records to be original.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -103,8 +103,8 @@ fn whichever_byte_changes_the_log_is_what_it_was() {
     assert!(refused.is_empty(), "{}: {refused:?}", refused.len());
 }
 
-/// Zeroes whole blocks. A repair must restore the original content or be refused. For most blocks,
-/// the log opens again.
+/// Zeroes whole blocks. For most blocks, the log opens again, after a repair if needed. The opened
+/// log must have the original vote and entries, but may lack the last two entries.
 #[test]
 fn a_lost_block_is_repaired_or_refused() {
     let (disk, model) = eventful();

@@ -82,8 +82,7 @@ impl Store {
         self.catching_up.load(Ordering::Acquire)
     }
 
-    /// Ends the state that [`Store::begin_catching_up`] began: the copy has caught up and is served
-    /// again.
+    /// Serves a repaired copy again, after it has caught up. See [`Store::begin_catching_up`].
     pub fn finish_catching_up(&self) {
         self.catching_up.store(false, Ordering::Release);
         *self.damage.lock() = None;
@@ -91,9 +90,11 @@ impl Store {
     }
 
     /// Takes over the sequence number of `old`, the store that this store replaces, so that no
-    /// delta id is used twice. Also begins a new epoch, so that `open_new` cannot open the write
-    /// slot. The slot must stay closed until leadership is confirmed again, because Raft may still
-    /// commit deltas of `old`.
+    /// delta id is used twice.
+    ///
+    /// Raft may still commit deltas of `old`, so the write slot must stay closed until leadership
+    /// is confirmed again. But a new store is in epoch 0, where [`Store::open_new`] opens the slot
+    /// without that confirmation. So this method also begins a new epoch.
     pub(in crate::pages) fn continue_ids_of(&self, old: Option<&Store>) {
         let _permit = self.take_permit();
         self.rewind_locked(None);
@@ -106,7 +107,7 @@ impl Store {
         self.base.replace();
     }
 
-    /// Marks this store as replaced. Only its current readers still use it.
+    /// Marks this store as replaced or dropped. Only its current readers still use it.
     pub(in crate::pages) fn retire(&self) {
         self.retired.store(true, Ordering::Release);
         let _permit = self.take_permit();

@@ -43,14 +43,15 @@ impl Store {
         Ok(Snapshot { store: self.clone(), point, epoch, of_applied })
     }
 
-    /// True when no rewind has dropped `version`, seen in `epoch`.
+    /// True when it is certain that no rewind has dropped `version`. `epoch` is the epoch in which
+    /// the caller got that version.
     pub fn stands(&self, epoch: u64, version: u64) -> bool {
         epoch == self.epoch() || self.state.lock().survives(epoch, version)
     }
 
-    /// Reads a page at `version` into `out` (one page long) and returns its hash. If a page of the
-    /// base does not match its hash, calls `stands` first. The mismatch counts as damage only if
-    /// the version is still valid: the base need not contain the pages of a dropped version.
+    /// Reads a page at `version` into `out` (one page long) and returns its hash. A wrong hash in
+    /// the base counts as damage only if `stands` confirms that `version` is still valid. The base
+    /// need not contain the pages of a dropped version.
     pub(in crate::pages) fn read_page(
         &self,
         page: PageNo,

@@ -1,0 +1,103 @@
+//! Runs a statement on a *reader*: a pooled SQLite connection that sees the applied version. If the
+//! statement needs another kind of connection, hands the statement back to the session.
+//!
+//! *Invariant*: the read level is checked before the reader takes its snapshot.
+
+use crate::sqlite::{Ran, RowSink, SqlError};
+use quire_base::sql::Verb;
+
+use super::super::Failure;
+use super::super::database::Borrowed;
+use super::debts::Debts;
+use super::work::Work;
+use super::{Answer, Attempt, Session, Where};
+
+impl Session {
+    pub(super) async fn run_on_reader<S: RowSink + Send + 'static>(
+        &mut self,
+        mut work: Work<S>,
+        debts: &mut Debts,
+    ) -> Result<Attempt<S>, Failure> {
+        // A reader sees only applied versions. So wait until the changes of this request's earlier
+        // statements are applied.
+        if !debts.is_empty() {
+            debts.settle(&self.member, self.database.store(), self.level).await?;
+        }
+        self.member.check_level(self.level).await?;
+        // A SELECT without a request id is tried at once, because it cannot write. For any other
+        // statement, SQLite is first asked if the statement belongs on a reader.
+        let is_select = work.verb == Verb::Select && work.request.is_none();
+        if is_select {
+            let reader = self.database.reader(&self.account)?;
+            match self.read_here(&mut work, &reader) {
+                Some(ran) => return self.answer_short(work, reader, ran),
+                None => self.database.return_reader(reader),
+            }
+        }
+        // Without the box, the future of every short SELECT would be larger.
+        Box::pin(self.describe_and_read(work, !is_select)).await
+    }
+
+    /// Asks SQLite if the statement belongs on a reader, and runs it there if so. Without
+    /// `may_be_short`, the statement goes straight to a thread for SQL.
+    async fn describe_and_read<S: RowSink + Send + 'static>(
+        &mut self,
+        mut work: Work<S>,
+        may_be_short: bool,
+    ) -> Result<Attempt<S>, Failure> {
+        let (described, reader) = self.reader_for(&work.sql).await?;
+        let belongs = match described {
+            Ok(described) if described.needs_own_connection => Some(Where::Own),
+            Ok(described) if !described.readonly => Some(Where::Slot),
+            Ok(_) => None,
+            // This may be a retry of a request that has changed the schema, so that preparing fails
+            // now. The slot's connection looks for the request's stored result before it prepares
+            // the statement.
+            Err(_) if work.request.is_some() => Some(Where::Slot),
+            Err(error) => {
+                self.database.return_reader(reader);
+                return Err(error.into());
+            }
+        };
+        if let Some(place) = belongs {
+            self.database.return_reader(reader);
+            return Ok(Attempt::Elsewhere(place, work));
+        }
+        if may_be_short && let Some(ran) = self.read_here(&mut work, &reader) {
+            return self.answer_short(work, reader, ran);
+        }
+        let (query, cancel, sink) = work.into_query();
+        self.read_on(reader, Some(query), &cancel, sink).await.map(Attempt::Answer)
+    }
+
+    /// Runs the statement on this thread, which also serves sockets. Returns `None`, without any
+    /// effect, if the statement is slow, has many rows, or gets no permit from `place_for`.
+    fn read_here<S: RowSink>(
+        &self,
+        work: &mut Work<S>,
+        reader: &Borrowed,
+    ) -> Option<Result<Ran, SqlError>> {
+        let _place = self.place_for(work)?;
+        let began = self.member.env().clock.monotonic();
+        let ran = work.try_short_read(&reader.connection);
+        self.note_held_up(work, began);
+        ran
+    }
+
+    /// Returns the reader to its pool, and turns the result of [`Session::read_here`] into an
+    /// answer.
+    fn answer_short<S>(
+        &mut self,
+        work: Work<S>,
+        reader: Borrowed,
+        ran: Result<Ran, SqlError>,
+    ) -> Result<Attempt<S>, Failure> {
+        let notes = reader.connection.notes();
+        self.busy_timeout = notes.busy_timeout.unwrap_or(self.busy_timeout);
+        self.database.return_reader(reader);
+        if ran.is_err() && notes.needs_own_connection {
+            return Ok(Attempt::Elsewhere(Where::Own, work));
+        }
+        Ok(Attempt::Answer(Answer::Done(ran?, work.sink)))
+    }
+}

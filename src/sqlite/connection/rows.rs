@@ -1,0 +1,143 @@
+//! Steps a statement and passes its columns and rows to a [`RowSink`]. No row is kept here.
+
+use quire_client::wire::ValueRef;
+
+use super::super::query::{Row, Statement};
+use super::SqlError;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Column<'a> {
+    pub name: &'a str,
+    /// Declared type, if this is a column of a table.
+    pub declared: Option<&'a str>,
+}
+
+/// Result columns of a statement. SQLite is asked for the names only when they are read.
+#[derive(Clone, Copy)]
+pub struct Columns<'a>(Source<'a>);
+
+#[derive(Clone, Copy)]
+enum Source<'a> {
+    Statement(&'a Statement),
+    /// Columns without a prepared statement: those of a stored result, or of a batch's answer.
+    Listed(&'a [Column<'a>]),
+}
+
+impl<'a> Columns<'a> {
+    pub fn listed(columns: &'a [Column<'a>]) -> Columns<'a> {
+        Columns(Source::Listed(columns))
+    }
+
+    pub fn names(self) -> impl Iterator<Item = &'a str> {
+        self.iter().map(|column| column.name)
+    }
+
+    /// Calls `look` for each column.
+    pub fn each<T>(self, look: impl FnMut(Column<'_>) -> T) -> impl Iterator<Item = T> {
+        self.iter().map(look)
+    }
+
+    fn iter(self) -> impl Iterator<Item = Column<'a>> {
+        let (statement, listed) = match self.0 {
+            Source::Statement(statement) => (Some(statement), &[][..]),
+            Source::Listed(listed) => (None, listed),
+        };
+        statement.into_iter().flat_map(Statement::columns).chain(listed.iter().copied())
+    }
+}
+
+pub trait RowSink {
+    /// Receives the columns. Called once, before the first row, if the statement has columns.
+    fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError>;
+
+    /// Receives one row. An error ends the statement and undoes its changes.
+    fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError>;
+
+    /// Tells the sink that a statement starts or restarts, and how its rows will be sent. Returns
+    /// false to refuse [`Delivery::Quick`]. For other deliveries the result is ignored.
+    fn begin(&mut self, delivery: Delivery) -> bool {
+        let _ = delivery;
+        true
+    }
+
+    /// True when the sink takes no more rows for now. Only
+    /// [`read_on`](super::Connection::read_on) calls this.
+    fn is_full(&self) -> bool {
+        false
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Delivery {
+    /// All rows in one message. If they do not fit, the statement runs again as `Stream` or `Hold`.
+    Quick,
+    /// The rows are read in slices. Each slice is sent before the next one is read.
+    Stream,
+    /// All rows together, after the statement has ended.
+    Hold,
+}
+
+/// Sink that forwards to another sink, and records whether that sink returned an error.
+pub(super) struct RefusalNotingSink<'a> {
+    pub sink: &'a mut dyn RowSink,
+    pub refused: bool,
+}
+
+impl RowSink for RefusalNotingSink<'_> {
+    fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
+        self.sink.columns(columns).inspect_err(|_| self.refused = true)
+    }
+
+    fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
+        self.sink.row(values).inspect_err(|_| self.refused = true)
+    }
+}
+
+/// Steps a statement to its end and resets it. Returns the numbers of columns and rows.
+pub(super) fn step_all(
+    statement: &mut Statement,
+    sink: &mut dyn RowSink,
+) -> Result<(usize, u64), SqlError> {
+    let stepped = step_rows(statement, sink);
+    statement.reset();
+    stepped
+}
+
+/// Steps a statement to its end. If the schema has changed, SQLite prepares the statement again in
+/// the first step, which may change its columns. So the columns are read after that step.
+pub(super) fn step_rows(
+    statement: &mut Statement,
+    sink: &mut dyn RowSink,
+) -> Result<(usize, u64), SqlError> {
+    let mut columns = None;
+    let mut count = 0;
+    while statement.step()? {
+        let columns = match columns {
+            Some(columns) => columns,
+            None => *columns.insert(tell_columns(statement, sink)?),
+        };
+        // `PRAGMA incremental_vacuum` returns a row without columns for each page. Skips such rows.
+        if columns > 0 {
+            let mut row = Row::new();
+            statement.read_row(&mut row)?;
+            sink.row(&row)?;
+            count += 1;
+        }
+    }
+    match columns {
+        Some(columns) => Ok((columns, count)),
+        None => Ok((tell_columns(statement, sink)?, count)),
+    }
+}
+
+/// Gives the columns to the sink, if there are any. Returns their number.
+pub(super) fn tell_columns(
+    statement: &Statement,
+    sink: &mut dyn RowSink,
+) -> Result<usize, SqlError> {
+    let count = statement.column_count();
+    if count > 0 {
+        sink.columns(Columns(Source::Statement(statement)))?;
+    }
+    Ok(count)
+}
