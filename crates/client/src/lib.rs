@@ -31,7 +31,9 @@
 //! | `options` | settings of a client |
 //! | `spread` | reads served by members other than the leader |
 //! | `database`, `batch` | databases, statements, and batches of statements |
-//! | `session`, `transaction`, `closure` | sessions, transactions and savepoints, closures |
+//! | `session`, `transaction` | sessions, transactions and savepoints |
+//! | `closure` | runs the caller's closure in a transaction, and retries that transaction |
+//! | `last_writes` | refuses `last_insert_rowid()` after a session has changed its connection |
 //! | `once`, `request_id` | writes and transactions that are executed once |
 //! | `params`, `statements` | parameters, and the methods that run statements |
 //! | `rows`, `typed` | results, and rows as Rust types |

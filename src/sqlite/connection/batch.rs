@@ -56,9 +56,9 @@ impl Connection {
         self.within_time(ran)
     }
 
-    /// Runs a short batch outside of a transaction. Returns `None`, and has changed nothing, when
-    /// the batch takes too many steps of SQLite's virtual machine, or `sink` refuses
-    /// [`Delivery::Quick`].
+    /// Runs a short batch as a transaction of its own. No other transaction may be open on this
+    /// connection. Returns `None`, and has changed nothing, when the batch takes too many steps of
+    /// SQLite's virtual machine, or `sink` refuses [`Delivery::Quick`].
     pub fn try_short_batch(
         &self,
         request: Option<&Request>,
