@@ -253,8 +253,9 @@ mod tests {
         let disk = FakeDisk::new();
         let stored = StoredIdentity::new(2, "b:2").in_cluster(77);
         stored.store(&disk).unwrap();
-        let log = Log::open(Arc::new(disk.clone()), Executor::Inline, LogOptions::default());
-        let log = log.unwrap();
+        // Small segments make these tests faster, because each recovery copies the log.
+        let options = LogOptions { segment_bytes: 64 << 10, ..LogOptions::default() };
+        let log = Log::open(Arc::new(disk.clone()), Executor::Inline, options).unwrap();
         let addresses = [(1, "a:1"), (2, "b:2"), (3, "c:3")];
         let addresses = addresses.map(|(id, address)| (id, address.to_owned())).into();
         let members = Members { addresses, voters: vec![[1, 2, 3].into()] };

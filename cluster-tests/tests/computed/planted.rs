@@ -26,13 +26,13 @@ const FOUND: &[(&str, Rung, u64, u64)] = &[
     ("damage-as-torn-tail", Rung::Damage, 1, 400),
     ("page-hash-ignored", Rung::Damage, 4, 400),
     ("sync-error-ignored", Rung::Calls, 4, 60),
-    ("fold-of-head", Rung::Simulation, 10, 1),
+    ("fold-of-head", Rung::Simulation, 13, 1),
     ("answer-before-debt", Rung::Simulation, 1, 1),
     ("head-served", Rung::Simulation, 2, 1),
     ("speculation-kept", Rung::Simulation, 2, 1),
-    ("request-forgotten", Rung::Simulation, 17, 1),
+    ("request-forgotten", Rung::Simulation, 2, 1),
     ("stale-read", Rung::Simulation, 3, 1),
-    ("gate-alone", Rung::Simulation, 13, 1),
+    ("gate-alone", Rung::Simulation, 16, 1),
 ];
 
 /// Number of seeds to try before a bug counts as not found. The simulation has its own number.
