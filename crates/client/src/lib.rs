@@ -33,7 +33,7 @@
 //! | `database`, `batch` | databases, statements, and batches of statements |
 //! | `session`, `transaction` | sessions, transactions and savepoints |
 //! | `closure` | runs the caller's closure in a transaction, and retries that transaction |
-//! | `last_writes` | refuses `last_insert_rowid()` if a session wrote on another connection |
+//! | `last_writes` | checks that SQL calls `last_insert_rowid()` on the connection that inserted |
 //! | `once`, `request_id` | writes and transactions that are executed once |
 //! | `params`, `statements` | parameters, and the methods that run statements |
 //! | `rows`, `typed` | results, and rows as Rust types |
