@@ -383,7 +383,9 @@ impl Connection {
     fn prepare(&self, sql: &str) -> Result<Prepared, SqlError> {
         let sql = self.before_statement(sql)?;
         let kept = self.statements.borrow_mut().take(&sql);
-        kept.map_or_else(|| Prepared::new(&self.raw, &sql), Ok)
+        // Preparing may load the schema and the statistics of ANALYZE. If the budget of steps
+        // interrupted that, SQLite would silently keep incomplete statistics and choose bad plans.
+        kept.map_or_else(|| self.stop.uncounted(|| Prepared::new(&self.raw, &sql)), Ok)
     }
 
     /// Prepares the connection for the next client statement. Returns the text to prepare.

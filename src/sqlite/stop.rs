@@ -128,6 +128,14 @@ impl Stop {
         result
     }
 
+    /// Runs `work` without counting its steps against the budget of a short statement.
+    pub(crate) fn uncounted<T>(&self, work: impl FnOnce() -> T) -> T {
+        let left = self.checks_left.swap(NOT_QUICK, Ordering::Relaxed);
+        let result = work();
+        self.checks_left.store(left, Ordering::Relaxed);
+        result
+    }
+
     /// Answers SQLite's progress handler: true when the running statement must stop.
     pub(crate) fn is_due(&self) -> bool {
         let left = self.checks_left.load(Ordering::Relaxed);

@@ -375,6 +375,23 @@ fn a_statement_that_has_committed_is_not_given_up() {
     assert!(given_up > 0 && done > 0, "the budget ends within the sweep");
 }
 
+/// Past bug: the step limit of `try_short` interrupted SQLite while it loaded a large schema. If
+/// that happened among the statistics of ANALYZE, the connection kept only some of them.
+#[test]
+fn loading_the_schema_does_not_count_as_steps_of_a_short_statement() {
+    let replicas = Replicas::new();
+    let writer = replicas.writer();
+    run(&writer, "BEGIN");
+    for view in 0..1500 {
+        run(&writer, &format!("CREATE VIEW v{view} AS SELECT 1"));
+    }
+    run(&writer, "COMMIT");
+    let (new, mut rows) = (replicas.writer(), Collected::default());
+    let ran =
+        new.try_short("SELECT * FROM v0", &[], Surplus::Refused, &Cancel::default(), &mut rows);
+    assert!(matches!(ran, Some(Ok(_))), "{ran:?}");
+}
+
 /// Starts a single node, and a session with one of its databases.
 async fn session() -> (Trio, Session) {
     let mut trio = Trio::on([(1, FakeDisk::unrecorded())].into());

@@ -4,7 +4,8 @@
 //! between two statements, for example when the leader changes. There the functions would return 0,
 //! or the values of another caller.
 //!
-//! Only the text of a statement is checked. A call inside a view or a trigger is not found.
+//! Only the text of a statement is checked. So a call inside a view or a trigger is not found. And
+//! each INSERT counts as a new rowid, even if it fails or inserts nothing.
 
 use parking_lot::Mutex;
 
@@ -13,6 +14,13 @@ use super::error::DriverError;
 use super::op::Op;
 use super::sql::{self, Piece, Verb};
 use crate::wire::Request;
+
+const FUNCTIONS: [&str; 2] = ["last_insert_rowid", "changes"];
+
+/// True when `op` calls `last_insert_rowid()` or `changes()`.
+pub(super) fn are_needed_by(op: &Op) -> bool {
+    FUNCTIONS.iter().any(|function| sql::calls(op.sql().unwrap_or_default(), function))
+}
 
 /// Numbers of the connections on which a session last wrote.
 #[derive(Debug, Default)]
@@ -47,8 +55,7 @@ impl Numbers {
             return Ok(());
         }
         for Piece { text, .. } in sql::pieces(text) {
-            let values = [("last_insert_rowid", self.inserted_on), ("changes", self.changed_on)];
-            for (function, on) in values {
+            for (function, on) in FUNCTIONS.into_iter().zip([self.inserted_on, self.changed_on]) {
                 if on.is_some_and(|on| on != here) && sql::calls(text, function) && !defers(text) {
                     return Err(DriverError::Invalid(format!(
                         "{function}() is lost, because the session has moved to another \
@@ -58,9 +65,11 @@ impl Numbers {
                 }
             }
             let verb = Verb::of(text);
+            // INTO finds an INSERT that follows a WITH clause.
+            let is_into = |word: &str| word.eq_ignore_ascii_case("INTO");
             if verb.counts_changes() && !sql::is_read_only(text) {
                 self.changed_on = Some(here);
-                if matches!(verb, Verb::Insert | Verb::With) {
+                if verb == Verb::Insert || sql::words(text).any(is_into) {
                     self.inserted_on = Some(here);
                 }
             }

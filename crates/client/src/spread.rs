@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::attempt::{AttemptError, Effect};
 use super::call::{Call, CallAnswer, Inner, Target};
 use super::error::DriverError;
+use super::last_writes;
 use super::op::Op;
 use super::options::ReadFrom;
 use crate::wire::code;
@@ -46,6 +47,10 @@ impl Inner {
         };
         let reads = call.effect == Effect::Read && call.database.is_some();
         if call.from == ReadFrom::Leader || !reads || call.opens_transaction {
+            return Ok(None);
+        }
+        // Only the connection on which a session wrote has its `last_insert_rowid()`.
+        if call.last_writes.is_some() && last_writes::are_needed_by(op) {
             return Ok(None);
         }
         for _ in 0..TRIES {
