@@ -1,6 +1,6 @@
 //! Measures the gap in writes after a leader is killed, is stopped, or transfers its leadership.
-//! Also checks that the leader does not change while there is no fault. The measurements use the
-//! Rust client and three node processes with the default timeouts.
+//! Also checks that a healthy cluster keeps its leader. The measurements use the Rust client and
+//! three node processes with the default timeouts.
 //!
 //! *Invariant*: a gap is measured at the client, and ends when a write is acknowledged.
 

@@ -279,8 +279,8 @@ impl<'a, W: Workload> Run<'a, W> {
         }
     }
 
-    /// Reports a violation if the run tested nothing: no fault was injected, or clients completed
-    /// no operation. Also reports a term that had two leaders.
+    /// Checks that the run injected a fault and that clients completed operations. Otherwise the
+    /// run would prove too little. Also checks that each term had at most one leader.
     fn look_for_idlers(&mut self) {
         let counts = &self.report.counts;
         // A run needs acknowledged writes and reads. Go and Python must also complete an operation.
