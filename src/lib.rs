@@ -12,12 +12,14 @@
 //! | [`sqlite`] | SQLite over the page store |
 //! | [`raft`] | openraft adapters, no policy and no SQL |
 //! | [`member`] | one member: writes, reads, leadership, membership |
+//! | [`backup`] | backup files, their places, and their schedules |
 //! | [`server`] | listener, sessions, connections of clients and peers |
 //! | [`node`] | assembly of a running node |
 //! | [`cli`] | subcommands of `quire` |
 
 #![warn(unreachable_pub)]
 
+pub mod backup;
 pub mod cli;
 pub mod member;
 pub mod node;

@@ -90,8 +90,9 @@ fn check_members(body: &Bytes) {
 }
 
 fn check_described(body: &Bytes) {
-    if let Ok(described) = DatabaseDescription::decode_name_and_position(7, 4096, body) {
-        assert_eq!(described.encode_name_and_position(), &body[..]);
+    let reader = &mut quire_base::codec::Reader::new(body);
+    if let Ok(described) = DatabaseDescription::read_name_and_position(7, 4096, reader) {
+        assert!(body.starts_with(&described.encode_name_and_position()));
     }
 }
 
@@ -104,6 +105,7 @@ fn check_command(body: &Bytes) {
         }
         Decoded::Create { name, page_size } => command::create(name, *page_size),
         Decoded::Part(part) => command::part(part),
+        Decoded::Change(change) => command::change(change),
         Decoded::Discard { database, id } => command::discard(*database, *id),
     };
     let again = command::decode(&said.0).expect("what was understood");

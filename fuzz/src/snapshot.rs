@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use quire_base::codec::Reader;
 use quire_base::{DatabaseName, DeltaId};
 use quire_disk::Disk;
 use quire_fake_disk::{Cut, FakeDisk};
@@ -74,7 +75,7 @@ fn described(
         about.extend_from_slice(&number.to_le_bytes());
     }
     about.extend_from_slice(&1_u32.to_le_bytes());
-    DatabaseDescription::decode_name_and_position(id, page_size, &about)
+    DatabaseDescription::read_name_and_position(id, page_size, &mut Reader::new(&about))
         .expect("what docs/format.md draws")
 }
 
@@ -131,7 +132,7 @@ impl World {
         }
         let scope = match input.below(4) {
             0 => Scope::Part,
-            _ => Scope::Whole(applied(10 + self.version)),
+            _ => Scope::Whole { applied: applied(10 + self.version), last_change: None },
         };
         let databases = offered.iter().map(|offered| offered.described.clone()).collect();
         match Incoming::begin(&self.catalog, scope, databases) {
@@ -224,7 +225,7 @@ impl World {
         let mut offered = self.offered.iter();
         let offered = offered.find(|offered| offered.described.id == store.id());
         let offered = offered.expect("it was offered");
-        assert_eq!(*store.name(), offered.described.name);
+        assert_eq!(store.name(), offered.described.name);
         store.finish_catching_up();
         let point = offered.described.folded.point;
         assert_eq!(store.verify().expect("what was installed can be read"), point);
@@ -269,7 +270,7 @@ impl World {
             let point = store.applied();
             store.finish_catching_up();
             assert_eq!(store.verify().expect("sound"), point, "{}", store.name());
-            names.push(store.name().clone());
+            names.push(store.name());
         }
         names.sort();
         let count = names.len();

@@ -104,8 +104,7 @@ impl MemberDigest {
 }
 
 fn hex(digest: &Digest) -> String {
-    let [low, high] = digest.digest;
-    format!("{high:016x}{low:016x}")
+    format!("{:032x}", digest.value())
 }
 
 fn table(answers: &[MemberDigest]) -> String {

@@ -11,17 +11,21 @@
 
 mod args;
 pub mod ask;
+mod backup;
 mod bench;
 mod cluster;
 mod config;
+mod database;
 mod digest;
 mod dump;
 mod health;
+mod import;
 mod local;
 mod logging;
 mod ports;
 mod process;
 mod recover;
+mod restore;
 mod salvage;
 mod schema;
 mod serve;
@@ -55,6 +59,14 @@ enum Action {
     Up(up::UpArgs),
     /// Run SQL: a shell, one statement, or a script
     Sql(shell::SqlArgs),
+    /// List, create, rename and drop databases
+    Database(database::DatabaseArgs),
+    /// Make a database from an SQLite file or a dump
+    Import(import::ImportArgs),
+    /// Make, list, verify and schedule backups
+    Backup(backup::BackupArgs),
+    /// Make databases from backups
+    Restore(restore::RestoreArgs),
     /// List, add, remove and change the members of a cluster
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
@@ -91,6 +103,10 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
         Action::Sql(args) => return sql(args, log),
         Action::Serve(args) => serve::run(&args, log)?,
         Action::Up(args) => up::run(&args, log)?,
+        Action::Database(args) => database::run(&args, log)?,
+        Action::Import(args) => import::run(&args, log)?,
+        Action::Backup(args) => backup::run(&args, log)?,
+        Action::Restore(args) => restore::run(&args, log)?,
         Action::Cluster(command) => cluster::run(&command, log)?,
         Action::Schema(command) => schema::run(&command, log)?,
         Action::Sessions(args) => sessions::run(&args, log)?,

@@ -1,6 +1,8 @@
-//! Helpers for all commands: the error type, printing to stdout, and the Tokio runtime.
+//! Helpers for all commands: the error type, printing to stdout, progress bars, and the Tokio runtime.
 
 use std::io::Write;
+
+use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::node::ConfigError;
 
@@ -29,6 +31,15 @@ pub(crate) fn say(line: impl std::fmt::Display) {
     let mut out = std::io::stdout().lock();
     let _ = writeln!(out, "{line}");
     let _ = out.flush();
+}
+
+/// Returns a progress bar for work on more than 1 MiB. Only a terminal shows the bar, until the bar
+/// is dropped.
+pub(crate) fn progress_bar(bytes: u64) -> ProgressBar {
+    match ProgressStyle::with_template("{wide_bar} {bytes} of {total_bytes}, {eta} left {msg}") {
+        Ok(style) if bytes > 1 << 20 => ProgressBar::new(bytes).with_style(style),
+        _ => ProgressBar::hidden(),
+    }
 }
 
 pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, CommandError> {

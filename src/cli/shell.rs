@@ -7,6 +7,7 @@
 //! *Invariant*: the output of statements and dot commands goes to standard output. Errors and
 //! notices go to standard error.
 
+mod csv;
 mod editor;
 mod pager;
 mod script;
@@ -20,15 +21,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use indicatif::{ProgressBar, ProgressStyle};
 use reedline::Signal;
 
 use super::args::{ServerArgs, parse_timeout};
+use super::database::{self, DatabaseCommand};
+use super::process::progress_bar;
 use super::table::{Mode, Output};
 use editor::{Names, ShellPrompt};
 use pager::Pager;
 use quire_client::params;
 use quire_client::sql::{self, Piece};
+use quire_client::wire::code;
 use quire_client::{Client, DriverError, Options, ReadLevel, Session, Value};
 use script::{Script, Step};
 
@@ -52,6 +55,10 @@ pub(crate) struct SqlArgs {
     /// Run the statements of this file (- for standard input)
     #[arg(long, short, conflicts_with = "sql")]
     pub file: Option<PathBuf>,
+
+    /// Create the database if it does not exist
+    #[arg(long)]
+    pub create: bool,
 
     /// Name of the database
     pub database: String,
@@ -86,6 +93,8 @@ impl From<io::Error> for ScriptEnd {
 const READ_DEPTH_MAX: usize = 10;
 
 struct Shell<W> {
+    /// Client for the commands about whole databases. The session may hold its own only connection.
+    admin: Client,
     session: Session,
     output: Output<W>,
     timer: bool,
@@ -117,24 +126,56 @@ pub(crate) async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
 
 fn connect<W: Write>(args: &SqlArgs, out: W) -> anyhow::Result<Shell<W>> {
     // Temporary tables and pragmas belong to a connection, so all statements use the same one.
-    let options = Options { connections_max: 1, call_timeout: args.timeout, ..Options::default() };
+    let options = Options {
+        connections_max: 1,
+        call_timeout: args.timeout,
+        create: args.create,
+        ..Options::default()
+    };
+    let admin = Client::new(args.server.addresses(), options.clone())?;
     let client = match (args.read, args.server.addresses().first()) {
         (ReadLevel::Local, Some(first)) => Client::new([first], options)?.at(first)?,
         _ => args.server.client(options)?,
     };
     let database = client.database(&args.database).read_level(args.read);
     let output = Output::new(out, args.mode);
-    Ok(Shell { session: database.session(), output, timer: false, depth: 0 })
+    Ok(Shell { admin, session: database.session(), output, timer: false, depth: 0 })
 }
 
-/// Returns a progress bar for a long script. The bar disappears when it is dropped.
-fn progress_bar(script: &str) -> ProgressBar {
-    match ProgressStyle::with_template("{wide_bar} {bytes} of {total_bytes}, {eta} left") {
-        Ok(style) if script.len() > 4 * script::BATCH_BYTES => {
-            ProgressBar::new(script.len() as u64).with_style(style)
+/// Returns the message of an error, with advice for two frequent mistakes.
+fn advise(error: &DriverError) -> String {
+    let advice = match error {
+        _ if is_missing_database(error) => {
+            "; `quire database list` shows all, and --create creates it"
         }
-        _ => ProgressBar::hidden(),
+        DriverError::Sqlite { message, .. } if message.ends_with("PRAGMA writable_schema") => {
+            "; load a dump with virtual tables by `quire import NAME FILE`"
+        }
+        _ => "",
+    };
+    format!("{error}{advice}")
+}
+
+fn is_missing_database(error: &DriverError) -> bool {
+    matches!(error, DriverError::Sqlite { code: code::CANTOPEN, message } if message.starts_with(code::MISSING_DATABASE))
+}
+
+/// Splits the line of a dot command into words. Quotes keep a word with spaces together.
+fn words(mut text: &str) -> Vec<&str> {
+    let mut words = Vec::new();
+    while let Some(first) = text.trim_start().chars().next() {
+        let rest = text.trim_start();
+        let (word, rest) = match rest.strip_prefix(['"', '\'']) {
+            Some(quoted) => quoted.split_once(first).unwrap_or((quoted, "")),
+            None => {
+                let (word, rest) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
+                (word.trim_end_matches(';'), rest)
+            }
+        };
+        words.extend(Some(word).filter(|word| !word.is_empty()));
+        text = rest;
     }
+    words
 }
 
 fn read(file: &Path) -> anyhow::Result<String> {
@@ -149,7 +190,7 @@ fn read(file: &Path) -> anyhow::Result<String> {
 impl<W: Write> Shell<W> {
     async fn script(&mut self, text: &str) -> Result<(), ScriptEnd> {
         let mut steps = Script::new(text);
-        let progress = progress_bar(text);
+        let progress = progress_bar(text.len() as u64);
         for step in steps.by_ref() {
             let began = Instant::now();
             match step {
@@ -174,7 +215,7 @@ impl<W: Write> Shell<W> {
     /// Runs one statement and shows its rows as they arrive.
     async fn statement(&mut self, piece: Piece<'_>) -> Result<(), ScriptEnd> {
         let failed =
-            |error: DriverError| ScriptEnd::Failed { line: piece.line, message: error.to_string() };
+            |error: DriverError| ScriptEnd::Failed { line: piece.line, message: advise(&error) };
         if !sql::may_yield_rows(piece.text) {
             return self.session.execute(piece.text, params![]).await.map(drop).map_err(failed);
         }
@@ -231,9 +272,28 @@ impl<W: Write> Shell<W> {
 
     async fn dot(&mut self, text: &str, line: usize) -> Result<(), ScriptEnd> {
         let failed = |message: String| ScriptEnd::Failed { line, message };
-        let mut words = text.split_whitespace().map(|word| word.trim_end_matches(';'));
-        let (command, argument) = (words.next().unwrap_or_default(), words.next());
-        match (command, argument) {
+        let words = words(text);
+        let (command, arguments) = words.split_first().unwrap_or((&"", &[]));
+        match (*command, arguments.first().copied()) {
+            (".import", _) => {
+                let imported = csv::import(&mut self.session, arguments).await;
+                let rows = imported.map_err(|error| failed(format!("{error:#}")))?;
+                eprintln!("{rows} rows were imported");
+                Ok(())
+            }
+            (".databases" | ".database", _) => {
+                let command = match *arguments {
+                    [] | ["list"] => DatabaseCommand::List,
+                    ["create", name] => DatabaseCommand::Create { name: name.into() },
+                    ["rename", name, to] => {
+                        DatabaseCommand::Rename { name: name.into(), to: to.into() }
+                    }
+                    ["drop", name] => DatabaseCommand::Drop { name: name.into() },
+                    _ => return Err(failed(format!("unknown command {text}; .help lists them"))),
+                };
+                let done = database::execute(&self.admin, &command, &mut self.output).await;
+                done.map_err(|error| failed(format!("{error:#}")))
+            }
             (".quit" | ".exit", _) => Err(ScriptEnd::Quit),
             (".help", _) => Ok(self.output.line(HELP.trim_end())?),
             (".mode", Some(mode)) => {
@@ -276,7 +336,7 @@ impl<W: Write> Shell<W> {
         line: usize,
     ) -> Result<(), ScriptEnd> {
         let rows = self.session.query(query, params![pattern.unwrap_or("%")]).await;
-        let rows = rows.map_err(|error| ScriptEnd::Failed { line, message: error.to_string() })?;
+        let rows = rows.map_err(|error| ScriptEnd::Failed { line, message: advise(&error) })?;
         for row in rows.rows {
             if let Some(Value::Text(text)) = row.first() {
                 self.output.line(format!("{text}{end}").trim_end_matches('\n'))?;
@@ -329,12 +389,21 @@ const HELP: &str = "\
 .schema [LIKE]              show the statements that made them
 .mode table|jsonl|csv       how results are shown
 .read FILE                  run the statements of a file
+.import FILE TABLE          insert the rows of a CSV file (--skip ROWS before FILE)
+.databases                  list the databases
+.database create|drop NAME  create or drop a database
+.database rename NAME NEW   rename a database
 .timer on|off               show how long statements take
 .quit                       leave (also Ctrl-D)
 Everything else is SQL and ends with a semicolon. Long results go to $PAGER (default: less).
 The prompt has * in a transaction, and ! if the transaction was lost: then enter ROLLBACK.";
 
 async fn interactive<W: Write>(database: &str, mut shell: Shell<W>) -> anyhow::Result<ExitCode> {
+    if let Err(error) = shell.session.query("SELECT 1", params![]).await
+        && is_missing_database(&error)
+    {
+        bail!("{}", advise(&error));
+    }
     let names = Names::default();
     let mut editor = editor::editor(Arc::clone(&names));
     eprintln!("quire {}: .help for commands, Ctrl-D to leave", env!("CARGO_PKG_VERSION"));
@@ -381,7 +450,7 @@ async fn interactive<W: Write>(database: &str, mut shell: Shell<W>) -> anyhow::R
             }
         }
         shell.output.flush()?;
-        if mentions(&text, &["create", "drop", "alter"]) {
+        if mentions(&text, &["create", "drop", "alter", ".import"]) {
             shell.learn(&names).await;
         }
         if shell.session.accept_lost_state() {

@@ -64,6 +64,18 @@ impl<W: Write> Output<W> {
         ResultWriter { output: self, columns, pending, pending_bytes, begun }
     }
 
+    /// Writes a result that is complete already.
+    pub(crate) fn table(
+        &mut self,
+        columns: &[&str],
+        rows: &[impl AsRef<[Value]>],
+    ) -> io::Result<()> {
+        let mut result =
+            self.begin(&columns.iter().map(|&name| name.to_owned()).collect::<Vec<_>>());
+        rows.iter().try_for_each(|row| result.row(row.as_ref()))?;
+        result.finish()
+    }
+
     pub(crate) fn line(&mut self, text: &str) -> io::Result<()> {
         writeln!(self.out, "{text}")
     }

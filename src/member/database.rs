@@ -7,19 +7,20 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::ThreadId;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::sqlite::{
-    Connection, ConnectionOptions, RequestClock, SqlError, TempSpace, TimeLimit, View,
+    Cancel, Connection, ConnectionOptions, RequestClock, SqlError, TempSpace, TimeLimit, View,
 };
 use quire_base::memory::Account;
-use quire_base::{Env, limits};
-use quire_store::pages::Store;
+use quire_base::{DatabaseName, Env, limits};
+use quire_store::pages::{Removal, Store};
 
-use super::MemberOptions;
-use super::write::WriteSlot;
+use super::write::{SlotGuard, WriteSlot};
+use super::{Failure, MemberOptions};
 
 /// Set of statement shapes. A shape is the hash of a statement's text without its literals. The set
 /// is a table of fixed size: if two shapes map to the same index, the newer replaces the older.
@@ -57,6 +58,10 @@ impl Shapes {
 
 pub struct Database {
     store: Arc<Store>,
+    /// Name under which sessions have opened the database.
+    name: DatabaseName,
+    /// Value of [`Store::names_lost`] while the store has that name.
+    names_lost: u64,
     slot: WriteSlot,
     options: ConnectionOptions,
     readers: Pool,
@@ -136,7 +141,11 @@ impl Database {
                 None
             }
         });
+        // A renaming changes the name before the counter. So the counter must be read first.
+        let (names_lost, name) = (store.names_lost(), store.name());
         Arc::new(Database {
+            name,
+            names_lost,
             slot: WriteSlot::new(env.clock.clone(), store.clone(), connect),
             store,
             options: ConnectionOptions { cache_kib: limits::CACHE_KIB.min(base.cache_kib), ..base },
@@ -156,6 +165,39 @@ impl Database {
 
     pub fn store(&self) -> &Arc<Store> {
         &self.store
+    }
+
+    pub fn name(&self) -> &DatabaseName {
+        &self.name
+    }
+
+    /// True when sessions must look their database up again, because its name now has another store
+    /// or none.
+    #[inline]
+    pub fn is_outdated(&self) -> bool {
+        self.store.is_retired() || self.store.names_lost() != self.names_lost
+    }
+
+    /// Waits for the write slot. Fails if the database has lost its name meanwhile.
+    pub async fn take_slot(
+        &self,
+        session: u64,
+        timeout: Duration,
+        cancel: &Cancel,
+    ) -> Result<SlotGuard, Failure> {
+        let slot = self.slot.take(session, timeout, cancel).await;
+        if self.is_outdated() { Err(Failure::NotLeader) } else { slot }
+    }
+
+    /// Says what happened, if the database was dropped, replaced or renamed.
+    pub fn departure(&self) -> Option<String> {
+        let what = match self.store.removal() {
+            Some(Removal::Dropped) => "dropped",
+            Some(Removal::Replaced) => "replaced",
+            None if self.store.names_lost() != self.names_lost => "renamed",
+            None => return None,
+        };
+        Some(format!("the database {} was {what}", self.name))
     }
 
     pub fn slot(&self) -> &WriteSlot {

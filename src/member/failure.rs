@@ -1,7 +1,7 @@
 //! Reasons why a request fails, and what the client may do after each failure.
 
 use crate::sqlite::SqlError;
-use quire_base::Fate;
+use quire_base::{DatabaseName, Fate};
 use quire_client::wire::code;
 use quire_store::pages::PagesError;
 
@@ -24,6 +24,14 @@ pub enum Failure {
     /// The session waited longer than the busy timeout for the write slot or run-ahead window.
     #[error("database is locked")]
     Busy,
+    /// A request about a whole database is not possible. The text says why.
+    #[error("{0}")]
+    Refused(String),
+    #[error("{} {}", code::MISSING_DATABASE, .0)]
+    NoDatabase(DatabaseName),
+    /// The session's database was dropped, renamed or replaced. The text says which.
+    #[error("{0}")]
+    Departed(String),
     /// No database can be created, because the limit is reached. Holds the number of databases.
     #[error(
         "there are {0} databases, as many as limits.databases allows: raise it on every node, or \

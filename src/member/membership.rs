@@ -67,6 +67,8 @@ pub struct Description {
     pub may_lead: bool,
     /// True if the member admits clients.
     pub lets_in: bool,
+    /// True if the member's build can apply changes of the catalog.
+    pub changes_catalog: bool,
     /// Number of the member's failure domain. Nodes with the same number can fail together.
     pub failure_domain: u64,
     /// Weight for the choice of voters. Lower weights are preferred.
@@ -77,11 +79,17 @@ pub struct Description {
 const LEADS: u8 = 1;
 const MAY_LEAD: u8 = 2;
 const LETS_IN: u8 = 4;
+const CHANGES_CATALOG: u8 = 8;
 
 fn encode_description(description: Description) -> Bytes {
     let mut out = BytesMut::with_capacity(17);
-    let Description { leads, may_lead, lets_in, .. } = description;
-    let bits = [(leads, LEADS), (may_lead, MAY_LEAD), (lets_in, LETS_IN)];
+    let Description { leads, may_lead, lets_in, changes_catalog, .. } = description;
+    let bits = [
+        (leads, LEADS),
+        (may_lead, MAY_LEAD),
+        (lets_in, LETS_IN),
+        (changes_catalog, CHANGES_CATALOG),
+    ];
     out.put_u8(bits.iter().filter(|(set, _)| *set).map(|(_, bit)| bit).sum());
     out.put_u64_le(description.failure_domain);
     out.put_u64_le(description.weight);
@@ -95,6 +103,7 @@ pub(crate) fn decode_description(bytes: &[u8]) -> Result<Description, Malformed>
         leads: bits & LEADS != 0,
         may_lead: bits & MAY_LEAD != 0,
         lets_in: bits & LETS_IN != 0,
+        changes_catalog: bits & CHANGES_CATALOG != 0,
         failure_domain: reader.u64()?,
         weight: reader.u64()?,
     })
@@ -141,6 +150,7 @@ impl Member {
             leads: self.leading_term().is_ok(),
             may_lead: self.may_lead(),
             lets_in: self.admits_clients(),
+            changes_catalog: true,
             failure_domain: self.options.failure_domain,
             weight: self.weight.load(Ordering::Relaxed),
         }
@@ -683,9 +693,22 @@ mod tests {
     #[test]
     fn the_bytes_are_the_drawn_ones() {
         let (leads, may_lead, lets_in) = (false, true, false);
-        let described = Description { leads, may_lead, lets_in, failure_domain: 2, weight: 3 };
-        let leader = Description { leads: true, may_lead: false, lets_in: true, ..described };
-        assert_eq!(encode_description(leader)[0], 5);
+        let described = Description {
+            leads,
+            may_lead,
+            lets_in,
+            changes_catalog: false,
+            failure_domain: 2,
+            weight: 3,
+        };
+        let leader = Description {
+            leads: true,
+            may_lead: false,
+            lets_in: true,
+            changes_catalog: true,
+            ..described
+        };
+        assert_eq!(encode_description(leader)[0], 13);
         assert_eq!(decode_description(&encode_description(leader)), Ok(leader));
         let bytes = encode_description(described);
         assert_eq!(bytes, &b"\x02\x02\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0"[..]);

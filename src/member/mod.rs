@@ -7,6 +7,7 @@
 //! | [`mod@write`] | the write slot of a database |
 //! | `propose` | the task that appends deltas to the log |
 //! | `read`, `rounds` | checks that this node still leads, before a read |
+//! | `catalog`, `import` | creating, renaming and dropping databases; imports of files |
 //! | `room` | free disk space for writes |
 //! | `lead` | gain and loss of leadership |
 //! | [`membership`] | requests to add, remove and change members |
@@ -22,10 +23,12 @@
 //! *Invariant*: no answer, not even an error, depends on a version above applied. Only one task
 //! appends deltas to the log. A connection that has seen a dropped version is never used again.
 
+mod catalog;
 pub(crate) mod database;
 pub(crate) mod diagnosis;
 mod entry;
 mod failure;
+mod import;
 mod keeper;
 mod lead;
 pub(crate) mod membership;
@@ -48,12 +51,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use tokio::sync::{Notify, watch};
+use tokio::runtime::Handle;
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::AbortHandle;
 
 use crate::raft::lease::LeaseGuard;
 use crate::raft::network::Network;
-use crate::raft::{Command, Core, WriteFailure};
+use crate::raft::{Command, Core, Outcome, WriteFailure};
 use crate::sqlite::{RequestClock, TempSpace};
 use quire_base::memory::Account;
 use quire_base::{DatabaseId, DatabaseName, Env, Memory, NodeId, Worker, limits};
@@ -62,6 +66,7 @@ use quire_store::pages::{Catalog, Store};
 
 use database::Database;
 pub use failure::Failure;
+pub use import::ImportTarget;
 pub use options::{MemberOptions, RoleOptions};
 use places::Places;
 pub use session::Session;
@@ -131,6 +136,10 @@ pub struct Member {
     /// Free places for short statements on the threads that serve clients.
     places: Places,
     sql_threads: SqlThreads,
+    /// Runtime that serves the clients.
+    pub(crate) clients: Handle,
+    /// Permit of the one scheduled backup that this member makes at a time.
+    pub(crate) backup_permit: Semaphore,
 }
 
 impl Member {
@@ -153,6 +162,10 @@ impl Member {
 
     pub fn core(&self) -> &Core {
         &self.core
+    }
+
+    pub(crate) fn network(&self) -> &Network {
+        &self.network
     }
 
     pub fn catalog(&self) -> &Arc<Catalog> {
@@ -192,8 +205,9 @@ impl Member {
         let mut databases = self.databases.lock();
         if let Some(known) = databases.get(&store.id())
             && Arc::ptr_eq(known.store(), &store)
+            && known.departure().is_none()
         {
-            return Some(known.clone());
+            return Some(known.clone()).filter(|known| known.name() == name);
         }
         let mut unused = Vec::new();
         if databases.len() >= limits::IDLE_DATABASES_MAX {
@@ -203,6 +217,10 @@ impl Member {
         let (space, published) = (&self.space, &self.published);
         let (idle, requests) = (&self.idle, &self.requests);
         let database = Database::new(store, env, &self.options, space, published, idle, requests);
+        if database.name() != name {
+            // The database was renamed since the lookup.
+            return None;
+        }
         // The map may have an entry with this id for a store that was replaced, for example by a
         // repair. That entry is overwritten. Its connections close when their sessions end.
         databases.insert(id, database.clone());
@@ -217,18 +235,30 @@ impl Member {
         self.databases.lock().values().map(|database| database.slot().used_by()).collect()
     }
 
-    /// Opens a database on the leader. A missing database is created by a log entry. Only this
-    /// function checks `databases_max`: a replica applies such an entry without a check. So clients
-    /// that create databases at the same moment may exceed the limit by one database each.
+    /// Closes the unused connections of databases that were dropped, replaced or renamed.
+    fn forget_departed(&self) {
+        let has_left = |_: &DatabaseId, it: &mut Arc<Database>| it.departure().is_some();
+        let departed: Vec<_> = self.databases.lock().extract_if(.., has_left).collect();
+        drop(departed);
+        self.requests.retain(|id| self.catalog.by_id(id).is_some());
+    }
+
+    /// Opens a database on the leader. A missing database is created by a log entry.
     pub async fn open_database(&self, name: &DatabaseName) -> Result<Arc<Database>, Failure> {
         let term = self.leading_term()?;
         if self.catalog.by_name(name).is_none() {
-            let count = self.catalog.count();
-            if count >= self.options.databases_max {
-                return Err(Failure::TooManyDatabases(count));
-            }
+            self.check_database_count()?;
             let command = crate::raft::command::create(name, quire_store::pages::PAGE_SIZE);
             self.propose(command, term).await?;
+        }
+        self.open_existing(name).await
+    }
+
+    /// Opens a database on the leader. Fails if the database is missing.
+    pub async fn open_existing(&self, name: &DatabaseName) -> Result<Arc<Database>, Failure> {
+        let term = self.leading_term()?;
+        if self.catalog.by_name(name).is_none() {
+            self.existing(name).await?;
         }
         let database = self.find_database(name).ok_or(Failure::NotLeader)?;
         database.store().open_new(term);
@@ -309,11 +339,11 @@ impl Member {
     }
 
     /// Appends a command that is not a delta and waits until it is applied.
-    async fn propose(&self, command: Command, term: u64) -> Result<(), Failure> {
+    async fn propose(&self, command: Command, term: u64) -> Result<Outcome, Failure> {
         let written = self.core.write(command, term).await;
         let applied = async { written?.applied().await };
         match tokio::time::timeout(self.options.commit_timeout, applied).await {
-            Ok(Ok(_)) => Ok(()),
+            Ok(Ok(outcomes)) => outcomes.first().copied().ok_or(Failure::LeadershipLost),
             Ok(Err(WriteFailure::NotAppended)) => Err(Failure::NotLeader),
             Ok(Err(WriteFailure::Unknown)) | Err(_) => Err(Failure::LeadershipLost),
         }

@@ -15,6 +15,8 @@ pub struct MemberOptions {
     /// this time the node rolls the transaction back.
     pub transaction_max: Duration,
     pub statement_max: Option<Duration>,
+    /// Time without progress after which an unfinished import is removed.
+    pub import_idle_max: Duration,
     pub databases_max: usize,
     /// Limit of the pending transactions of a database.
     pub run_ahead_transactions_max: usize,

@@ -69,7 +69,9 @@ impl Proposer {
         self.member.proposer_looks.fetch_add(stores.len() as u64, Ordering::Relaxed);
         let mut any = false;
         for store in stores {
-            let in_flight = if store.next_is_part() {
+            // The deltas of an import count as parts, so that imports delay other writes no more
+            // than a large transaction does.
+            let in_flight = if store.next_is_part() || store.name().is_hidden() {
                 // If too many parts are in flight, skips this database for now. `watch_proposals`
                 // wakes the proposer again when one of these parts has been applied or has failed.
                 let Ok(permit) = self.parts.clone().try_acquire_owned() else {

@@ -146,7 +146,7 @@ impl Member {
             self.aside(move || catalog.view(Some(database))).await.map_err(PeerRefusal::new)?;
         let viewed =
             view.by_id(database).ok_or(PeerRefusal::new("there is no such database here"))?;
-        let offer = offer_of(viewed.described());
+        let offer = offer_of(viewed.described(), None);
         let index = view.applied().last.map_or(0, |last| last.index);
         let mut lending = self.repairs.lent.lock();
         if lending.views.len() >= limits::REPAIR_VIEWS_MAX {
@@ -432,7 +432,7 @@ impl Member {
     /// entries after the base's version.
     async fn reopen(&self, store: &Arc<Store>) -> Result<Arc<Store>, String> {
         let (catalog, old) = (self.catalog.clone(), store.clone());
-        self.aside(move || Ok(catalog.reopen(&old))).await
+        self.aside(move || catalog.reopen(&old)).await
     }
 
     /// Applies the log to the repaired copy until it has caught up. Then the copy serves again.
@@ -472,9 +472,9 @@ impl Member {
         let page_count = reader.u32().map_err(malformed)?;
         let about = Bytes::copy_from_slice(reader.rest());
         let offer = DatabaseOffer { id: store.id(), page_bytes, page_count, about };
-        let described = described_of(&offer).map_err(|error| error.to_string())?;
-        if described.name != *store.name() || described.page_size != store.page_size() {
-            return Err("its database with this id has another name or page size".to_owned());
+        let (described, _) = described_of(&offer).map_err(|error| error.to_string())?;
+        if described.page_size != store.page_size() {
+            return Err("its database with this id has another page size".to_owned());
         }
         // After the repair, this member applies the log entries that are newer than the view. So
         // these entries must not have been purged from its log.

@@ -128,7 +128,7 @@ impl Member {
 
     /// Returns the other voters that answered recently and for which `such` is true. `such` gets a
     /// voter's free bytes beyond its reserve, so 0 means a full disk.
-    fn others_with(&self, such: impl Fn(u64) -> bool) -> Vec<NodeId> {
+    pub(super) fn others_with(&self, such: impl Fn(u64) -> bool) -> Vec<NodeId> {
         let mut others = self.core.heard_lately(SILENCE_MAX);
         others.retain(|id| such(self.network.room_bytes(*id).unwrap_or(u64::MAX)));
         others

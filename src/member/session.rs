@@ -21,6 +21,7 @@ mod aside;
 mod batch;
 mod believed;
 mod debts;
+mod departure;
 mod describe;
 mod once;
 mod reader;
@@ -398,7 +399,8 @@ impl Session {
         self.state_lost |= self.keeps;
         (self.own, self.keeps, self.once, self.reading) = (None, false, None, None);
         self.is_exempt = false;
-        self.believed.end("the leadership changed");
+        let why = self.database.departure();
+        self.believed.end(why.as_deref().unwrap_or("the leadership changed"));
     }
 
     /// Checks that `sql` is one statement, and that it may carry the request id, if any.
@@ -406,17 +408,6 @@ impl Session {
         let statement = only_statement(sql)?;
         self.check_request(statement)?;
         Ok(statement)
-    }
-
-    /// Switches to the new copy of the database, if a Raft snapshot or a repair has replaced the
-    /// old copy.
-    fn follow_replacement(&mut self) {
-        if !self.database.store().is_retired() {
-            return;
-        }
-        if let Some(database) = self.member.find_database(self.database.store().name()) {
-            self.database = database;
-        }
     }
 
     // ---- one statement
@@ -435,7 +426,7 @@ impl Session {
         let mut place = if self.own.is_some() {
             Where::Own
         } else {
-            self.follow_replacement();
+            self.follow_replacement(debts)?;
             match work.kind {
                 Kind::Own => Where::Own,
                 Kind::Write => Where::Slot,
@@ -462,7 +453,7 @@ impl Session {
         debts: &mut Debts,
     ) -> Result<Attempt<S>, Failure> {
         self.room(&work.cancel).await?;
-        let slot = self.database.slot().take(self.number, self.busy_timeout, &work.cancel).await?;
+        let slot = self.database.take_slot(self.number, self.busy_timeout, &work.cancel).await?;
         let (epoch, connection) = slot.connection(&self.account).ok_or(Failure::NotLeader)?;
         connection.set_last_insert_rowid(self.counters.last_insert_rowid);
         let quick = match self.place_for(&work) {
@@ -631,7 +622,7 @@ impl Session {
         debts: &mut Debts,
     ) -> Result<(), Failure> {
         self.room(cancel).await?;
-        let slot = self.database.slot().take(self.number, self.busy_timeout, cancel);
+        let slot = self.database.take_slot(self.number, self.busy_timeout, cancel);
         // Checking the read level may need an answer from a quorum. The check runs during the wait
         // for the slot, so that it delays other sessions as little as possible.
         let checked = async {

@@ -86,11 +86,14 @@ impl SqlThreads {
         }
     }
 
-    /// Runs `work`, which reads a whole database and cannot be stopped.
-    pub(crate) async fn scan(&self, work: impl FnOnce() + Send + 'static) {
+    /// Runs `work`, which reads a whole database. `None` if the node is stopping.
+    pub(crate) async fn scan<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
         let permit = self.scans.clone().acquire_owned().await;
         // The closure owns the permit, because the scan runs on even if the client disconnects.
-        self.executor.blocking(move || (work(), drop(permit))).await;
+        self.executor.blocking(move || (work(), permit).0).await
     }
 }
 

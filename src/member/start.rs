@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 
 use crate::raft::Core;
 use crate::raft::lease::LeaseGuard;
@@ -19,7 +19,7 @@ use super::places::Places;
 use super::rounds::Rounds;
 use super::sql_threads::SqlThreads;
 use super::state::{Entry, Keeper, Leadership};
-use super::{Member, MemberOptions, diagnosis, keeper, lead, propose, read, repair, room};
+use super::{Member, MemberOptions, diagnosis, import, keeper, lead, propose, read, repair, room};
 
 pub struct MemberParts {
     pub id: NodeId,
@@ -82,13 +82,20 @@ impl Member {
             tasks: Mutex::default(),
             places: Places::default(),
             sql_threads,
+            clients: clients.clone(),
+            backup_permit: Semaphore::new(1),
         });
         let [proposer, outcomes] = propose::spawn_proposer(&member);
         let recovery = read::spawn_recovery(&member);
         let room = room::spawn_room_keeper(&member);
         let reads = read::spawn_rounds(&member, &clients);
         let tasks = [lead::spawn(&member), proposer, outcomes, reads, recovery, room];
-        let others = [repair::spawn(&member), keeper::spawn(&member), diagnosis::spawn(&member)];
+        let others = [
+            repair::spawn(&member),
+            keeper::spawn(&member),
+            diagnosis::spawn(&member),
+            import::spawn_cleaner(&member),
+        ];
         let watch = |task| member.catalog.node_end().watch(task);
         member.tasks.lock().extend(tasks.into_iter().chain(others).map(watch));
         member.tasks.lock().push(lead::spawn_ender(&member).abort_handle());

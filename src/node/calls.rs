@@ -389,6 +389,7 @@ impl PeerHooks for Hooks {
                 Question::View | Question::Hashes | Question::Pages | Question::Page => {
                     member.answer_repair(question, &body).await
                 }
+                Question::Backup => crate::backup::job::answer(&member, &body).await,
                 Question::Ping => Ok(member.answer_there()),
                 Question::Found => match own.upgrade() {
                     Some(hooks) => hooks.answer_founder(&body).await,

@@ -110,7 +110,8 @@ pub(crate) async fn keep(
     }
 }
 
-/// Returns true if the overlay or the log is large enough for a checkpoint.
+/// Returns true if the overlay or the log is large enough for a checkpoint, or if a dropped
+/// database still has files.
 ///
 /// Counts only what a new checkpoint can free. Otherwise checkpoints would run without pause.
 /// - Old page images that are kept for a reader do not count.
@@ -121,6 +122,7 @@ fn is_due(member: &Member, log: &Log, limits: &Limits, tried: Option<LogId>) -> 
     let (heap, spilled) = foldable.fold((0, 0), |sum, of| (sum.0 + of.0, sum.1 + of.1));
     let from = member.catalog().recorded().last.max(tried).map_or(0, |last| last.index + 1);
     heap > limits.overlay_bytes
+        || member.catalog().has_files_to_remove()
         || spilled > limits::SPILLED_BEFORE_CHECKPOINT_BYTES_MAX
         || log.bytes_since(from) > limits.log_keep_bytes
 }

@@ -149,6 +149,9 @@ pub struct Timeouts {
     /// the node rolls it back. Default 30 s.
     #[serde(with = "text::duration")]
     pub transaction: Duration,
+    /// Time without progress after which the leader removes an unfinished import. Default 10 min.
+    #[serde(with = "text::duration")]
+    pub import: Duration,
     /// Time limit of a statement. The value `none` means no limit. The wait before the statement
     /// starts does not count. The time that the client needs to fetch the rows counts. Default
     /// none.
@@ -314,6 +317,7 @@ impl Default for Timeouts {
             election_max: Duration::from_millis(450),
             busy: limits::BUSY_TIMEOUT,
             idle_writer: limits::IDLE_WRITER_MAX,
+            import: limits::IMPORT_IDLE_MAX,
             transaction: limits::TRANSACTION_MAX,
             statement: None,
             frame: limits::FRAME_TIMEOUT,

@@ -38,6 +38,7 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::Instant;
 
+use crate::backup::schedule;
 use crate::member::roles::Targets;
 use crate::member::{Member, MemberOptions, MemberParts, RoleOptions};
 use crate::raft::config::{RaftTimeouts, raft_config, without_drift};
@@ -335,10 +336,11 @@ impl Node {
         };
         tasks.push(tokio::spawn(belonging.keep(stopping.subscribe())));
         {
-            // The gate's tasks query a database and read files. The consensus thread must not do
-            // that, so they run on the clients' runtime.
+            // The tasks of the gate and of the backups query databases. The consensus thread must not
+            // do that, so they run on the clients' runtime.
             let _clients = clients.as_ref().map(Handle::enter);
             tasks.extend(gate.iter().flat_map(NodeGate::spawn));
+            tasks.push(tokio::spawn(schedule::keep(member.clone())));
         }
         let end = member.catalog().node_end();
         let serving = tokio::spawn(end.clone().join(serving));
@@ -527,8 +529,8 @@ fn refuse_newer_formats(disk: &dyn Disk) -> Result<(), NodeError> {
     };
     match newer {
         Some(what) => Err(NodeError::Configuration(format!(
-            "the data directory was written by a newer version of quire ({what}, and this one \
-             reads format 1): start that version"
+            "the data directory was written by a newer version of quire ({what}, which this one \
+             cannot read): start that version"
         ))),
         None => Ok(()),
     }
@@ -710,6 +712,7 @@ fn member_options(config: &Config, timeouts: &RaftTimeouts) -> MemberOptions {
         idle_writer_max: config.timeouts.idle_writer,
         transaction_max: config.timeouts.transaction,
         statement_max: config.timeouts.statement,
+        import_idle_max: config.timeouts.import,
         databases_max: usize::try_from(config.limits.databases).unwrap_or(usize::MAX),
         run_ahead_transactions_max: usize::try_from(config.limits.run_ahead_transactions)
             .unwrap_or(usize::MAX),

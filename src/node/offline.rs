@@ -13,12 +13,12 @@ use std::sync::{Arc, mpsc};
 use crate::raft::command::{Decoded, decode};
 use crate::raft::membership::Members;
 use quire_base::codec::Reader;
-use quire_base::{DatabaseId, Executor, NodeId, Randomness};
+use quire_base::{DatabaseId, DatabaseName, Executor, NodeId, Randomness};
 use quire_disk::{self, Disk, RealDisk};
 use quire_store::log::{
     self, Done, Entry, EntryKind, Log, LogError, LogId, LogOptions, LogState, ReadOnlyLog, Vote,
 };
-use quire_store::pages::{Catalog, DeltaHeader};
+use quire_store::pages::{Catalog, Change, DeltaHeader};
 
 use super::ended::old_member;
 use super::identity::StoredIdentity;
@@ -69,14 +69,16 @@ impl Offline {
         let (first, last) = look.indices().unwrap_or((1, 0));
         for index in first..=last {
             let entry = look.entry(index).map_err(failed)?;
-            let Some(Entry { kind, payload, .. }) = entry else { continue };
+            let Some(Entry { kind, payload, id }) = entry else { continue };
             match kind {
                 EntryKind::Blank => {}
                 EntryKind::Membership => members = Members::of_entry(payload).map_err(failed)?,
+                EntryKind::Command if Some(id) <= recorded.last => {}
                 EntryKind::Command => versions.note(index, &payload),
             }
         }
-        let databases = versions.known.into_values().collect();
+        let visible = |(name, _): &(String, u64)| DatabaseName::new(name).is_ok();
+        let databases = versions.known.into_values().filter(visible).collect();
         Ok(Offline { disk, stored, state: look.state(), members, databases })
     }
 
@@ -219,6 +221,19 @@ impl Versions {
                     self.known.insert(index, (name, 0));
                 }
             }
+            Ok(Decoded::Change(Change::Create { .. })) => {
+                self.known.entry(index).or_insert((DatabaseName::hidden(index).to_string(), 0));
+            }
+            Ok(Decoded::Change(Change::Drop { id })) => drop(self.known.remove(&id)),
+            Ok(Decoded::Change(Change::Rename { id, name, replaces })) => {
+                let other = self.known.iter().find(|(_, (other, _))| other == name.as_str());
+                if other.is_none_or(|(other, _)| Some(*other) == replaces)
+                    && let Some(known) = self.known.get_mut(&id)
+                {
+                    known.0 = name.to_string();
+                    self.known.remove(&replaces.unwrap_or(0));
+                }
+            }
             Ok(Decoded::Discard { .. }) | Err(_) => {}
         }
     }
@@ -244,7 +259,7 @@ fn failed(error: impl ToString) -> NodeError {
 mod tests {
     use super::*;
     use crate::raft::command::create;
-    use quire_base::{DatabaseName, SplitMix};
+    use quire_base::SplitMix;
     use quire_fake_disk::FakeDisk;
 
     /// Node 2 of a cluster of three. Its log has a vote and three entries that are not known to be

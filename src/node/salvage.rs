@@ -50,7 +50,7 @@ fn salvage(disk: Arc<dyn Disk>) -> Result<Vec<Salvaged>, NodeError> {
         Ok(look) => apply_log(&catalog, &look).err().map(|error| error.to_string()),
         Err(error) => Some(error.to_string()),
     };
-    let salvaged = catalog.all().into_iter().map(|store| {
+    let salvaged = catalog.all().into_iter().filter(|it| !it.name().is_hidden()).map(|store| {
         let lost = store.damage().or(after_checkpoint.clone());
         store.finish_catching_up();
         let snapshot = store.snapshot_applied().map_err(|error| failed(&error))?;

@@ -1,5 +1,5 @@
 //! Encoding of the state machine's commands. A command applies deltas, stores a part of a large
-//! delta, discards an unfinished delta, or creates a database.
+//! delta, discards an unfinished delta, creates a database, or changes the catalog.
 //!
 //! *Invariant*: decoding never panics and copies no delta.
 
@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use quire_base::codec::{Malformed, Reader, put_bytes_u32};
 use quire_base::{DatabaseId, DatabaseName, DeltaId};
-use quire_store::pages::{Part, is_page_size};
+use quire_store::pages::{Change, Part, is_page_size, put_name, read_name};
 
 use super::types::Command;
 
@@ -15,6 +15,12 @@ const DELTAS: u8 = 1;
 const CREATE: u8 = 2;
 const PART: u8 = 3;
 const DISCARD: u8 = 4;
+const CHANGE: u8 = 5;
+
+/// Kinds of a change of the catalog.
+const CHANGE_CREATE: u8 = 1;
+const CHANGE_RENAME: u8 = 2;
+const CHANGE_DROP: u8 = 3;
 
 /// Bytes that a command adds to each delta.
 pub const DELTA_OVERHEAD_BYTES: usize = 4;
@@ -34,6 +40,7 @@ pub enum Decoded<'a> {
         database: DatabaseId,
         id: DeltaId,
     },
+    Change(Change),
 }
 
 pub fn deltas(deltas: &[Bytes]) -> Command {
@@ -52,8 +59,7 @@ pub fn deltas(deltas: &[Bytes]) -> Command {
 
 pub fn create(name: &DatabaseName, page_size: usize) -> Command {
     let mut out = vec![CREATE];
-    let fits = put_bytes_u32(&mut out, name.as_str().as_bytes());
-    debug_assert!(fits.is_some());
+    put_name(&mut out, name);
     out.extend_from_slice(&u32::try_from(page_size).unwrap_or(0).to_le_bytes());
     Command(out.into())
 }
@@ -75,6 +81,55 @@ pub fn discard(database: DatabaseId, id: DeltaId) -> Command {
     Command(out.into())
 }
 
+pub fn change(change: &Change) -> Command {
+    let mut out = vec![CHANGE];
+    match change {
+        Change::Create { name, page_size } => {
+            out.push(CHANGE_CREATE);
+            out.extend_from_slice(&u32::try_from(*page_size).unwrap_or(0).to_le_bytes());
+            name.iter().for_each(|name| put_name(&mut out, name));
+        }
+        Change::Rename { id, name, replaces } => {
+            out.push(CHANGE_RENAME);
+            out.extend_from_slice(&id.to_le_bytes());
+            // No database has the id 0, because the log's first entry is a membership.
+            out.extend_from_slice(&replaces.unwrap_or(0).to_le_bytes());
+            put_name(&mut out, name);
+        }
+        Change::Drop { id } => {
+            out.push(CHANGE_DROP);
+            out.extend_from_slice(&id.to_le_bytes());
+        }
+    }
+    Command(out.into())
+}
+
+fn read_change(reader: &mut Reader<&[u8]>) -> Result<Change, Malformed> {
+    Ok(match reader.u8()? {
+        CHANGE_CREATE => {
+            let page_size = read_page_size(reader)?;
+            let name = if reader.rest().is_empty() { None } else { Some(read_name(reader)?) };
+            Change::Create { name, page_size }
+        }
+        CHANGE_RENAME => {
+            let (id, replaces) = (reader.u64()?, Some(reader.u64()?).filter(|id| *id != 0));
+            Change::Rename { id, name: read_name(reader)?, replaces }
+        }
+        CHANGE_DROP => Change::Drop { id: reader.u64()? },
+        _ => return Err(Malformed::expected("a change of a known kind")),
+    })
+}
+
+fn read_page_size(reader: &mut Reader<&[u8]>) -> Result<usize, Malformed> {
+    let offset = reader.offset();
+    let page_size = usize::try_from(reader.u32()?).unwrap_or(0);
+    if is_page_size(page_size) {
+        Ok(page_size)
+    } else {
+        Err(Malformed { offset, what: "a page size" })
+    }
+}
+
 fn put_delta(database: DatabaseId, id: DeltaId, out: &mut Vec<u8>) {
     out.extend_from_slice(&database.to_le_bytes());
     out.extend_from_slice(&id.term.to_le_bytes());
@@ -87,7 +142,7 @@ fn read_delta(reader: &mut Reader<&[u8]>) -> Result<(DatabaseId, DeltaId), Malfo
 
 /// True when this build knows the kind of the command in `bytes`. The first byte is the kind.
 pub fn is_known(bytes: &[u8]) -> bool {
-    matches!(bytes.first(), Some(&(DELTAS | CREATE | PART | DISCARD)))
+    matches!(bytes.first(), Some(&(DELTAS | CREATE | PART | DISCARD | CHANGE)))
 }
 
 pub fn decode(bytes: &[u8]) -> Result<Decoded<'_>, Malformed> {
@@ -102,16 +157,10 @@ pub fn decode(bytes: &[u8]) -> Result<Decoded<'_>, Malformed> {
             Decoded::Deltas(deltas)
         }
         CREATE => {
-            let offset = reader.offset();
-            let name = DatabaseName::new(reader.text_u32()?)
-                .map_err(|_| Malformed { offset, what: "a database name" })?;
-            let offset = reader.offset();
-            let page_size = usize::try_from(reader.u32()?).unwrap_or(0);
-            if !is_page_size(page_size) {
-                return Err(Malformed { offset, what: "a page size" });
-            }
-            Decoded::Create { name, page_size }
+            let name = read_name(&mut reader)?;
+            Decoded::Create { name, page_size: read_page_size(&mut reader)? }
         }
+        CHANGE => Decoded::Change(read_change(&mut reader)?),
         PART => {
             let (database, id) = read_delta(&mut reader)?;
             let (number, last) = (reader.u32()?, reader.u8()? != 0);
@@ -138,7 +187,7 @@ mod tests {
     #[test]
     fn a_command_comes_back() {
         let Command(bytes) = deltas(&[Bytes::from_static(b"one"), Bytes::from_static(b"two")]);
-        assert!(is_known(&bytes) && !is_known(b"") && !is_known(&[DISCARD + 1]));
+        assert!(is_known(&bytes) && !is_known(b"") && !is_known(&[CHANGE + 1]));
         let Ok(Decoded::Deltas(all)) = decode(&bytes) else { panic!("deltas") };
         assert_eq!(all, [b"one", b"two"]);
         let Command(bytes) = create(&DatabaseName::new("shop").unwrap(), 4096);
@@ -167,6 +216,21 @@ mod tests {
         assert_eq!(bytes, drawn);
         let Command(bytes) = discard(7, id);
         assert_eq!(bytes, [&b"\x04"[..], drawn_id].concat());
+        let name = DatabaseName::new("a").unwrap();
+        let rename = b"\x05\x02\x07\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x01\0\0\0a";
+        let system = Some(DatabaseName::system());
+        for (drawn, sent) in [
+            (&b"\x05\x01\0\x02\0\0"[..], Change::Create { name: None, page_size: 512 }),
+            (
+                b"\x05\x01\0\x02\0\0\x06\0\0\0_quire",
+                Change::Create { name: system, page_size: 512 },
+            ),
+            (rename, Change::Rename { id: 7, name, replaces: Some(3) }),
+            (b"\x05\x03\x07\0\0\0\0\0\0\0", Change::Drop { id: 7 }),
+        ] {
+            assert_eq!(change(&sent).0, drawn);
+            assert!(matches!(decode(drawn), Ok(Decoded::Change(got)) if got == sent));
+        }
     }
 
     proptest! {

@@ -24,11 +24,11 @@ use tokio::sync::Notify;
 
 use quire_base::codec::Reader;
 use quire_base::planted::{Bug, planted};
-use quire_base::{Executor, MemberInfo, Worker, limits};
+use quire_base::{DatabaseName, Executor, MemberInfo, Worker, limits};
 use quire_store::log::{self, Log, LogId};
 use quire_store::pages::Applied as AppliedState;
 use quire_store::pages::{
-    ApplyOutcome, Catalog, DeltaHeader, PagesError, Part, Place, Ready, Store,
+    ApplyOutcome, Catalog, Change, Changed, DeltaHeader, PagesError, Part, Place, Ready, Store,
 };
 
 use super::command::{Decoded, decode};
@@ -133,7 +133,8 @@ impl Machine {
         {
             next = purged.index + 1;
         }
-        while next < end {
+        // The database may be dropped during its repair.
+        while next < end && !store.is_retired() {
             let entries = self.log.read(next, end, limits::LOG_READ_BYTES_MAX)?;
             if entries.is_empty() {
                 return Err(io::Error::other(format!("the log holds no entry {next}")));
@@ -220,7 +221,7 @@ impl Machine {
         self.end_other_terms(&applied, id);
         let outcomes = match &entry.payload {
             EntryPayload::Blank => Vec::new(),
-            EntryPayload::Normal(command) => self.apply_command(&command.0, id.index, &applied)?,
+            EntryPayload::Normal(command) => self.apply_command(&command.0, id, &applied)?,
             EntryPayload::Membership(membership) => {
                 let stored = StoredMembership::new(Some(entry.log_id()), membership.clone());
                 applied.membership.clear();
@@ -249,9 +250,10 @@ impl Machine {
     fn apply_command(
         &self,
         bytes: &[u8],
-        index: u64,
+        entry: LogId,
         before: &AppliedState,
     ) -> io::Result<Vec<Outcome>> {
+        let index = entry.index;
         match decode(bytes).map_err(io::Error::other)? {
             Decoded::Deltas(deltas) => deltas
                 .into_iter()
@@ -259,14 +261,14 @@ impl Machine {
                 .map(|(delta, ordinal)| self.apply_delta(delta, Place { index, ordinal }))
                 .collect(),
             Decoded::Create { name, page_size } => {
-                if let Some(store) = self.catalog.by_name(&name)
-                    && store.id() != index
-                {
-                    return Ok(vec![Outcome::Exists(store.id())]);
-                }
-                let store = self.catalog.create(index, name, page_size);
-                Ok(vec![Outcome::Created(store.id())])
+                Ok(vec![create(&self.catalog, entry, name, page_size)])
             }
+            Decoded::Change(change) => Ok(vec![match self.catalog.change(entry, &change) {
+                Changed::Done if matches!(change, Change::Create { .. }) => Outcome::Created(index),
+                Changed::Done => Outcome::Applied,
+                Changed::NameTaken(other) => Outcome::Exists(other),
+                Changed::Missing => Outcome::Missing,
+            }]),
             Decoded::Part(part) => {
                 let outcome = self.apply_part(&part, Place { index, ordinal: 1 }, before)?;
                 Ok(vec![outcome])
@@ -320,6 +322,15 @@ impl Machine {
     }
 }
 
+/// Applies the entry that creates a database. In a replay, the catalog may already include it.
+fn create(catalog: &Catalog, entry: LogId, name: DatabaseName, page_size: usize) -> Outcome {
+    match catalog.by_name(&name) {
+        Some(store) if store.id() != entry.index => Outcome::Exists(store.id()),
+        _ if catalog.includes(entry) => Outcome::Created(entry.index),
+        _ => Outcome::Created(catalog.create(entry.index, name, page_size).id()),
+    }
+}
+
 fn outcome_of(applied: Result<ApplyOutcome, PagesError>) -> io::Result<Outcome> {
     match applied {
         Ok(ApplyOutcome::Applied) => Ok(Outcome::Applied),
@@ -359,7 +370,7 @@ fn catch_up_command(
             }
         }
         Decoded::Discard { database, id } if database == store.id() => store.discard_stage_of(id),
-        Decoded::Discard { .. } | Decoded::Create { .. } => {}
+        Decoded::Discard { .. } | Decoded::Create { .. } | Decoded::Change(_) => {}
     }
     Ok(())
 }
@@ -371,10 +382,10 @@ pub fn replay(catalog: &Catalog, entry: &log::Entry) -> io::Result<()> {
     if entry.kind != log::EntryKind::Command {
         return Ok(());
     }
-    if let Decoded::Create { name, page_size } = decode(&entry.payload).map_err(io::Error::other)?
-        && catalog.by_name(&name).is_none()
-    {
-        catalog.create(index, name, page_size);
+    match decode(&entry.payload).map_err(io::Error::other)? {
+        Decoded::Create { name, page_size } => _ = create(catalog, entry.id, name, page_size),
+        Decoded::Change(change) => _ = catalog.change(entry.id, &change),
+        _ => {}
     }
     for store in catalog.all().iter().filter(|store| store.damage().is_none()) {
         store.discard_stage_before(entry.id.term);

@@ -178,14 +178,17 @@ pub enum Question {
     /// Reports that an operator has recovered the cluster as a new cluster, without the receiver.
     /// The receiver stops.
     Ended = 26,
+    /// Asks a member to make a scheduled backup, or to test a destination for backups. The body is
+    /// JSON, and the answer is empty.
+    Backup = 32,
 }
 
 impl Question {
-    const ALL: [Question; 14] = {
+    const ALL: [Question; 15] = {
         use Question::*;
         [
             Join, ReadIndex, Describe, Change, Term, Entries, Upgraded, View, Hashes, Pages, Page,
-            Ping, Found, Ended,
+            Ping, Found, Ended, Backup,
         ]
     };
 

@@ -51,7 +51,7 @@ pub enum Outcome {
     Created(u64),
     /// A database of that name exists already, with this id.
     Exists(u64),
-    /// The database does not exist.
+    /// The database does not exist, for example because it was dropped.
     Missing,
 }
 

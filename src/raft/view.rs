@@ -16,6 +16,8 @@ use super::snapshot::{
     DatabaseOffer, PageHash, PageRange, ReadySnapshot, SnapshotOffer, SnapshotSink, SnapshotSource,
 };
 use quire_base::DatabaseId;
+use quire_base::codec::Reader;
+use quire_store::log::LogId;
 use quire_store::pages::{
     Catalog, DatabaseDescription, Incoming, PagesError, Scope, View, ViewedDatabase,
 };
@@ -37,25 +39,38 @@ impl ViewSource {
     }
 }
 
-pub(crate) fn offer_of(described: &DatabaseDescription) -> DatabaseOffer {
+/// Describes a database for a receiver. A snapshot of all databases adds `last_change`, the log
+/// entry of the last change of the catalog.
+pub(crate) fn offer_of(
+    described: &DatabaseDescription,
+    last_change: Option<LogId>,
+) -> DatabaseOffer {
+    let mut about = described.encode_name_and_position();
+    about.extend(last_change.iter().flat_map(|it| [it.term, it.index]).flat_map(u64::to_le_bytes));
     DatabaseOffer {
         id: described.id,
         // A page is at most 65,536 bytes long.
         page_bytes: u32::try_from(described.page_size).unwrap_or(0),
         page_count: described.folded.point.page_count,
-        about: Bytes::from(described.encode_name_and_position()),
+        about: Bytes::from(about),
     }
 }
 
-/// Decodes the description of an offered database from `offer.about`. Fails if the page count in
-/// the description differs from `offer.page_count`.
-pub(crate) fn described_of(offer: &DatabaseOffer) -> io::Result<DatabaseDescription> {
+/// Decodes the arguments of [`offer_of`]. Fails if the page count in the description differs from
+/// `offer.page_count`.
+pub(crate) fn described_of(
+    offer: &DatabaseOffer,
+) -> io::Result<(DatabaseDescription, Option<LogId>)> {
     let page_size = usize::try_from(offer.page_bytes).unwrap_or(0);
-    let described =
-        DatabaseDescription::decode_name_and_position(offer.id, page_size, &offer.about);
-    let described = described.map_err(io::Error::other)?;
+    let mut reader = Reader::new(&offer.about);
+    let described = DatabaseDescription::read_name_and_position(offer.id, page_size, &mut reader)?;
+    let last_change = match reader.rest().is_empty() {
+        true => None,
+        false => Some(LogId { term: reader.u64()?, index: reader.u64()? }),
+    };
+    reader.finish()?;
     if described.folded.point.page_count == offer.page_count {
-        Ok(described)
+        Ok((described, last_change))
     } else {
         Err(io::Error::other("the snapshot offer has two different page counts for a database"))
     }
@@ -63,7 +78,8 @@ pub(crate) fn described_of(offer: &DatabaseOffer) -> io::Result<DatabaseDescript
 
 impl SnapshotSource for ViewSource {
     fn databases(&self) -> Vec<DatabaseOffer> {
-        self.view.databases().iter().map(|viewed| offer_of(viewed.described())).collect()
+        let offer = |viewed: &ViewedDatabase| offer_of(viewed.described(), self.view.last_change());
+        self.view.databases().iter().map(offer).collect()
     }
 
     fn hashes(&self, database: DatabaseId, pages: PageRange) -> io::Result<Vec<PageHash>> {
@@ -106,11 +122,11 @@ pub(crate) fn ranges(pages: &[u32]) -> Vec<PageRange> {
 
 impl SnapshotSink for IncomingSink {
     fn begin(&mut self, offer: &SnapshotOffer) -> io::Result<()> {
-        let databases = offer
-            .databases
-            .iter()
-            .map(described_of)
-            .collect::<io::Result<Vec<DatabaseDescription>>>()?;
+        let described = offer.databases.iter().map(described_of);
+        let (databases, changes): (Vec<_>, Vec<_>) = described.collect::<io::Result<_>>()?;
+        // A snapshot without databases names no change. That is safe: it has no unfinished delta,
+        // so its receiver replays no entry that the snapshot includes.
+        let last_change = changes.into_iter().flatten().max();
         let pages: u64 = offer.databases.iter().map(|offer| u64::from(offer.page_count)).sum();
         tracing::info!(
             from = offer.from,
@@ -118,7 +134,7 @@ impl SnapshotSink for IncomingSink {
             pages,
             "this node is too far behind the log and receives a snapshot"
         );
-        let scope = Scope::Whole(applied_of(&offer.meta));
+        let scope = Scope::Whole { applied: applied_of(&offer.meta), last_change };
         let incoming = Incoming::begin(&self.catalog, scope, databases).map_err(refusal)?;
         self.incoming = Some(incoming);
         Ok(())

@@ -13,7 +13,7 @@
 
 use std::sync::Arc;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 
 use crate::member::{Failure, Member};
 use quire_base::{DatabaseName, limits};
@@ -39,6 +39,8 @@ impl From<PagesError> for DumpFailure {
 
 pub(super) struct Dumping {
     snapshot: Arc<Snapshot>,
+    /// Name in the answer. The database may be renamed while it is sent.
+    name: DatabaseName,
     next: PageNo,
 }
 
@@ -48,8 +50,13 @@ impl Dumping {
     pub(super) fn begin(member: &Member, name: &Text) -> Result<(Dumping, BytesMut), DumpFailure> {
         let snapshot = Arc::new(snapshot(member, name)?);
         let store = snapshot.store();
-        let head = head(store.name(), snapshot.point().page_count, store.page_size())?;
-        Ok((Dumping { snapshot, next: 1 }, head))
+        let name = store.name();
+        let head = head(&name, snapshot.point().page_count, store.page_size())?;
+        Ok((Dumping { snapshot, name, next: 1 }, head))
+    }
+
+    pub(super) fn snapshot(&self) -> &Snapshot {
+        &self.snapshot
     }
 
     /// Returns the next piece of the answer, and true if that piece is the last.
@@ -58,19 +65,19 @@ impl Dumping {
         let pages = self.snapshot.point().page_count;
         if self.next > pages {
             let mut last = BytesMut::new();
-            put_file_head(&mut last, format!("{}-wal", store.name()).as_bytes(), 0);
+            put_file_head(&mut last, format!("{}-wal", self.name).as_bytes(), 0);
             return Ok((last, true));
         }
         let pages_at_once = limits::DUMP_PIECE_BYTES / store.page_size();
         let pages_at_once = u32::try_from(pages_at_once).unwrap_or(1).max(1);
         let (first, count) = (self.next, pages_at_once.min(pages - self.next + 1));
         let of = self.snapshot.clone();
-        let read = member.env().executor.blocking(move || read(&of, first, count)).await;
+        let read = member.env().executor.blocking(move || of.read_pages(first, count)).await;
         self.next += count;
         match read {
-            Some(Ok(piece)) => Ok((piece, false)),
-            Some(Err(error)) => Err(broken_off(store.name(), &error.to_string())),
-            None => Err(broken_off(store.name(), "the node is stopping")),
+            Some(Ok(piece)) => Ok((Bytes::from(piece).into(), false)),
+            Some(Err(error)) => Err(broken_off(&self.name, &error.to_string())),
+            None => Err(broken_off(&self.name, "the node is stopping")),
         }
     }
 }
@@ -103,17 +110,6 @@ fn head(name: &DatabaseName, pages: u32, page_size: usize) -> Result<BytesMut, D
         DumpFailure::Refused(Refusal::new(code::TOOBIG, &text))
     })?;
     put_file_head(&mut out, name, bytes);
-    Ok(out)
-}
-
-fn read(snapshot: &Snapshot, first: PageNo, count: u32) -> Result<BytesMut, PagesError> {
-    let page_size = snapshot.store().page_size();
-    let mut out = BytesMut::zeroed(page_size.saturating_mul(count.try_into().unwrap_or(0)));
-    for (page, into) in (first..).zip(out.chunks_exact_mut(page_size)) {
-        if !snapshot.read(page, 0, into)? {
-            return Err(PagesError::Refused("the page is beyond the end of the database"));
-        }
-    }
     Ok(out)
 }
 

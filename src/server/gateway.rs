@@ -190,6 +190,10 @@ impl Socket {
                         // Raises the size limit now, because the client may send a large request
                         // without waiting for the answer to Open.
                         self.decoder.set_frame_bytes_max(self.frame_bytes_max);
+                    } else if frame.header.kind == request::kind::IMPORT {
+                        let piece =
+                            limits::IMPORT_PIECE_BYTES + limits::FRAME_BYTES_BEFORE_OPEN_MAX;
+                        self.decoder.set_frame_bytes_max(self.frame_bytes_max.max(piece));
                     }
                     self.ahead.push_back(frame);
                 }

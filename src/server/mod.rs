@@ -13,6 +13,7 @@
 //! | `refusal` | the code and the text of each error |
 //! | `change` | requests that change the members of the cluster |
 //! | `admin` | requests of operators that change no member |
+//! | `databases` | requests that create, rename, drop and import databases, or schedule backups |
 //! | `statements` | the texts of a client's prepared statements |
 //! | `sink` | rows, from SQLite straight into messages |
 //! | `dump` | a whole database, from a snapshot straight into a message |
@@ -28,6 +29,7 @@ mod admin;
 mod change;
 mod closings;
 mod cores;
+mod databases;
 mod dump;
 pub(crate) mod gateway;
 pub(crate) mod listen;

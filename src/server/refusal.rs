@@ -26,7 +26,8 @@ impl From<Failure> for Refusal {
             Failure::Interrupted => code::INTERRUPT,
             Failure::BindParameters | Failure::NonemptyTail => code::ERROR,
             Failure::Once(_) | Failure::AlreadyExecuted { .. } => code::ERROR,
-            Failure::TooManyDatabases(_) => code::ERROR,
+            Failure::TooManyDatabases(_) | Failure::Refused(_) => code::ERROR,
+            Failure::NoDatabase(_) | Failure::Departed(_) => code::CANTOPEN,
             Failure::Damaged(_) => code::CORRUPT,
             Failure::Stopped(_) => code::IOERR,
         };

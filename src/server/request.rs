@@ -7,6 +7,7 @@
 
 mod batch;
 mod end;
+mod stores;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,12 +20,11 @@ use crate::sqlite::{Cancel, Ran};
 use quire_base::memory::{Account, Held};
 use quire_base::{DatabaseName, Freshness, ReadLevel, RequestId, address, limits, sql};
 use quire_client::wire::error::Answer;
-use quire_client::wire::request::{DIGEST_DEEP, HELLO_FOLLOWER_READS, HELLO_NO_TIME_LIMIT};
-use quire_client::wire::response::{self, Digest, NodeInfo};
+use quire_client::wire::request::{HELLO_FOLLOWER_READS, HELLO_NO_CREATE, HELLO_NO_TIME_LIMIT};
+use quire_client::wire::response::NodeInfo;
 use quire_client::wire::{
     self, Handshake, Params, Request, Response, Text, Value, WireError, code,
 };
-use quire_store::pages::Store;
 
 use super::admin;
 use super::change::change;
@@ -114,6 +114,8 @@ pub(crate) struct Client {
     /// Set when the client has sent Hello, so it knows Quire's extensions of the protocol.
     said_hello: bool,
     follower_reads: bool,
+    /// True when Open creates a missing database.
+    creates: bool,
     /// Set when the client accepts texts that contain a NUL.
     takes_nul: bool,
     /// True if this node named itself in its last answer to a Leader request on this connection.
@@ -166,6 +168,7 @@ impl Client {
             legacy: handshake == Handshake::Legacy,
             said_hello: false,
             follower_reads: false,
+            creates: true,
             takes_nul: false,
             named_itself: false,
             level: Freshness::default(),
@@ -289,9 +292,10 @@ impl Client {
             | Request::Transfer { .. } => {
                 change(&self.member, &self.changes, request).await.map(|()| Response::Empty)?
             }
-            Request::Dump { name } => {
-                self.member.try_to_catch_up().await;
-                return self.dump(&name, out);
+            Request::Dump { name } => return self.dump(&name, false, out).await,
+            Request::Backup { name } => return self.dump(&name, true, out).await,
+            Request::Catalog(_) | Request::Import(_) | Request::Schedule(_) => {
+                Box::pin(self.manage(request, cancel)).await?
             }
             Request::Cluster { format } => self.cluster(format),
             Request::Describe { format } => self.describe(format),
@@ -302,6 +306,7 @@ impl Client {
             Request::Hello { version, flags } => {
                 self.said_hello = true;
                 self.follower_reads = flags & HELLO_FOLLOWER_READS != 0;
+                self.creates = flags & HELLO_NO_CREATE == 0;
                 if flags & HELLO_NO_TIME_LIMIT != 0
                     && let Some(open) = &mut self.open
                     && open.session.exempt_transaction()
@@ -316,11 +321,7 @@ impl Client {
                 self.read_level(level, max_staleness_ms)
             }
             Request::Digest { database, flags } => self.digest(&database, flags).await?,
-            Request::Databases => {
-                let names = self.member.catalog().all();
-                let names = names.iter().map(|store| Text::from(store.name().as_str())).collect();
-                Response::DatabasesOk { names }
-            }
+            Request::Databases => self.databases(),
             Request::Checkpoint { database } => self.checkpoint(&database).await?,
             Request::Status => Response::StatusOk(admin::status(&self.member)),
             // This request must never fail. The client sends the next statement without waiting for
@@ -449,23 +450,6 @@ impl Client {
         }
     }
 
-    fn dump(&mut self, name: &Text, out: &mut BytesMut) -> Result<Served, Refusal> {
-        self.check_lets_in()?;
-        self.record.begin(&format!("(a copy of {})", name.as_str().unwrap_or_default()));
-        let piece = self.account.hold(limits::DUMP_PIECE_BYTES as u64);
-        let piece = piece.map_err(|why| Refusal::new(code::NOMEM, &why.to_string()))?;
-        match Dumping::begin(&self.member, name) {
-            Ok((dumping, head)) => {
-                self.sending = Some(piece);
-                *out = head;
-                self.more = Some(More::Dump(dumping));
-                Ok(Served::Written(Said::Part))
-            }
-            Err(DumpFailure::Refused(refusal)) => Err(refusal),
-            Err(DumpFailure::BrokenOff(why)) => Ok(Served::Written(Said::BrokenOff(why))),
-        }
-    }
-
     /// Fails unless a database is open and `database` is its id. Unless the client also reads on
     /// followers, this node must still lead in the term in which the database was opened.
     fn check_open(&mut self, database: u64) -> Result<(), Refusal> {
@@ -531,8 +515,16 @@ impl Client {
         let name = name.as_str().ok_or_else(invalid)?;
         let name = DatabaseName::new(name).map_err(|_| invalid())?;
         self.take_place()?;
+        let (member, creates) = (self.member.clone(), self.creates);
+        let on_leader = async {
+            if creates {
+                member.open_database(&name).await
+            } else {
+                member.open_existing(&name).await
+            }
+        };
         let database = match term {
-            Some(_) => match self.member.open_database(&name).await {
+            Some(_) => match on_leader.await {
                 Ok(database) => database,
                 // The database may have been created despite the error. That is harmless: the
                 // client then opens the existing database on the next leader.
@@ -718,54 +710,6 @@ impl Client {
                 put(out, &already_executed(failure).map_err(Refusal::from)?);
                 Ok(Said::All)
             }
-        }
-    }
-
-    fn known_store(&self, database: &Text) -> Result<Arc<Store>, Refusal> {
-        let unknown = || Refusal::new(code::DUMP_NOTFOUND, code::NO_SUCH_DATABASE);
-        let name = DatabaseName::new(database.as_str().ok_or_else(unknown)?);
-        let store = name.ok().and_then(|name| self.member.catalog().by_name(&name));
-        store.ok_or_else(unknown)
-    }
-
-    async fn digest(&mut self, database: &Text, flags: u64) -> Result<Response, Refusal> {
-        if self.known_store(database).is_err() {
-            self.member.try_to_catch_up().await;
-        }
-        let store = self.known_store(database)?;
-        if flags & DIGEST_DEEP != 0 {
-            self.member.verify(store.clone()).await;
-        }
-        let point = store.applied();
-        let (low, high) = (point.digest & u128::from(u64::MAX), point.digest >> 64);
-        let word = |part: u128| u64::try_from(part).unwrap_or(0);
-        Ok(Response::DigestOk(Digest {
-            member: self.member.id(),
-            database: store.id(),
-            version: point.version,
-            log_index: self.member.core().applied_index().unwrap_or(0),
-            digest: [word(low), word(high)],
-            pages: u64::from(point.page_count),
-            state: match store.damage() {
-                None => response::DIGEST_HEALTHY,
-                Some(_) => response::DIGEST_DAMAGED,
-            },
-        }))
-    }
-
-    /// Makes a checkpoint of all databases. Fails if `database` does not exist. Also fails if
-    /// another program reads the file of `database`, which blocks the checkpoint of that file.
-    async fn checkpoint(&mut self, database: &Text) -> Result<Response, Refusal> {
-        self.member.try_to_catch_up().await;
-        let store = self.known_store(database)?;
-        match self.member.checkpoint().await {
-            Ok(_) if store.is_checkpoint_blocked() => {
-                let why = "no checkpoint, because another program reads the database's file: close \
-                           it and try again";
-                Err(Refusal::new(code::ERROR, why))
-            }
-            Ok(_) => Ok(Response::Empty),
-            Err(failure) => Err(failure.into()),
         }
     }
 }

@@ -29,6 +29,7 @@ use quire_store::pages::{PagesError, Store};
 
 mod batch;
 mod error;
+mod imported;
 mod once;
 mod rows;
 
@@ -44,6 +45,7 @@ use rows::{RefusalNotingSink, step_all, step_rows, tell_columns};
 
 pub use batch::BatchStatement;
 pub use error::SqlError;
+pub use imported::AllRows;
 pub use once::{Request, RequestClock, Retention};
 pub use rows::{Column, Columns, Delivery, RowSink};
 
@@ -224,8 +226,7 @@ impl Connection {
         let (stop, link) = (self.stop.clone(), self.link.clone());
         // The progress handler stops a statement by returning true. SQLite also calls it after a
         // commit. It must return false then, or a committed statement is reported as interrupted.
-        let is_due =
-            move || !link.has_committed() && (stop.is_due() || link.store().node_end().has_ended());
+        let is_due = move || !link.has_committed() && (stop.is_due() || link.is_ended());
         raw.progress_handler(STEPS_BETWEEN_CHECKS, Some(is_due))?;
         let refuses = self.refuses_commit.clone();
         raw.commit_hook(Some(move || refuses.load(Ordering::Relaxed)))?;

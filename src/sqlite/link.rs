@@ -52,6 +52,8 @@ struct LinkNotes {
 
 pub struct Link {
     store: Arc<Store>,
+    /// Value of [`Store::names_lost`] when the connection was opened.
+    names_lost: u64,
     view: View,
     may_write: AtomicBool,
     transaction_bytes_max: u64,
@@ -70,6 +72,7 @@ impl Link {
     /// Creates a link to `store`. The link may write only after [`Link::allow_write`].
     pub fn new(store: Arc<Store>, view: View, transaction_bytes_max: u64) -> Arc<Link> {
         Arc::new(Link {
+            names_lost: store.names_lost(),
             store,
             view,
             may_write: AtomicBool::new(false),
@@ -84,6 +87,13 @@ impl Link {
 
     pub fn store(&self) -> &Arc<Store> {
         &self.store
+    }
+
+    /// True when running statements must stop: the node has ended, or the database was dropped or
+    /// renamed.
+    #[inline]
+    pub fn is_ended(&self) -> bool {
+        self.store.node_end().has_ended() || self.store.names_lost() != self.names_lost
     }
 
     pub fn view(&self) -> View {

@@ -8,7 +8,7 @@
 //! cannot open a file by name, for example with ATTACH.
 
 pub mod connection;
-mod functions;
+pub(crate) mod functions;
 mod guard;
 mod heap;
 pub(crate) mod link;
@@ -20,8 +20,8 @@ mod temp;
 mod vfs;
 
 pub use connection::{
-    BatchStatement, Columns, Connection, ConnectionOptions, Delivery, Ran, Request, RequestClock,
-    Retention, RowSink, SqlError, Surplus,
+    AllRows, BatchStatement, Columns, Connection, ConnectionOptions, Delivery, Ran, Request,
+    RequestClock, Retention, RowSink, SqlError, Surplus,
 };
 pub use guard::is_reserved;
 pub use heap::fail_allocation;

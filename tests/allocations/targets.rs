@@ -161,7 +161,8 @@ fn a_delta_names_each_page_once_and_all_new_ones() {
 /// Returns the description of a database that another member offers.
 fn described(id: u64, name: &str, page_size: usize) -> DatabaseDescription {
     let about = [&(name.len() as u32).to_le_bytes()[..], name.as_bytes(), &[0; 56]].concat();
-    DatabaseDescription::decode_name_and_position(id, page_size, &about).unwrap()
+    let reader = &mut quire_base::codec::Reader::new(&about);
+    DatabaseDescription::read_name_and_position(id, page_size, reader).unwrap()
 }
 
 /// Three past bugs in receiving databases from another member. An invalid page size ended the
@@ -170,7 +171,7 @@ fn described(id: u64, name: &str, page_size: usize) -> DatabaseDescription {
 #[test]
 fn a_copy_has_a_page_size_and_a_name_of_its_own() {
     let catalog = Catalog::open(Arc::new(FakeDisk::unrecorded())).unwrap();
-    let whole = || Scope::Whole(Applied::default());
+    let whole = || Scope::Whole { applied: Applied::default(), last_change: None };
     for page_size in [0, 1, 511, 513, 131_072, usize::MAX] {
         let offered = vec![described(1, "a", page_size)];
         assert!(Incoming::begin(&catalog, whole(), offered).is_err(), "{page_size}");

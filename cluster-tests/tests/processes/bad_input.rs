@@ -493,7 +493,7 @@ async fn files_of_a_newer_format_are_refused_and_left_as_they_are() -> Result<()
     cluster.stop(1)?;
     let advice = "start that version";
     for (path, magic) in [
-        ("checkpoint", b"QUIRECP2"),
+        ("checkpoint", b"QUIRECP3"),
         ("databases/d.ckpt", b"QUIRECK2"),
         ("incoming/install", b"QUIREIN2"),
     ] {

@@ -201,7 +201,7 @@ async fn a_script_of_600_kb_loads_and_every_member_has_the_same_ordinary_file() 
     let path = cluster.dir(1).with_file_name("shop.sql");
     std::fs::write(&path, &script)?;
     let path = path.to_str().context("a path that is text")?;
-    printed(&cluster.quire(&["sql", "shop", "--file", path])?)?;
+    printed(&cluster.quire(&["sql", "--create", "shop", "--file", path])?)?;
 
     let (sql, expected) = counts();
     let csv = ["sql", "--mode", "csv"];
@@ -238,7 +238,7 @@ async fn a_script_that_fails_in_the_middle_says_where_and_stops() -> Result<()> 
         INSERT INTO t VALUES(1);\nINSERT INTO t VALUES(2);\n",
     )?;
     let path = path.to_str().context("a path that is text")?;
-    let output = cluster.quire(&["sql", "bad", "--file", path])?;
+    let output = cluster.quire(&["sql", "--create", "bad", "--file", path])?;
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let said = String::from_utf8(output.stderr)?;
     ensure!(said.contains("UNIQUE constraint failed: t.a"), "{said}");

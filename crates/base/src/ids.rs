@@ -1,6 +1,7 @@
 //! Identifiers of nodes, databases, deltas and requests.
 
 use std::fmt;
+use std::sync::Arc;
 
 /// Id of a member. Never 0. A node that founds a cluster alone gets id 1 by default.
 pub type NodeId = u64;
@@ -97,8 +98,11 @@ impl fmt::Debug for RequestId {
 
 /// Checked database name: `[A-Za-z0-9][A-Za-z0-9_.-]{0,127}`. No other text from a client is used
 /// in a file name.
+///
+/// A *hidden* name begins with `_`, so no client can use it. The node's own database and unfinished
+/// imports have hidden names.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct DatabaseName(String);
+pub struct DatabaseName(Arc<str>);
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -113,10 +117,30 @@ impl DatabaseName {
         let first = bytes.next().is_some_and(|b| b.is_ascii_alphanumeric());
         let rest = bytes.all(|b| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'.' | b'-'));
         if first && rest && text.len() <= super::limits::DATABASE_NAME_BYTES_MAX {
-            Ok(DatabaseName(text.to_owned()))
+            Ok(DatabaseName(text.into()))
         } else {
             Err(InvalidDatabaseName)
         }
+    }
+
+    /// Checks a name from a file of the node or from another member. The name may be hidden.
+    pub fn stored(text: &str) -> Result<DatabaseName, InvalidDatabaseName> {
+        DatabaseName::new(text.strip_prefix('_').unwrap_or(text))?;
+        Ok(DatabaseName(text.into()))
+    }
+
+    /// Returns the hidden name that only the database `id` can have.
+    pub fn hidden(id: DatabaseId) -> DatabaseName {
+        DatabaseName(format!("_{id}").into())
+    }
+
+    /// Returns the name of the node's own database.
+    pub fn system() -> DatabaseName {
+        DatabaseName("_quire".into())
+    }
+
+    pub fn is_hidden(&self) -> bool {
+        self.0.starts_with('_')
     }
 
     pub fn as_str(&self) -> &str {

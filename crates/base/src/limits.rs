@@ -27,6 +27,21 @@ pub const CLIENTS_MEMORY_LEFT_BYTES: u64 = 32 << 20;
 /// Approximate size of the pieces in which a dump is read and sent.
 pub const DUMP_PIECE_BYTES: usize = 256 << 10;
 
+/// Most bytes of pages in one request of an import.
+pub const IMPORT_PIECE_BYTES: usize = 4 << 20;
+
+/// Unfinished imports of a cluster.
+pub const IMPORTS_MAX: usize = 16;
+
+/// Default of `timeouts.import`: an import that makes no progress for this long is removed.
+pub const IMPORT_IDLE_MAX: Duration = Duration::from_secs(600);
+
+/// Schedules of backups in a cluster.
+pub const SCHEDULES_MAX: usize = 1000;
+
+/// A backup fails when one step of writing or reading it takes this long.
+pub const BACKUP_STALL_MAX: Duration = Duration::from_secs(600);
+
 /// Largest frame before the client has asked to open a database.
 pub const FRAME_BYTES_BEFORE_OPEN_MAX: usize = 64 << 10;
 
@@ -153,7 +168,7 @@ pub const LONG_QUERY_WAIT_MAX: Duration = Duration::from_secs(60);
 /// Requests to change the members that run at the same time. Further ones wait.
 pub const CHANGE_REQUESTS_MAX: usize = 64;
 
-/// Deep digests (`quire digest --deep`, which reads all pages) that run at the same time.
+/// Jobs that read a whole database at the same time: `quire digest --deep`, and checks of imports.
 pub const SCANS_MAX: usize = 2;
 
 const _: () = assert!(LONG_STATEMENTS_MAX < READING_THREADS_MAX);

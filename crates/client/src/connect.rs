@@ -8,7 +8,7 @@ use super::error::DriverError;
 use super::{Client, Database, Options, ReadFrom};
 
 const KEYS: &str = "read (linearizable, lease, local), from (leader, any), timeout (5s, 500ms), \
-                    connections (a number), request_ids (true, false)";
+                    connections (a number), request_ids (true, false), create (true, false)";
 
 impl Database {
     /// Makes a client and a handle on one of its databases. The client connects at its first call.
@@ -27,6 +27,7 @@ impl Database {
     /// | `timeout` | [`Options::call_timeout`], such as `5s` or `500ms` |
     /// | `connections` | [`Options::connections_max`] |
     /// | `request_ids` | [`Options::request_ids`]: `true` or `false` |
+    /// | `create` | [`Options::create`]: `true` or `false` |
     ///
     /// # Errors
     ///
@@ -50,6 +51,7 @@ impl Database {
                 "timeout" => duration(value).map(|limit| options.call_timeout = limit),
                 "connections" => value.parse().ok().map(|max| options.connections_max = max),
                 "request_ids" => value.parse().ok().map(|ids| options.request_ids = ids),
+                "create" => value.parse().ok().map(|create| options.create = create),
                 _ => return Err(wrong(format!("`{key}` is no setting; there are: {KEYS}"))),
             };
             known.ok_or_else(|| wrong(format!("`{setting}` has no valid value: {KEYS}")))?;

@@ -29,7 +29,7 @@ use super::error::Outcome;
 use super::metrics::{Counters, OpenMark};
 use super::polling::Polling;
 use super::request_id::Sending;
-use crate::wire::request::{HELLO_FOLLOWER_READS, HELLO_NO_TIME_LIMIT};
+use crate::wire::request::{HELLO_FOLLOWER_READS, HELLO_NO_CREATE, HELLO_NO_TIME_LIMIT};
 use crate::wire::{
     EXTENSION_VERSION, End, Frame, FrameDecoder, Handshake, Request, Response, Text, WireError,
     code,
@@ -72,6 +72,8 @@ pub(super) struct Connection {
     /// True when this connection may read from a server that is not the leader. The Hello request
     /// sends this as a flag.
     follower: bool,
+    /// True when Open may create a database. The Hello request sends this as a flag.
+    create: bool,
     database: Option<(String, u32)>,
     extension: Extension,
     level: Freshness,
@@ -144,6 +146,7 @@ impl Connection {
             answer_overdue: false,
             in_transaction: false,
             follower,
+            create: true,
             database: None,
             extension: Extension::NotAsked,
             level: Freshness::default(),
@@ -294,6 +297,7 @@ impl Connection {
 
     fn hello(&self) -> Request {
         let flags = if self.follower { HELLO_FOLLOWER_READS } else { 0 };
+        let flags = if self.create { flags } else { flags | HELLO_NO_CREATE };
         Request::Hello { version: EXTENSION_VERSION, flags }
     }
 
@@ -384,8 +388,10 @@ impl Connection {
         &mut self,
         database: Option<&str>,
         level: Freshness,
+        create: bool,
         deadline: Instant,
     ) -> Result<Option<Response>, Fault> {
+        self.create = create;
         // Send Hello even if the call needs no extension. Without Hello, the server would cut each
         // text value in a row at its first NUL.
         if self.extension == Extension::NotAsked {

@@ -20,6 +20,7 @@ use super::call::Target;
 use super::connection::open_stream;
 use super::error::{Attempt, DriverError, Outcome};
 use super::leader::Backoff;
+use crate::wire::response::Digest;
 use crate::wire::{
     FilesDecoder, FilesPiece, FrameDecoder, Handshake, Header, Request, Response, WireError,
     response,
@@ -41,10 +42,24 @@ pub struct Dump {
 
 debug_fields!(Dump { bytes });
 
+/// A download, with the digest that the server has sent before it.
+type Download = (Dump, Option<Digest>);
+
 impl Client {
     /// Downloads a consistent copy of a database. A client of one member ([`Client::at`]) may get
     /// older data than the leader has.
     pub async fn dump(&self, database: &str) -> Result<Dump, DriverError> {
+        Ok(self.download(&Request::Dump { name: database.into() }).await?.0)
+    }
+
+    /// Downloads a copy like [`Client::dump`], and also returns the version and the digest of that
+    /// copy. Does not work with dqlite servers.
+    pub async fn backup(&self, database: &str) -> Result<(Dump, Digest), DriverError> {
+        let (dump, digest) = self.download(&Request::Backup { name: database.into() }).await?;
+        Ok((dump, digest.ok_or_else(|| unexpected("no digest"))?))
+    }
+
+    async fn download(&self, request: &Request) -> Result<Download, DriverError> {
         callers_runtime()?;
         let options = &self.inner.options;
         let deadline = Instant::now() + options.call_timeout;
@@ -54,7 +69,7 @@ impl Client {
                 Target::Leader(leaders) => leaders.find(deadline).await?,
                 Target::Member(address) => address.clone(),
             };
-            let outcome = match self.begin(&address, database, deadline).await {
+            let outcome = match self.begin(&address, request, deadline).await {
                 Ok(dump) => return Ok(dump),
                 Err(AttemptError::Fail(error)) => return Err(error),
                 Err(AttemptError::Again(outcome)) => outcome,
@@ -73,15 +88,15 @@ impl Client {
     async fn begin(
         &self,
         address: &str,
-        database: &str,
+        request: &Request,
         deadline: Instant,
-    ) -> Result<Dump, AttemptError> {
+    ) -> Result<Download, AttemptError> {
         let options = &self.inner.options;
         let dialled = deadline.min(Instant::now() + options.dial_timeout);
         let stream = open_stream(&*options.dial, address, dialled);
         let stream = stream.await.map_err(AttemptError::Again)?;
         let asked = Instant::now();
-        let begun = timeout_at(deadline, Dump::begin(stream, database, options.call_timeout));
+        let begun = timeout_at(deadline, Dump::begin(stream, request, options.call_timeout));
         let late = |_| AttemptError::Again(Outcome::TimedOut(asked.elapsed()));
         begun.await.map_err(late)?
     }
@@ -91,29 +106,38 @@ impl Dump {
     /// Sends the request and reads the answer up to the database's first byte.
     async fn begin(
         mut stream: Box<dyn Stream>,
-        database: &str,
+        request: &Request,
         patience: Duration,
-    ) -> Result<Dump, AttemptError> {
+    ) -> Result<Download, AttemptError> {
         let broke = |error: std::io::Error| AttemptError::Again(Outcome::Broke(error.to_string()));
         let wrong = |_: WireError| AttemptError::Fail(unexpected("its files"));
         let mut out = BytesMut::from(&Handshake::Current.bytes()[..]);
-        let request = Request::Dump { name: database.into() };
         request.encode(&mut out).map_err(wrong)?;
         stream.write_all(&out).await.map_err(broke)?;
         stream.flush().await.map_err(broke)?;
-        let mut header = [0; Header::BYTES];
-        stream.read_exact(&mut header).await.map_err(broke)?;
-        let header = Header::from_bytes(header);
-        if header.kind != response::kind::FILES {
-            return Err(refusal(&mut *stream, header).await);
-        }
+        let mut digest = None;
+        let header = loop {
+            let mut header = [0; Header::BYTES];
+            stream.read_exact(&mut header).await.map_err(broke)?;
+            let header = Header::from_bytes(header);
+            if header.kind == response::kind::FILES {
+                break header;
+            }
+            match read_response(&mut *stream, header).await? {
+                Response::DigestOk(sent) if digest.is_none() => digest = Some(sent),
+                Response::Failure { code, message } => {
+                    return Err(classify_failure(Effect::Read, code, &message));
+                }
+                _ => return Err(AttemptError::Fail(unexpected("no files"))),
+            }
+        };
         let decoder = FilesDecoder::new(header).map_err(wrong)?;
         let mut dump = Dump { stream, decoder, bytes: 0, read_timeout: patience };
         match dump.next().await.map_err(AttemptError::Fail)? {
             FilesPiece::File { size, .. } => dump.bytes = size,
             _ => return Err(AttemptError::Fail(unexpected("no file"))),
         }
-        Ok(dump)
+        Ok((dump, digest))
     }
 
     /// Returns the size of the database.
@@ -167,29 +191,20 @@ impl Dump {
     }
 }
 
-/// Reads the error that a server sends instead of files.
-async fn refusal(stream: &mut dyn Stream, header: Header) -> AttemptError {
+/// Reads the rest of a message that comes before the files or instead of them. Reads no further
+/// byte.
+async fn read_response(stream: &mut dyn Stream, header: Header) -> Result<Response, AttemptError> {
+    let broke = |why: String| AttemptError::Again(Outcome::Broke(why));
     let mut decoder = FrameDecoder::new(FAILURE_BYTES_MAX);
     decoder.push(&header.to_bytes());
     loop {
-        match decoder.next_frame() {
-            Ok(Some(frame)) => {
-                return match Response::decode(&frame) {
-                    Ok(Response::Failure { code, message }) => {
-                        classify_failure(Effect::Read, code, &message)
-                    }
-                    _ => AttemptError::Fail(unexpected("no files")),
-                };
-            }
-            Ok(None) => {}
-            Err(error) => return AttemptError::Again(Outcome::Broke(error.to_string())),
+        if let Some(frame) = decoder.next_frame().map_err(|error| broke(error.to_string()))? {
+            let wrong = |_| AttemptError::Fail(unexpected("no files"));
+            return Response::decode(&frame).map_err(wrong);
         }
-        match stream.read_buf(decoder.space()).await {
-            Ok(0) => {
-                return AttemptError::Again(Outcome::Broke("it closed the connection".to_owned()));
-            }
-            Ok(_) => {}
-            Err(error) => return AttemptError::Again(Outcome::Broke(error.to_string())),
-        }
+        // A message consists of whole words.
+        let mut word = [0; 8];
+        stream.read_exact(&mut word).await.map_err(|error| broke(error.to_string()))?;
+        decoder.push(&word);
     }
 }

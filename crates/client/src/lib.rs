@@ -38,6 +38,7 @@
 //! | `params`, `statements` | parameters, and the methods that run statements |
 //! | `rows`, `typed` | results, and rows as Rust types |
 //! | `dump` | downloads a whole database |
+//! | `catalog` | creates, renames, drops and imports databases; schedules of backups |
 //! | `blocking` | the client for programs that are not async (feature `blocking`) |
 //! | `metrics` | counters of a client; the feature `metrics` exports them to the crate `metrics` |
 //! | [`sql`] | splits SQL into statements, detects read-only ones, and hashes them for tracing |
@@ -71,6 +72,7 @@ mod batch;
 #[cfg(feature = "blocking")]
 pub mod blocking;
 mod call;
+mod catalog;
 mod closure;
 mod connect;
 mod connection;
@@ -107,6 +109,7 @@ use tokio::time::Instant;
 
 pub use address::{Dial, PlainDial, Stream};
 pub use batch::BatchStatement;
+pub use catalog::Import;
 pub use closure::TransactionOptions;
 pub use database::{Database, Statement};
 pub use dump::Dump;
@@ -132,10 +135,11 @@ pub use transaction::{Begin, Savepoint, Transaction};
 pub use typed::Row;
 
 pub use crate::wire::response::{Digest, Status};
+pub use crate::wire::{ImportTarget, Schedule, ScheduleStatus};
 pub use crate::wire::{NodeInfo, SchemaNode, SchemaStatus, SessionInfo, Sessions, Text, Value};
 pub use quire_base::ReadLevel;
 
-use crate::wire::{Request, Response};
+use crate::wire::{Request, Response, ScheduleAction};
 use attempt::{Effect, unexpected};
 use background::Background;
 use call::{Call, Inner, Target};
@@ -394,8 +398,12 @@ impl Client {
             | Request::Schema
             | Request::Sessions
             | Request::Checkpoint { .. }
+            | Request::Import(_)
+            | Request::Schedule(ScheduleAction::List | ScheduleAction::Add(_))
             | Request::Dump { .. } => Effect::Read,
             Request::Client { .. }
+            | Request::Catalog(_)
+            | Request::Schedule(ScheduleAction::Remove(..))
             | Request::Add { .. }
             | Request::Assign { .. }
             | Request::Remove { .. }
@@ -405,7 +413,14 @@ impl Client {
             | Request::Weight { .. } => Effect::Write,
             _ => return Err(DriverError::Invalid("that request needs a database".to_owned())),
         };
-        let call = Call {
+        let call = self.call(effect, Instant::now() + self.inner.options.call_timeout);
+        let (_lent, response) = self.inner.run(call, &Op::Plain(request)).await?;
+        Ok(response)
+    }
+
+    /// Describes a call that needs no open database.
+    fn call(&self, effect: Effect, deadline: Instant) -> Call<'static> {
+        Call {
             database: None,
             level: Freshness::default(),
             effect,
@@ -414,10 +429,8 @@ impl Client {
             once: None,
             last_writes: None,
             version_min: 0,
-            deadline: Instant::now() + self.inner.options.call_timeout,
-        };
-        let (_lent, response) = self.inner.run(call, &Op::Plain(request)).await?;
-        Ok(response)
+            deadline,
+        }
     }
 }
 

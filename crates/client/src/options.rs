@@ -34,6 +34,9 @@ pub struct Options {
     /// lost. Off by default: the server stores a table row for each id, and old servers do not
     /// support ids.
     pub request_ids: bool,
+    /// True when opening a missing database creates it, as in SQLite. With false, the call fails,
+    /// so a typing error creates nothing and a dropped database does not return.
+    pub create: bool,
     /// Source of random numbers, for request ids and for the pauses between retries.
     pub random: Arc<dyn Randomness>,
 }
@@ -48,7 +51,8 @@ debug_fields!(Options {
     refresh_every,
     read_from,
     result_bytes_max,
-    request_ids
+    request_ids,
+    create
 });
 
 impl Default for Options {
@@ -65,6 +69,7 @@ impl Default for Options {
             result_bytes_max: 256 << 20,
             dial: Arc::new(PlainDial),
             request_ids: false,
+            create: true,
             random: Arc::new(SplitMix::from_system()),
         }
     }

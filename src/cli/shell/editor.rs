@@ -32,7 +32,8 @@ const KEYWORDS: &str = "ABORT ADD ALL ALTER ANALYZE AND AS ASC AUTOINCREMENT BEG
     TO TRANSACTION TRIGGER TRUE UNION UNIQUE UPDATE USING VACUUM VALUES VIEW VIRTUAL WHEN WHERE \
     WINDOW WITH WITHOUT";
 
-const DOT_COMMANDS: &str = ".exit .help .mode .quit .read .schema .tables .timer";
+const DOT_COMMANDS: &str =
+    ".database .databases .exit .help .import .mode .quit .read .schema .tables .timer";
 
 /// Returns true if `input` needs no further line: it is empty, is a shell command such as
 /// `.tables`, or consists of complete SQL statements.
@@ -55,7 +56,8 @@ struct Words {
 
 /// Returns the position of the last word or path in `line`, and its completions.
 fn candidates(line: &str, names: &[String]) -> (usize, Vec<String>) {
-    if let Some(path) = line.trim_start().strip_prefix(".read ").map(str::trim_start) {
+    let path = [".read ", ".import "].iter().find_map(|word| line.trim_start().strip_prefix(word));
+    if let Some(path) = path.map(str::trim_start) {
         return (line.len() - path.len(), paths(path));
     }
     let is_part = |c: char| c.is_alphanumeric() || c == '_' || c == '$';

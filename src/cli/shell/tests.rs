@@ -159,6 +159,7 @@ impl Server {
             read: ReadLevel::Linearizable,
             timeout: Duration::from_secs(10),
             file: None,
+            create: false,
             database: "db".to_owned(),
             sql: None,
         };

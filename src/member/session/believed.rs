@@ -91,7 +91,7 @@ impl ClientTransaction {
     }
 }
 
-fn ended_because(why: &str) -> String {
+pub(super) fn ended_because(why: &str) -> String {
     format!("the transaction was rolled back because {why}")
 }
 
@@ -129,13 +129,18 @@ fn ends_transaction(sql: &str) -> bool {
 }
 
 impl Session {
-    /// Closes the session's own connection if that connection may have seen dropped versions.
+    /// Closes the session's own connection if that connection may have seen dropped versions, or if
+    /// its database no longer has the session's name for it.
     pub(super) fn leave_old_epoch(&mut self) -> Result<(), Failure> {
         let epoch = self.database.store().epoch();
-        if self.own.as_ref().is_some_and(|own| own.borrowed.epoch != epoch) {
+        if self
+            .own
+            .as_ref()
+            .is_some_and(|own| own.borrowed.epoch != epoch || self.database.is_outdated())
+        {
             self.drop_own();
         }
-        if self.state_lost { Err(Failure::NotLeader) } else { Ok(()) }
+        if self.state_lost { Err(self.explain_departure(Failure::NotLeader)) } else { Ok(()) }
     }
 
     pub(super) fn roll_back(&mut self) {
@@ -156,6 +161,7 @@ impl Session {
 
     /// Updates the client's transaction after a failed request. Returns the error for the client.
     pub(super) fn after_failure(&mut self, leaves_none: bool, failure: Failure) -> Failure {
+        let failure = self.explain_departure(failure);
         if leaves_none {
             self.believed = ClientTransaction::None;
             self.roll_back();

@@ -63,6 +63,11 @@ impl Debts {
         self.published.is_empty() && self.seen.is_empty()
     }
 
+    /// True when the request has neither debts nor applied changes.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.is_empty() && !self.has_applied
+    }
+
     pub(crate) fn any_published(&self) -> bool {
         !self.published.is_empty()
     }

@@ -28,7 +28,7 @@ impl Session {
         let (statement, bytes) = (&Arc::from(first.text), first.start + first.text.len());
         self.leave_old_epoch()?;
         if self.own.is_none() {
-            self.follow_replacement();
+            self.follow_replacement(&Debts::default())?;
             let described = match self.describe_on_reader(statement).await {
                 // The error may come from an outdated schema: this node may have lost leadership
                 // without knowing it. So make sure that this node's data is fresh enough for the

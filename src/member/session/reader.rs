@@ -24,6 +24,8 @@ impl Session {
             debts.settle(&self.member, self.database.store(), self.level).await?;
         }
         self.member.check_level(self.level).await?;
+        // While it waited, a follower may have applied a change of the database's name.
+        self.follow_replacement(debts)?;
         // A SELECT without a request id is tried at once, because it cannot write. For any other
         // statement, SQLite is first asked if the statement belongs on a reader.
         let is_select = work.verb == Verb::Select && work.request.is_none();

@@ -118,6 +118,7 @@ impl Config {
             ("idle_writer", t.idle_writer),
             ("transaction", t.transaction),
             ("frame", t.frame),
+            ("import", t.import),
             ("statement", t.statement.unwrap_or(Duration::MAX)),
         ];
         for (key, value) in at_least_1ms {

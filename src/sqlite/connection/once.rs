@@ -37,7 +37,7 @@ pub(super) const MARK: &str = "/* quire */";
 
 const BEGIN: &str = "/* quire */ BEGIN IMMEDIATE";
 const COMMIT: &str = "/* quire */ COMMIT";
-const CREATE: &str = "/* quire */ CREATE TABLE main._quire_requests(\
+pub(super) const COLUMNS: &str = "(\
     position INTEGER PRIMARY KEY, id BLOB NOT NULL UNIQUE, at INTEGER NOT NULL, \
     result BLOB NOT NULL)";
 const FIND: &str = "/* quire */ SELECT result FROM main._quire_requests WHERE id = ?1";
@@ -116,6 +116,16 @@ struct Stopwatch {
 }
 
 impl RequestClock {
+    /// Notes that the rows of a database may have been written at any time until `now`.
+    pub fn note_written(&self, database: DatabaseId, now: Duration) {
+        self.0.lock().entry(database).or_default().seen = now;
+    }
+
+    /// Forgets each database for which `exists` is false.
+    pub fn retain(&self, exists: impl Fn(DatabaseId) -> bool) {
+        self.0.lock().retain(|database, _| exists(*database));
+    }
+
     /// Returns the arrival of `request` on this clock. `last` is the `at` of the newest row.
     fn time_of(&self, request: &Request, store: &Store, last: i64) -> i64 {
         let (epoch, mut watches) = (store.epoch(), self.0.lock());
@@ -333,7 +343,8 @@ impl Connection {
         let result = stored.encode()?;
         let before = match self.run_own_statement(LAST, last) {
             Err(error) if is_no_table(&error) => {
-                self.run_own_statement(CREATE, execute)?;
+                let create = format!("{MARK} CREATE TABLE main._quire_requests{COLUMNS}");
+                self.run_own_statement(&create, execute)?;
                 None
             }
             before => before?,

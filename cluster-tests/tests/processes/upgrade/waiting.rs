@@ -273,7 +273,7 @@ async fn a_dump_with_a_gate_and_request_ids_loads_again() -> Result<()> {
     let dump = String::from_utf8(dump.stdout)?;
     ensure!(dump.contains("_quire_requests") && dump.contains("quire_nodes"), "{dump}");
     std::fs::write(&script, dump)?;
-    let loaded = cluster.quire(&["sql", "copy", "--file", &script])?;
+    let loaded = cluster.quire(&["sql", "--create", "copy", "--file", &script])?;
     ensure!(loaded.status.success(), "{loaded:?}");
     assert_eq!(client.database("copy").query_as::<i64>("SELECT x FROM kept", ()).await?, [7]);
     Ok(())

@@ -32,7 +32,7 @@ pub const IOERR: u64 = 10;
 pub const CORRUPT: u64 = 11;
 /// SQLITE_NOTFOUND: the connection has no open database, or a statement or session id is unknown.
 pub const NOTFOUND: u64 = 12;
-/// SQLITE_CANTOPEN: the node has reached its limit of clients, or a follower lacks the database.
+/// SQLITE_CANTOPEN: the node has reached its limit of clients, or the database does not exist.
 /// dqlite's clients do not repeat the request after this code.
 pub const CANTOPEN: u64 = 14;
 /// SQLITE_PROTOCOL, sent only with [`BAD_FORMAT`] in answers to Describe.
@@ -79,6 +79,8 @@ pub const LEADERSHIP_LOST_TEXT: &str = "leadership lost";
 pub const NO_CLIENTS: &str = "lets no clients in yet";
 /// Text of [`NOTFOUND`]: the connection has no open database. Clients compare this text.
 pub const NO_DATABASE: &str = "no database opened";
+/// Start of the text of [`CANTOPEN`] for a database that does not exist. Its name follows.
+pub const MISSING_DATABASE: &str = "there is no database";
 /// Text of [`NOTFOUND`] for an unknown statement id.
 pub const NO_STATEMENT: &str = "no statement with the given id";
 /// Text of [`BUSY`] for a second Open.

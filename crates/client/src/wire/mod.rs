@@ -15,6 +15,7 @@
 //! | `value` | values and parameters; parameters stay encoded until a statement needs them |
 //! | `request`, `response` | the messages |
 //! | `schema`, `sessions` | the bodies of the responses SchemaOk and SessionsOk |
+//! | `databases` | the bodies of the requests Catalog, Import and Schedule |
 //! | `files` | the answer to Dump: the only message that may be too large to hold in memory |
 //! | `rows` | result rows, encoded without an allocation per value |
 //!
@@ -29,6 +30,7 @@
 #![cfg_attr(not(test), deny(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 pub mod code;
+pub mod databases;
 pub mod error;
 mod field;
 pub mod files;
@@ -43,6 +45,9 @@ mod tests;
 pub mod value;
 
 pub use crate::value::{Text, Value, ValueRef};
+pub use databases::{
+    CatalogAction, ImportAction, ImportTarget, Schedule, ScheduleAction, ScheduleStatus,
+};
 pub use error::{Answer, WireError};
 pub use files::{FilesDecoder, FilesPiece};
 pub use frame::{Frame, FrameDecoder, Header};

@@ -11,6 +11,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
+use super::databases::{CatalogAction, ImportAction, ScheduleAction};
 use super::error::WireError;
 use super::field::{Fields, len_u64, put_blob, put_text};
 use super::frame::{self, Frame};
@@ -85,8 +86,16 @@ pub mod kind {
     pub const BATCH: u8 = 139;
     /// Type of [`super::Request::Replace`].
     pub const REPLACE: u8 = 140;
+    /// Type of [`super::Request::Catalog`].
+    pub const CATALOG: u8 = 141;
+    /// Type of [`super::Request::Import`].
+    pub const IMPORT: u8 = 142;
+    /// Type of [`super::Request::Backup`].
+    pub const BACKUP: u8 = 143;
+    /// Type of [`super::Request::Schedule`].
+    pub const SCHEDULE: u8 = 144;
     /// Highest type of our own requests.
-    pub const LAST: u8 = REPLACE;
+    pub const LAST: u8 = SCHEDULE;
 }
 
 /// Flag of Hello: the connection may use Open and Query on a node that does not lead.
@@ -96,6 +105,9 @@ pub const HELLO_FOLLOWER_READS: u64 = 1;
 /// transactions. To use the flag, a client sends Hello again inside the transaction. Schema
 /// migrations need this flag, because they can take long.
 pub const HELLO_NO_TIME_LIMIT: u64 = 2;
+
+/// Flag of Hello: Open fails if the database is missing. Without the flag, Open creates it.
+pub const HELLO_NO_CREATE: u64 = 4;
 
 /// Flag of Digest: read and check the pages themselves, not only their stored hashes.
 pub const DIGEST_DEEP: u64 = 1;
@@ -247,7 +259,8 @@ pub enum Request {
     Hello {
         /// Version that the client asks for.
         version: u64,
-        /// Bits [`HELLO_FOLLOWER_READS`] and [`HELLO_NO_TIME_LIMIT`]; unknown bits are ignored.
+        /// Bits [`HELLO_FOLLOWER_READS`], [`HELLO_NO_TIME_LIMIT`] and [`HELLO_NO_CREATE`]. Unknown
+        /// bits are ignored.
         flags: u64,
     },
     /// Sets the read level for the connection's later reads. Answered by Empty.
@@ -319,6 +332,18 @@ pub enum Request {
         /// Statements in order.
         statements: Vec<BatchItem>,
     },
+    /// Creates, renames or drops a database.
+    Catalog(CatalogAction),
+    /// Carries out one step of an import.
+    Import(ImportAction),
+    /// Copies a database to the client, like Dump. Answered by two messages: DigestOk for the
+    /// version of the copy, then Files.
+    Backup {
+        /// Name of the database.
+        name: Text,
+    },
+    /// Lists, adds or removes schedules of backups.
+    Schedule(ScheduleAction),
 }
 
 impl Request {
@@ -357,6 +382,10 @@ impl Request {
             Request::RequestId { .. } => kind::REQUEST_ID,
             Request::Outcome { .. } => kind::OUTCOME,
             Request::Batch { .. } => kind::BATCH,
+            Request::Catalog(_) => kind::CATALOG,
+            Request::Import(_) => kind::IMPORT,
+            Request::Backup { .. } => kind::BACKUP,
+            Request::Schedule(_) => kind::SCHEDULE,
         }
     }
 
@@ -481,6 +510,10 @@ impl Request {
                 database: reader.u64("a database id")?,
                 statements: read_statements(&frame.body, reader)?,
             },
+            kind::CATALOG => Request::Catalog(CatalogAction::read(reader)?),
+            kind::IMPORT => Request::Import(ImportAction::read(&frame.body, reader)?),
+            kind::BACKUP => Request::Backup { name: text(reader, "a database name")? },
+            kind::SCHEDULE => Request::Schedule(ScheduleAction::read(reader)?),
             kind => return Err(WireError::UnknownRequest(kind)),
         })
     }
@@ -545,7 +578,10 @@ impl Request {
                     out.put_u64_le(*role);
                 }
             }
-            Request::Dump { name } => put_text(out, name.as_bytes()),
+            Request::Dump { name } | Request::Backup { name } => put_text(out, name.as_bytes()),
+            Request::Catalog(action) => action.put(out),
+            Request::Import(action) => action.put(out),
+            Request::Schedule(action) => action.put(out),
             Request::Replace { old: a, new: b }
             | Request::Hello { version: a, flags: b }
             | Request::ReadLevel { level: a, max_staleness_ms: b } => {
@@ -601,8 +637,15 @@ impl Request {
             Request::Add { address: name, .. }
             | Request::Connect { address: name, .. }
             | Request::Dump { name }
+            | Request::Backup { name }
             | Request::Digest { database: name, .. }
             | Request::Checkpoint { database: name } => text(name),
+            Request::Import(ImportAction::Pages { pages, .. }) => len_u64(pages.len()),
+            Request::Catalog(_) | Request::Import(_) | Request::Schedule(_) => {
+                // These requests are small and rare, so encoding them twice costs little.
+                let mut out = BytesMut::new();
+                self.put(&mut out).map_or(0, |()| len_u64(out.len()))
+            }
             _ => 0,
         })
     }

@@ -8,6 +8,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
+use super::databases::{ScheduleStatus, put_schedules, read_schedules};
 use super::error::{Answer, WireError};
 use super::field::{Fields, len_u64, padding, put_blob, put_text};
 use super::files::put_file_head;
@@ -56,6 +57,10 @@ pub mod kind {
     pub const SESSION_ENDED: u8 = 138;
     /// Type of [`super::Response::AlreadyExecuted`].
     pub const ALREADY_EXECUTED: u8 = 133;
+    /// Type of [`super::Response::ImportOk`].
+    pub const IMPORT_OK: u8 = 142;
+    /// Type of [`super::Response::SchedulesOk`].
+    pub const SCHEDULES_OK: u8 = 144;
 }
 
 /// Value of [`Digest::state`]: the member's copy of the database is healthy.
@@ -115,6 +120,14 @@ pub struct Digest {
     pub pages: u64,
     /// State [`DIGEST_HEALTHY`] or [`DIGEST_DAMAGED`].
     pub state: u64,
+}
+
+impl Digest {
+    /// Returns the digest as one number.
+    pub fn value(&self) -> u128 {
+        let [low, high] = self.digest;
+        u128::from(high) << 64 | u128::from(low)
+    }
 }
 
 /// Value of a time field when its event never happened, in StatusOk and SessionsOk.
@@ -271,6 +284,15 @@ pub enum Response {
         /// Bytes that the client sent in an Outcome request during the committed transaction.
         outcome: Bytes,
     },
+    /// Answer to the first step of an import, and to its pages.
+    ImportOk {
+        /// Id of the import.
+        id: u64,
+        /// Number of pages that the cluster has committed.
+        pages: u32,
+    },
+    /// Answer to the request for the schedules of backups.
+    SchedulesOk(Vec<ScheduleStatus>),
 }
 
 impl Response {
@@ -309,6 +331,8 @@ impl Response {
             Response::SessionsOk(_) => kind::SESSIONS_OK,
             Response::SessionEnded { .. } => kind::SESSION_ENDED,
             Response::AlreadyExecuted { .. } => kind::ALREADY_EXECUTED,
+            Response::ImportOk { .. } => kind::IMPORT_OK,
+            Response::SchedulesOk(_) => kind::SCHEDULES_OK,
         }
     }
 
@@ -376,6 +400,11 @@ impl Response {
                 rows_affected: reader.u64("a count of rows")?,
                 outcome: frame.body.slice_ref(reader.blob("an outcome")?),
             },
+            kind::IMPORT_OK => Response::ImportOk {
+                id: reader.u64("an import id")?,
+                pages: reader.u32("a count of pages")?,
+            },
+            kind::SCHEDULES_OK => Response::SchedulesOk(read_schedules(reader)?),
             kind => return Err(WireError::UnknownResponse(kind)),
         })
     }
@@ -424,6 +453,11 @@ impl Response {
                 out.put_u64_le(len_u64(names.len()));
                 names.iter().for_each(|name| put_text(out, name.as_bytes()));
             }
+            Response::ImportOk { id, pages } => {
+                out.put_u64_le(*id);
+                out.put_u64_le(u64::from(*pages));
+            }
+            Response::SchedulesOk(schedules) => put_schedules(out, schedules),
             Response::StatusOk(status) => put_status(out, status),
             Response::SchemaOk(status) => schema::put(out, status),
             Response::SessionsOk(reply) => sessions::encode_sessions(out, reply),

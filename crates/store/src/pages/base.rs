@@ -32,8 +32,6 @@ pub(super) struct Base {
 /// Entry of a base in the node's list of open bases.
 pub(super) struct Slot {
     dir: &'static str,
-    /// Paths of the pages and of their hashes.
-    paths: [String; 2],
     page_size: usize,
     state: RwLock<BaseState>,
     /// True when the base was used since the last check by [`NodeWide::close_bases`].
@@ -41,6 +39,8 @@ pub(super) struct Slot {
 }
 
 struct BaseState {
+    /// Paths of the pages and of their hashes.
+    paths: [String; 2],
     open: Option<Arc<BaseFile>>,
     /// True when the files were created. A missing file is then an error.
     is_made: bool,
@@ -57,8 +57,8 @@ impl Base {
         page_size: usize,
         is_made: bool,
     ) -> Base {
-        let state = RwLock::new(BaseState { open: None, is_made, is_replaced: false });
-        let slot = Slot { dir, paths, page_size, state, used: AtomicBool::new(false) };
+        let state = RwLock::new(BaseState { paths, open: None, is_made, is_replaced: false });
+        let slot = Slot { dir, page_size, state, used: AtomicBool::new(false) };
         Base { slot: Arc::new(slot), node: node.clone() }
     }
 
@@ -78,7 +78,7 @@ impl Base {
         if state.is_replaced {
             return Err(PagesError::SnapshotTooOld);
         }
-        let file = self.open_files(state.is_made)?;
+        let file = self.open_files(&state)?;
         state.is_made = true;
         state.open = Some(file.clone());
         drop(state);
@@ -86,8 +86,8 @@ impl Base {
         Ok(file)
     }
 
-    fn open_files(&self, is_made: bool) -> io::Result<Arc<BaseFile>> {
-        let Slot { dir, paths, page_size, .. } = &*self.slot;
+    fn open_files(&self, state: &BaseState) -> io::Result<Arc<BaseFile>> {
+        let (Slot { dir, page_size, .. }, BaseState { paths, is_made, .. }) = (&*self.slot, state);
         let disk = &*self.node.disk;
         let open = || BaseFile::open_at(disk, dir, paths, *page_size, !is_made);
         let file = open().or_else(|error| match error.kind() {
@@ -106,6 +106,30 @@ impl Base {
     /// but closed files are never opened again.
     pub(super) fn replace(&self) {
         self.slot.state.write().is_replaced = true;
+    }
+
+    pub(super) fn is_replaced(&self) -> bool {
+        self.slot.state.read().is_replaced
+    }
+
+    /// Gives the files new paths by calling `rename` for each. Open files stay usable.
+    pub(super) fn rename(
+        &self,
+        paths: [String; 2],
+        rename: impl Fn(&str, &str) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut state = self.slot.state.write();
+        for (from, to) in state.paths.iter_mut().zip(paths) {
+            rename(from, &to)?;
+            *from = to;
+        }
+        Ok(())
+    }
+
+    /// Closes the files as soon as the running reads have ended. Does not wait.
+    pub(super) fn close(&self) {
+        let open = self.slot.state.write().open.take();
+        drop(open);
     }
 
     /// Closes the files permanently after the running reads have ended. Blocks.

@@ -1,12 +1,10 @@
-//! All databases of a node, and the node's checkpoint record. The record says which version each
-//! base file has, and where replay of the log begins.
+//! All databases of a node, and the node's checkpoint.
 //!
-//! The files `checkpoint` and `checkpoint.copy` both contain the record. Each is replaced by a
-//! rename; the newer readable file is used. The record contains the id of the last log entry that
-//! it covers, called L here, and the membership at L. For each database it contains id, name, page
-//! size and *position*: the version of the base, and that version's place in the log. At start a
-//! database opens at that position, or at a newer position in its `NAME.ckpt`. Then the entries
-//! after L are replayed.
+//! The checkpoint record (`record.rs`) contains the id of the last log entry that it covers, called
+//! L here, and the membership at L. For each database it contains id, name, page size and
+//! *position*: the version of the base, and that version's place in the log. At start a database
+//! opens at that position, or at a newer position in its `NAME.ckpt`. Then the entries after L are
+//! replayed.
 //!
 //! A large delta arrives in parts, in several log entries. Until its last part is applied, L stays
 //! before its first part, so that a replay sees all parts. In a replay, each database skips the
@@ -23,24 +21,20 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use super::position::Applied;
 use crate::log::LogId;
-use quire_base::codec::{Malformed, Reader, put_bytes_u32};
 use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseId, DatabaseName, NodeEnd, limits};
-use quire_disk::{self, Disk, Room};
+use quire_disk::{Disk, Room};
 
 use super::error::PagesError;
 use super::fold::{Target, redo};
 use super::incoming::Claims;
 use super::install;
+use super::moves::{self, StoreMove};
 use super::node_wide::NodeWide;
-use super::page::is_page_size;
 use super::position::{DatabaseDescription, Folded, Place, Point};
+use super::record::{CheckpointRecord, read_record, write_record};
 use super::spill::SpillSpace;
 use super::store::Store;
-
-pub(super) const MAGIC: &[u8; 8] = b"QUIRECP1";
-pub(super) const RECORD_PATH: &str = "checkpoint";
-const COPY_PATH: &str = "checkpoint.copy";
 
 /// Page size of a new database, in bytes.
 pub const PAGE_SIZE: usize = 4096;
@@ -54,6 +48,8 @@ pub struct Catalog {
     claims: Arc<Claims>,
     /// Plan of an install of received databases that stopped at a disk error (see `install.rs`).
     pub(super) unfinished: Mutex<Option<Arc<install::Plan>>>,
+    /// Moves of files that the durable checkpoint record names, and that are not durable yet.
+    moving: Mutex<Vec<StoreMove>>,
     /// Set if opening the catalog completed the install of a snapshot of all databases. The value
     /// is the last log entry that the snapshot covers.
     pub(super) installed_at_start: Mutex<Option<LogId>>,
@@ -62,19 +58,74 @@ pub struct Catalog {
 #[derive(Default)]
 pub(super) struct Databases {
     pub(super) by_id: BTreeMap<DatabaseId, Arc<Store>>,
-    ids: BTreeMap<DatabaseName, DatabaseId>,
+    pub(super) ids: BTreeMap<DatabaseName, DatabaseId>,
+    /// Log entry of the last change: see `changes.rs`.
+    pub(super) last_change: Option<LogId>,
+    /// Dropped and replaced databases that still have files.
+    pub(super) removed: Vec<Arc<Store>>,
+}
+
+/// The catalog's content at one moment, for a checkpoint record.
+pub(super) struct Listing {
+    /// Each database with its name at that moment.
+    pub(super) listed: Vec<(Arc<Store>, DatabaseName)>,
+    pub(super) removed: Vec<Arc<Store>>,
+    last_change: Option<LogId>,
+}
+
+impl Listing {
+    /// Returns the checkpoint record that covers `applied`, with the stems after `moves`. The caller
+    /// holds the `checkpointing` lock, so the bases and their stems cannot change.
+    pub(super) fn record(&self, applied: Applied, moves: &[StoreMove]) -> CheckpointRecord {
+        let moved: BTreeMap<_, _> =
+            moves.iter().filter_map(|it| Some((it.store.id(), it.to.clone()?))).collect();
+        let mut record = CheckpointRecord {
+            applied,
+            last_change: self.last_change,
+            moves: moves.iter().map(StoreMove::recorded).collect(),
+            ..CheckpointRecord::default()
+        };
+        for (store, name) in &self.listed {
+            record.databases.push(DatabaseDescription { name: name.clone(), ..store.described() });
+            let stem = moved.get(&store.id()).cloned().unwrap_or_else(|| store.stem());
+            if stem != *name {
+                record.stems.insert(store.id(), stem);
+            }
+        }
+        record
+    }
 }
 
 impl Databases {
-    /// Adds a store. Returns the former store with the same id.
-    pub(super) fn insert(&mut self, store: Arc<Store>) -> Option<Arc<Store>> {
-        self.ids.insert(store.name().clone(), store.id());
-        self.by_id.insert(store.id(), store)
+    pub(super) fn insert(&mut self, store: Arc<Store>) {
+        self.ids.insert(store.name(), store.id());
+        self.by_id.insert(store.id(), store);
     }
 
+    /// Puts a repaired store in the place of the store with the same id. Returns the store that is
+    /// not used: the old one, or `repaired` itself if the database was removed during the repair.
+    pub(super) fn exchange(&mut self, repaired: Arc<Store>) -> Arc<Store> {
+        let Some(old) = self.by_id.get_mut(&repaired.id()) else {
+            repaired.replace_base();
+            return repaired;
+        };
+        // The database may have been renamed during the repair.
+        repaired.set_name(old.name());
+        std::mem::replace(old, repaired)
+    }
+
+    /// Removes a database. The next checkpoint removes its files.
+    pub(super) fn remove(&mut self, id: DatabaseId) -> Option<Arc<Store>> {
+        let store = self.by_id.remove(&id)?;
+        self.ids.remove(&store.name());
+        self.removed.push(store.clone());
+        Some(store)
+    }
+
+    /// Empties the catalog. Returns all stores, also those of removed databases.
     pub(super) fn take(&mut self) -> impl Iterator<Item = Arc<Store>> + use<> {
-        self.ids.clear();
-        std::mem::take(&mut self.by_id).into_values()
+        let Databases { by_id, removed, .. } = std::mem::take(self);
+        by_id.into_values().chain(removed)
     }
 }
 
@@ -90,10 +141,15 @@ impl Catalog {
         let spill = SpillSpace::new(disk.clone(), room, limits::SPILL_BYTES_MAX);
         let installed = install::recover(&*disk)?;
         let record = read_record(&*disk)?;
+        if !record.moves.is_empty() {
+            record.moves.iter().try_for_each(|unfinished| unfinished.make(&*disk))?;
+            disk.sync_dir("databases")?;
+        }
         let node = NodeWide::new(disk.clone(), spill);
-        let mut databases = Databases::default();
-        for mut entry in record.databases {
-            let damage = match redo(&*disk, &entry) {
+        let mut databases = Databases { last_change: record.last_change, ..Databases::default() };
+        for entry in &record.databases {
+            let (stem, mut entry) = (record.stem_of(entry), entry.clone());
+            let damage = match redo(&*disk, &entry, &stem) {
                 Ok(redone) => {
                     entry.folded = redone.unwrap_or(entry.folded);
                     None
@@ -101,7 +157,7 @@ impl Catalog {
                 Err(PagesError::Damaged { what, .. }) => Some(what),
                 Err(error) => return Err(error),
             };
-            let store = Store::open_with(&node, entry);
+            let store = Store::open_with(&node, entry, stem);
             // The damaged database is repaired from another member, while the others are served.
             if let Some(what) = damage {
                 let _ = store.set_damaged(what);
@@ -116,13 +172,14 @@ impl Catalog {
             checkpointing: Mutex::new(()),
             claims: Arc::default(),
             unfinished: Mutex::new(None),
+            moving: Mutex::default(),
             installed_at_start: Mutex::new(installed),
         })
     }
 
     /// Reads the checkpoint record of a data directory without opening the databases.
     pub fn recorded_on(disk: &dyn Disk) -> Result<(Applied, Vec<DatabaseDescription>), PagesError> {
-        let CheckpointRecord { applied, databases } = read_record(disk)?;
+        let CheckpointRecord { applied, databases, .. } = read_record(disk)?;
         Ok((applied, databases))
     }
 
@@ -167,6 +224,15 @@ impl Catalog {
         self.databases.read().by_id.values().cloned().collect()
     }
 
+    /// Returns the databases with hidden names.
+    pub fn hidden(&self) -> Vec<Arc<Store>> {
+        let databases = self.databases.read();
+        // A hidden name begins with `_`, and `_0` sorts before all others.
+        let from = databases.ids.range(DatabaseName::hidden(0)..);
+        let hidden = from.take_while(|(name, _)| name.is_hidden());
+        hidden.filter_map(|(_, id)| databases.by_id.get(id).cloned()).collect()
+    }
+
     pub fn count(&self) -> usize {
         self.databases.read().by_id.len()
     }
@@ -174,6 +240,11 @@ impl Catalog {
     /// Returns the databases that may have versions above their base file, or a damaged copy.
     pub fn changed(&self) -> Vec<Arc<Store>> {
         self.node.changed().into_iter().filter_map(|id| self.by_id(id)).collect()
+    }
+
+    /// True when dropped or replaced databases still have files. A checkpoint removes these files.
+    pub fn has_files_to_remove(&self) -> bool {
+        !self.databases.read().removed.is_empty()
     }
 
     /// Empties the list of databases that may have deltas for the proposer, and returns these
@@ -190,8 +261,10 @@ impl Catalog {
             return store;
         }
         let folded = Folded { point: Point::default(), place: Place { index: id, ordinal: 0 } };
-        let store =
-            Store::open_with(&self.node, DatabaseDescription { id, name, page_size, folded });
+        // After a change of the catalog, files of another database may still have this name.
+        let stem = self.last_change().map_or(name.clone(), |_| DatabaseName::hidden(id));
+        let described = DatabaseDescription { id, name, page_size, folded };
+        let store = Store::open_with(&self.node, described, stem);
         self.databases.write().insert(store.clone());
         store
     }
@@ -272,16 +345,17 @@ impl Catalog {
     ) -> Result<Applied, PagesError> {
         let _one_at_a_time = self.checkpointing.lock();
         self.finish_install()?;
-        let (cut, stores, targets, mut behind) = {
+        let (cut, mut listing, targets, mut behind) = {
             let applied = self.applied.lock();
             let stores = self.all();
             let dirty = stores.iter().filter(|store| store.is_dirty());
             let targets: Vec<Target> = dirty.map(Store::fold_target).collect();
             // A damaged database has skipped entries that the others have applied.
             let behind = stores.iter().any(|store| store.damage().is_some());
-            (self.replay_floor(&applied), stores, targets, behind)
+            (self.replay_floor(&applied), self.listing(), targets, behind)
         };
-        if targets.is_empty() && cut == *self.recorded.lock() {
+        let mut moves = moves::choose(&listing.listed, &listing.removed);
+        if targets.is_empty() && moves.is_empty() && cut == *self.recorded.lock() {
             return Ok(cut);
         }
         if !planted(Bug::RecordAheadOfLog) {
@@ -301,188 +375,52 @@ impl Catalog {
                 Err(error) => failed = failed.or(Some(error)),
             }
         }
-        if let Some(error) = failed {
+        // Files of removed databases are removed even after an error, because the disk may be full.
+        if let Some(error) = failed.take_if(|_| listing.removed.is_empty()) {
             return Err(error);
         }
         // The new record covers `cut` only if no database stayed behind.
-        let covered = if behind { self.recorded() } else { cut };
-        // The versions of the bases cannot change before the record is written, because this thread
-        // holds the `checkpointing` lock.
-        let databases = stores.iter().map(|store| store.described()).collect();
-        let record = CheckpointRecord { applied: covered.clone(), databases };
-        write_record(&**self.disk(), &record)?;
+        let covered = if behind || failed.is_some() { self.recorded() } else { cut };
+        loop {
+            write_record(&**self.disk(), &listing.record(covered.clone(), &moves))?;
+            *self.moving.lock() = moves;
+            self.finish_moves()?;
+            listing.removed.clear();
+            moves = moves::choose(&listing.listed, &[]);
+            if moves.is_empty() {
+                break;
+            }
+        }
         let covered = if planted(Bug::PurgePastRecord) { self.applied().clone() } else { covered };
         *self.recorded.lock() = covered.clone();
         drop(targets);
-        for store in &stores {
+        for (store, _) in &listing.listed {
             store.forget_ckpt()?;
         }
         self.changed().iter().for_each(|store| store.rest());
-        Ok(covered)
+        failed.map_or(Ok(covered), Err)
     }
-}
 
-#[derive(Default, Debug, PartialEq, Eq)]
-pub(super) struct CheckpointRecord {
-    pub(super) applied: Applied,
-    pub(super) databases: Vec<DatabaseDescription>,
-}
+    /// Returns the catalog's content. The caller holds the lock of [`Catalog::applied`].
+    pub(super) fn listing(&self) -> Listing {
+        let databases = self.databases.read();
+        let listed = databases.by_id.values().map(|store| (store.clone(), store.name())).collect();
+        Listing { listed, removed: databases.removed.clone(), last_change: databases.last_change }
+    }
 
-/// Reads the record and its copy, and returns the newer readable one. Returns an empty record if
-/// both are missing.
-fn read_record(disk: &dyn Disk) -> Result<CheckpointRecord, PagesError> {
-    let read = |path| match quire_disk::read_all(disk, path) {
-        Ok(bytes) => decode_record(&bytes).map(Some),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error.into()),
-    };
-    let (record, copy) = (read(RECORD_PATH), read(COPY_PATH));
-    let age = |record: &CheckpointRecord| {
-        let versions = record.databases.iter().map(|database| database.folded.point.version);
-        (record.applied.last, versions.fold(0, u64::wrapping_add))
-    };
-    match (record, copy) {
-        (Ok(Some(record)), Ok(Some(copy))) if age(&record) < age(&copy) => Ok(copy),
-        (Ok(Some(record)), _) => Ok(record),
-        (record, Ok(Some(copy))) => {
-            let why = record.err().map_or("it is missing".to_owned(), |error| error.to_string());
-            tracing::warn!(why, "cannot read the checkpoint record; using its copy");
-            Ok(copy)
+    /// Makes the moves of the durable checkpoint record, unless that is done. Must succeed before
+    /// the next record is written. The caller holds the `checkpointing` lock.
+    pub(super) fn finish_moves(&self) -> io::Result<()> {
+        let mut moving = self.moving.lock();
+        if moving.is_empty() {
+            return Ok(());
         }
-        (record, _) => record.map(Option::unwrap_or_default),
-    }
-}
-
-/// Replaces the copy, then the record. After a crash, the newer readable file is correct.
-pub(super) fn write_record(disk: &dyn Disk, record: &CheckpointRecord) -> io::Result<()> {
-    let bytes = encode_record(record);
-    quire_disk::replace(disk, COPY_PATH, &bytes)?;
-    quire_disk::replace(disk, RECORD_PATH, &bytes)
-}
-
-pub(super) fn encode_record(record: &CheckpointRecord) -> Vec<u8> {
-    let mut out = MAGIC.to_vec();
-    match record.applied.last {
-        Some(last) => {
-            out.push(1);
-            out.extend_from_slice(&last.term.to_le_bytes());
-            out.extend_from_slice(&last.index.to_le_bytes());
+        moving.iter().try_for_each(|it| it.make(&**self.disk()))?;
+        self.disk().sync_dir("databases")?;
+        for StoreMove { store, .. } in moving.drain(..).filter(|it| it.to.is_none()) {
+            self.databases.write().removed.retain(|other| other.id() != store.id());
+            self.node.changed.lock().remove(&store.id());
         }
-        None => out.extend_from_slice(&[0; 17]),
-    }
-    // All lengths and counts here fit into `u32`.
-    let _ = put_bytes_u32(&mut out, &record.applied.membership);
-    let count = u32::try_from(record.databases.len()).unwrap_or(u32::MAX);
-    out.extend_from_slice(&count.to_le_bytes());
-    for entry in &record.databases {
-        out.extend_from_slice(&entry.id.to_le_bytes());
-        let _ = put_bytes_u32(&mut out, entry.name.as_str().as_bytes());
-        out.extend_from_slice(&u32::try_from(entry.page_size).unwrap_or(0).to_le_bytes());
-        entry.folded.encode(&mut out);
-    }
-    let crc = crc32c::crc32c(&out);
-    out.extend_from_slice(&crc.to_le_bytes());
-    out
-}
-
-pub(super) fn decode_record(bytes: &[u8]) -> Result<CheckpointRecord, PagesError> {
-    let damaged = |what: &str| PagesError::Directory(format!("the checkpoint record {what}"));
-    let Some((body, crc)) = bytes.split_last_chunk::<4>() else {
-        return Err(damaged("is too short"));
-    };
-    if !body.starts_with(MAGIC) {
-        return Err(damaged("has an unknown format"));
-    }
-    if crc32c::crc32c(body) != u32::from_le_bytes(*crc) {
-        return Err(damaged("does not match its checksum"));
-    }
-    decode_record_body(&body[MAGIC.len()..])
-        .map_err(|error| damaged(&format!("cannot be read: {error}")))
-}
-
-fn decode_record_body(body: &[u8]) -> Result<CheckpointRecord, Malformed> {
-    let mut reader = Reader::new(body);
-    let present = reader.u8()? != 0;
-    let id = LogId { term: reader.u64()?, index: reader.u64()? };
-    let membership = reader.bytes_u32()?.to_vec();
-    let mut databases = Vec::new();
-    for _ in 0..reader.u32()? {
-        let id = reader.u64()?;
-        let offset = reader.offset();
-        let name = DatabaseName::new(reader.text_u32()?)
-            .map_err(|_| Malformed { offset, what: "a database name" })?;
-        let offset = reader.offset();
-        let page_size = usize::try_from(reader.u32()?).unwrap_or(0);
-        if !is_page_size(page_size) {
-            return Err(Malformed { offset, what: "a page size" });
-        }
-        databases.push(DatabaseDescription {
-            id,
-            name,
-            page_size,
-            folded: Folded::decode(&mut reader)?,
-        });
-    }
-    reader.finish()?;
-    Ok(CheckpointRecord { applied: Applied { last: present.then_some(id), membership }, databases })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use quire_base::DeltaId;
-
-    /// Compares the layout with docs/format.md. The values have no meaning.
-    #[test]
-    fn the_bytes_are_the_drawn_ones() {
-        let point = Point {
-            version: 3,
-            page_count: 2,
-            digest: 0x55 << 64 | 0x44,
-            delta: DeltaId { term: 1, sequence: 6 },
-        };
-        let folded = Folded { point, place: Place { index: 11, ordinal: 7 } };
-        let name = DatabaseName::new("shop").unwrap();
-        let last = Some(LogId { term: 1, index: 11 });
-        let record = CheckpointRecord {
-            applied: Applied { last, membership: vec![0xee; 3] },
-            databases: vec![DatabaseDescription { id: 8, name, page_size: 4096, folded }],
-        };
-        let word = |number: u64| number.to_le_bytes();
-        let half = |number: u32| number.to_le_bytes();
-        let position = [
-            &word(3)[..],
-            &half(2),
-            &word(0x44),
-            &word(0x55),
-            &word(1),
-            &word(6),
-            &word(11),
-            &half(7),
-        ]
-        .concat();
-        assert_eq!(position.len(), 56);
-        let mut expected = [
-            &b"QUIRECP1\x01"[..],
-            &word(1),
-            &word(11),
-            b"\x03\0\0\0\xee\xee\xee",
-            &half(1),
-            &word(8),
-            b"\x04\0\0\0shop",
-            &half(4096),
-            &position,
-        ]
-        .concat();
-        expected.extend(crc32c::crc32c(&expected).to_le_bytes());
-        assert_eq!(encode_record(&record), expected);
-        assert_eq!(decode_record(&expected).unwrap(), record);
-
-        let empty = encode_record(&CheckpointRecord::default());
-        assert_eq!(empty[..33], [&b"QUIRECP1"[..], &[0; 25]].concat());
-        assert_eq!(
-            (empty.len(), decode_record(&empty).unwrap()),
-            (37, CheckpointRecord::default())
-        );
+        Ok(())
     }
 }

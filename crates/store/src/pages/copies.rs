@@ -168,7 +168,7 @@ fn receive(
 }
 
 fn whole(view: &View) -> Scope {
-    Scope::Whole(view.applied().clone())
+    Scope::Whole { applied: view.applied().clone(), last_change: view.last_change() }
 }
 
 /// Returns a script, and the number of its first entries that the tests apply on the follower.
@@ -545,7 +545,7 @@ fn damaged_hashes_are_computed_again() {
         let store = again.store("changed");
         assert!(store.verify().is_err());
         assert_eq!(store.remake_hashes().unwrap(), hurt < 3);
-        let reopened = again.catalog.reopen(&store);
+        let reopened = again.catalog.reopen(&store).unwrap();
         assert!(reopened.awaits_catching_up() && store.snapshot_applied().is_err());
         reopened.finish_catching_up();
         match hurt {
@@ -635,7 +635,8 @@ fn a_new_transfer_first_finishes_an_interrupted_install() {
         follower.disk.fail_from(follower.disk.calls() + skip, Fault::Io);
         let installed = follower.catalog.install(ready.unwrap().unwrap(), |_| Ok(()));
         follower.disk.heal();
-        let whole = Scope::Whole(script.leader.catalog.applied().clone());
+        let whole =
+            Scope::Whole { applied: script.leader.catalog.applied().clone(), last_change: None };
         drop(Incoming::begin(&follower.catalog, whole, Vec::new()).unwrap());
         let restarted = Member::new(follower.disk.clone());
         assert!(restarted.store("changed").verify().is_ok(), "error at call {skip}");

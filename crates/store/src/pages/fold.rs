@@ -22,7 +22,7 @@ use std::sync::atomic::Ordering;
 
 use quire_base::codec::Reader;
 use quire_base::planted::{Bug, planted};
-use quire_base::{DatabaseId, limits};
+use quire_base::{DatabaseId, DatabaseName, limits};
 use quire_disk::{Disk, DiskFile, SqliteLock, read_exact_at};
 
 use super::base_file::{BaseFile, BaseRead};
@@ -84,7 +84,7 @@ pub(super) fn ckpt_path(name: &str) -> String {
     format!("databases/{name}.ckpt")
 }
 
-fn temporary_path(name: &str) -> String {
+pub(super) fn temporary_path(name: &str) -> String {
     format!("databases/{name}.ckpt.tmp")
 }
 
@@ -120,7 +120,7 @@ impl Store {
         base.allocate(point.page_count)?;
         if let Err(error) = self.write_ckpt(&target.folded, &pages) {
             // Frees the space, because the disk may be full.
-            let _ = self.node.disk.remove(&temporary_path(self.name().as_str()));
+            let _ = self.node.disk.remove(&temporary_path(self.stem().as_str()));
             return Err(error);
         }
         let copied = self.copy_into_base(&base, &target.folded, base_before, &pages);
@@ -135,7 +135,7 @@ impl Store {
         if self.half_copied.load(Ordering::Acquire) || !self.has_ckpt.load(Ordering::Acquire) {
             return Ok(());
         }
-        match self.node.disk.remove(&ckpt_path(self.name().as_str())) {
+        match self.node.disk.remove(&ckpt_path(self.stem().as_str())) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
@@ -144,8 +144,8 @@ impl Store {
     }
 
     fn write_ckpt(&self, folded: &Folded, pages: &[(PageNo, Image)]) -> Result<(), PagesError> {
-        let path = ckpt_path(self.name().as_str());
-        let temporary = temporary_path(self.name().as_str());
+        let path = ckpt_path(self.stem().as_str());
+        let temporary = temporary_path(self.stem().as_str());
         let file = self.node.disk.create(&temporary)?;
         let mut chunk = encode_header(self.id(), folded, self.page_size(), pages.len());
         let (mut offset, mut crc) = (0, 0);
@@ -290,15 +290,16 @@ fn encode_header(id: DatabaseId, folded: &Folded, page_size: usize, count: usize
 pub(super) fn redo(
     disk: &dyn Disk,
     recorded: &DatabaseDescription,
+    stem: &DatabaseName,
 ) -> Result<Option<Folded>, PagesError> {
     let (name, page_size) = (recorded.name.as_str(), recorded.page_size);
-    let file = match disk.open(&ckpt_path(name)) {
+    let file = match disk.open(&ckpt_path(stem.as_str())) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error.into()),
     };
     tracing::info!(database = name, bytes = file.len()?, "checking an interrupted checkpoint");
-    let base = BaseFile::open(disk, name, page_size)?;
+    let base = BaseFile::open(disk, stem.as_str(), page_size)?;
     let Some(written) = CheckpointFile::read(&*file, page_size, &base)? else {
         // The file was complete and synced before its rename, so it was damaged later.
         let what = "its checkpoint file is damaged";
@@ -491,9 +492,9 @@ mod tests {
         let name = quire_base::DatabaseName::new("shop").unwrap();
         let recorded =
             |id| DatabaseDescription { id, name: name.clone(), page_size: 512, folded: before };
-        assert_eq!(redo(&disk, &recorded(8)).unwrap(), Some(folded));
+        assert_eq!(redo(&disk, &recorded(8), &name).unwrap(), Some(folded));
         assert_eq!(read_all(&disk, "databases/shop.db").unwrap(), page);
         assert_eq!(read_all(&disk, "databases/shop.sum").unwrap(), hash.to_le_bytes());
-        assert_eq!(redo(&disk, &recorded(9)).unwrap(), None, "the file of another database");
+        assert_eq!(redo(&disk, &recorded(9), &name).unwrap(), None, "the file of another database");
     }
 }

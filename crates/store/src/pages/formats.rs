@@ -7,12 +7,12 @@ use std::io;
 
 use quire_disk::{Disk, DiskFile};
 
-use super::{catalog, fold, install};
+use super::{fold, install, record};
 
 /// Returns a message about the first file with a newer format, if there is one.
 pub fn newer_format(disk: &dyn Disk) -> io::Result<Option<String>> {
     let mut files = vec![
-        (catalog::RECORD_PATH.to_owned(), catalog::MAGIC),
+        (record::RECORD_PATH.to_owned(), record::MAGIC),
         (install::record_path(), install::MAGIC),
     ];
     for name in disk.list("databases")? {
@@ -66,7 +66,7 @@ mod tests {
         disk.create_dir("incoming").unwrap();
         assert_eq!(newer_format(&disk).unwrap(), None);
         for (path, magic) in [
-            ("checkpoint", b"QUIRECP2"),
+            ("checkpoint", b"QUIRECP3"),
             ("databases/shop.ckpt", b"QUIRECK2"),
             ("incoming/install", b"QUIREIN9"),
         ] {

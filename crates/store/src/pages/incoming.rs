@@ -30,6 +30,7 @@ use super::error::PagesError;
 use super::page::{PageNo, is_page_size, page_hash};
 use super::position::{Applied, DatabaseDescription};
 use super::store::Store;
+use crate::log::LogId;
 
 /// Directory of the databases that are being received.
 pub(crate) const DIR: &str = "incoming";
@@ -152,8 +153,9 @@ pub struct PageCount {
 /// Databases that a transfer replaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// All databases of this member. Afterwards the member's applied state is the given value.
-    Whole(Applied),
+    /// All databases of this member. Afterwards the member's applied state is `applied`.
+    /// `last_change` is the log entry of the last change of the catalog that the databases include.
+    Whole { applied: Applied, last_change: Option<LogId> },
     /// Only the offered databases, for a repair. The member's applied state does not change.
     Part,
 }
@@ -348,8 +350,8 @@ impl Receiving {
 }
 
 /// Checks that the offered databases have different names, because their files are named after
-/// them. With [`Scope::Part`], each offered database must also exist here with the same id and
-/// name.
+/// them. With [`Scope::Part`], each offered database must also exist here with the same id. Its
+/// name may differ, because the sender may be before or after a renaming.
 fn check_names(
     catalog: &Catalog,
     scope: &Scope,
@@ -359,9 +361,7 @@ fn check_names(
     if !databases.iter().all(|described| names.insert(&described.name)) {
         return Err(refused("two databases with the same name were offered"));
     }
-    let is_here = |described: &DatabaseDescription| {
-        catalog.by_id(described.id).is_some_and(|store| *store.name() == described.name)
-    };
+    let is_here = |described: &DatabaseDescription| catalog.by_id(described.id).is_some();
     if *scope == Scope::Part && !databases.iter().all(is_here) {
         return Err(refused("this node does not have the offered database"));
     }

@@ -4,8 +4,7 @@
 //!
 //! 1. write and fsync `incoming/install`, the install record: *the commit point*. It contains the
 //!    received and the dropped databases, and the new checkpoint record;
-//! 2. remove the `NAME.ckpt` of each replaced or dropped database, because it belongs to the old
-//!    base;
+//! 2. remove the `NAME.ckpt` of each replaced database, because it belongs to the old base;
 //! 3. rename `databases/.ID.db` and `.ID.sum` to `NAME.db` and `NAME.sum`, remove the files of
 //!    dropped databases, fsync the directory;
 //! 4. write the checkpoint record;
@@ -32,14 +31,18 @@ use quire_base::{DatabaseId, DatabaseName};
 use quire_disk::{self, Disk};
 
 use super::base_file::{pages_path, sums_path};
-use super::catalog::{Catalog, CheckpointRecord, decode_record, encode_record, write_record};
+use super::catalog::Catalog;
 use super::error::PagesError;
 use super::fold::ckpt_path;
 use super::incoming::{DIR, Ready, Scope, staged_path, take_back_staged};
-use super::position::DatabaseDescription;
+use super::moves::{StoreMove, remove};
+use super::position::{DatabaseDescription, put_name, read_name};
+use super::record::{CheckpointRecord, Move, decode_record, encode_record, write_record};
 use super::store::Store;
 
 pub(super) const MAGIC: &[u8; 8] = b"QUIREIN1";
+
+const REMOVED: &str = "the database was dropped or replaced during its repair";
 
 pub(super) fn record_path() -> String {
     format!("{DIR}/install")
@@ -52,6 +55,7 @@ pub(super) struct Plan {
     whole: bool,
     /// The received databases. The install renames their files into place.
     moved: Vec<DatabaseId>,
+    /// Stems of the files that the install removes.
     dropped: Vec<DatabaseName>,
     record: CheckpointRecord,
 }
@@ -60,17 +64,16 @@ impl Plan {
     /// Carries out steps 2 to 4.
     fn carry_out(&self, disk: &dyn Disk) -> Result<(), PagesError> {
         let moved = || self.record.databases.iter().filter(|entry| self.moved.contains(&entry.id));
-        for name in moved().map(|entry| &entry.name).chain(&self.dropped) {
-            remove(disk, &ckpt_path(name.as_str()))?;
+        for stem in moved().map(|entry| self.record.stem_of(entry)) {
+            remove(disk, &ckpt_path(stem.as_str()))?;
         }
         for entry in moved() {
-            let name = entry.name.as_str();
-            put_in_place(disk, &staged_path(entry.id, "db"), &pages_path(name))?;
-            put_in_place(disk, &staged_path(entry.id, "sum"), &sums_path(name))?;
+            let stem = self.record.stem_of(entry);
+            put_in_place(disk, &staged_path(entry.id, "db"), &pages_path(stem.as_str()))?;
+            put_in_place(disk, &staged_path(entry.id, "sum"), &sums_path(stem.as_str()))?;
         }
-        for name in &self.dropped {
-            remove(disk, &pages_path(name.as_str()))?;
-            remove(disk, &sums_path(name.as_str()))?;
+        for stem in &self.dropped {
+            Move { from: stem.clone(), to: None }.make(disk)?;
         }
         disk.sync_dir("databases")?;
         write_record(disk, &self.record)?;
@@ -88,7 +91,7 @@ impl Plan {
         }
         out.extend_from_slice(&count(self.dropped.len()));
         for name in &self.dropped {
-            let _ = put_bytes_u32(&mut out, name.as_str().as_bytes());
+            put_name(&mut out, name);
         }
         let _ = put_bytes_u32(&mut out, &encode_record(&self.record));
         let crc = crc32c::crc32c(&out);
@@ -118,10 +121,7 @@ impl Plan {
         }
         let mut dropped = Vec::new();
         for _ in 0..reader.u32()? {
-            let offset = reader.offset();
-            let name = DatabaseName::new(reader.text_u32()?)
-                .map_err(|_| Malformed { offset, what: "a database name" })?;
-            dropped.push(name);
+            dropped.push(read_name(&mut reader)?);
         }
         let record = decode_record(reader.bytes_u32()?)?;
         reader.finish()?;
@@ -143,13 +143,6 @@ impl From<Malformed> for BodyError {
 impl From<PagesError> for BodyError {
     fn from(error: PagesError) -> BodyError {
         BodyError::Pages(error)
-    }
-}
-
-fn remove(disk: &dyn Disk, path: &str) -> io::Result<()> {
-    match disk.remove(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
     }
 }
 
@@ -201,7 +194,13 @@ impl Catalog {
     ) -> Result<Vec<Arc<Store>>, PagesError> {
         let _no_checkpoint = self.checkpointing.lock();
         self.finish_install()?;
-        let plan = Arc::new(self.plan(&ready));
+        let Some(plan) = self.plan(&ready).map(Arc::new) else {
+            for (described, kind) in ready.databases.iter().flat_map(|it| [(it, "db"), (it, "sum")])
+            {
+                remove(&**self.disk(), &staged_path(described.id, kind))?;
+            }
+            return Err(PagesError::Refused(REMOVED));
+        };
         quire_disk::replace(&**self.disk(), &record_path(), &plan.encode())?;
         *self.unfinished.lock() = Some(plan.clone());
         let stores = self.carry_out(&plan, covered)?;
@@ -215,9 +214,11 @@ impl Catalog {
         plan: &Plan,
         covered: impl FnOnce(LogId) -> io::Result<()>,
     ) -> Result<Vec<Arc<Store>>, PagesError> {
-        let is_replaced = |store: &&Arc<Store>| plan.whole || plan.moved.contains(&store.id());
+        let mut old = self.all();
+        old.extend(self.databases.read().removed.iter().cloned());
+        old.retain(|store| plan.whole || plan.moved.contains(&store.id()));
         // The old stores must not open their files again, because the new files get the same names.
-        self.all().iter().filter(is_replaced).for_each(|store| store.replace_base());
+        old.iter().for_each(|store| store.replace_base());
         plan.carry_out(&**self.disk())?;
         let stores = self.open_moved(plan);
         self.enter(plan, &stores);
@@ -231,9 +232,12 @@ impl Catalog {
     /// Finishes the install of a [`Scope::Part`] that stopped at a disk error. Returns an error if
     /// a whole snapshot is unfinished, because only a restart can finish that.
     ///
+    /// Also finishes the moves of files that a checkpoint has left.
+    ///
     /// Must run before each checkpoint. Otherwise the next start would find the install record, and
     /// would overwrite the new checkpoint record with the older one in the install record.
     pub(super) fn finish_install(&self) -> Result<(), PagesError> {
+        self.finish_moves()?;
         let Some(plan) = self.unfinished.lock().clone() else { return Ok(()) };
         if plan.whole {
             return Err(PagesError::Refused(
@@ -245,34 +249,40 @@ impl Catalog {
         Ok(())
     }
 
-    fn plan(&self, ready: &Ready) -> Plan {
+    /// Returns `None` if a repaired database was dropped or replaced meanwhile.
+    fn plan(&self, ready: &Ready) -> Option<Plan> {
         let moved = ready.databases.iter().map(|described| described.id).collect();
-        let stores = self.all();
-        match &ready.scope {
-            Scope::Whole(applied) => {
-                let stays = |name: &DatabaseName| ready.databases.iter().any(|d| d.name == *name);
-                let names = stores.iter().map(|store| store.name().clone());
-                let dropped = names.filter(|name| !stays(name)).collect();
-                let databases = ready.databases.clone();
-                let record = CheckpointRecord { applied: applied.clone(), databases };
-                Plan { whole: true, moved, dropped, record }
-            }
-            Scope::Part => {
-                let replaced = |id| ready.databases.iter().find(|described| described.id == id);
-                let entry = |store: &Arc<Store>| {
-                    replaced(store.id()).cloned().unwrap_or_else(|| store.described())
-                };
-                let databases = stores.iter().map(entry).collect();
-                let record = CheckpointRecord { applied: self.recorded(), databases };
-                Plan { whole: false, moved, dropped: Vec::new(), record }
-            }
+        let listing = {
+            let _no_change = self.applied();
+            self.listing()
+        };
+        if let Scope::Whole { applied, last_change } = &ready.scope {
+            let stays = |stem: &DatabaseName| ready.databases.iter().any(|it| it.name == *stem);
+            let stores = listing.listed.iter().map(|(store, _)| store).chain(&listing.removed);
+            let dropped = stores.map(|store| store.stem()).filter(|stem| !stays(stem)).collect();
+            let record = CheckpointRecord {
+                applied: applied.clone(),
+                databases: ready.databases.clone(),
+                last_change: *last_change,
+                ..CheckpointRecord::default()
+            };
+            return Some(Plan { whole: true, moved, dropped, record });
         }
+        // The record no longer lists the removed databases, so it must name their files.
+        let removal = |store: &Arc<Store>| StoreMove { store: store.clone(), to: None };
+        let removals: Vec<StoreMove> = listing.removed.iter().map(removal).collect();
+        let mut record = listing.record(self.recorded(), &removals);
+        for received in &ready.databases {
+            record.databases.iter_mut().find(|it| it.id == received.id)?.folded = received.folded;
+        }
+        Some(Plan { whole: false, moved, dropped: Vec::new(), record })
     }
 
     fn open_moved(&self, plan: &Plan) -> Vec<Arc<Store>> {
         let moved = plan.record.databases.iter().filter(|entry| plan.moved.contains(&entry.id));
         let open = |described: &DatabaseDescription| {
-            let store = Store::open_with(&self.node, described.clone());
+            let store =
+                Store::open_with(&self.node, described.clone(), plan.record.stem_of(described));
             store.continue_ids_of(self.by_id(described.id).as_deref());
             if !plan.whole {
                 store.begin_catching_up("its repaired copy is catching up");
@@ -289,11 +299,16 @@ impl Catalog {
         let mut old = Vec::new();
         if plan.whole {
             old.extend(databases.take());
+            databases.last_change = plan.record.last_change;
             *applied = plan.record.applied.clone();
             *self.recorded.lock() = plan.record.applied.clone();
         }
         for store in stores {
-            old.extend(databases.insert(store.clone()));
+            if plan.whole {
+                databases.insert(store.clone());
+            } else {
+                old.push(databases.exchange(store.clone()));
+            }
         }
         drop((databases, applied));
         for store in old {
@@ -303,18 +318,22 @@ impl Catalog {
 
     /// Opens a database again on its existing base file, after its copy was damaged. The returned
     /// store is not served until [`Store::finish_catching_up`]. Blocks.
-    pub fn reopen(&self, old: &Store) -> Arc<Store> {
+    pub fn reopen(&self, old: &Store) -> Result<Arc<Store>, PagesError> {
         let _no_checkpoint = self.checkpointing.lock();
-        let store = Store::open_with(&self.node, old.described());
+        self.finish_moves()?;
+        if old.is_retired() {
+            return Err(PagesError::Refused(REMOVED));
+        }
+        let store = Store::open_with(&self.node, old.described(), old.stem());
         store.continue_ids_of(Some(old));
         store.begin_catching_up("it is catching up");
         // Both stores have the same file, so the old one must stop using it.
         old.give_up_below(u64::MAX);
         old.base.end();
         let _applied = self.applied();
-        self.databases.write().insert(store.clone());
-        old.retire();
-        store
+        let unused = self.databases.write().exchange(store.clone());
+        unused.retire();
+        Ok(store)
     }
 
     /// If this start finished the install of a whole snapshot, returns the last log entry that the
@@ -366,7 +385,7 @@ mod tests {
         let folded =
             super::super::position::Folded { point: Default::default(), place: Default::default() };
         let entry = DatabaseDescription { id: 7, name: name("shop"), page_size: 4096, folded };
-        let record = CheckpointRecord { applied, databases: vec![entry] };
+        let record = CheckpointRecord { applied, databases: vec![entry], ..Default::default() };
         let plan = Plan { whole: true, moved: vec![7], dropped: vec![name("old")], record };
         let bytes = plan.encode();
         assert_eq!(Plan::decode(&bytes).unwrap(), plan);

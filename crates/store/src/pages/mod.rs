@@ -7,7 +7,8 @@
 //! - `base_file`, `base`: the database file with its page hashes, open only while it is used.
 //! - `overlay`, `spill`: page images in memory, and temporary files for images that do not fit.
 //! - `store`: one database. `freeze` makes a delta, `apply` applies it, `fold` is the checkpoint.
-//! - `catalog`, `node_wide`: all databases, the node's checkpoint record, and shared resources.
+//! - `catalog`, `record`, `node_wide`: all databases, the checkpoint record, and shared resources.
+//! - `changes`, `moves`: renaming and dropping databases, and then their files.
 //! - `view`, `incoming`, `install`: sending, receiving and installing copies of databases.
 //!
 //! The page store depends neither on SQLite's calls nor on Raft.
@@ -20,6 +21,7 @@ mod apply;
 mod base;
 mod base_file;
 mod catalog;
+mod changes;
 #[cfg(test)]
 mod copies;
 mod delta;
@@ -30,16 +32,19 @@ mod formats;
 mod freeze;
 mod incoming;
 mod install;
+mod moves;
 mod node_wide;
 mod overlay;
 mod page;
 mod position;
+mod record;
 mod spill;
 mod store;
 mod view;
 
 pub use apply::Part;
 pub use catalog::{Catalog, PAGE_SIZE};
+pub use changes::{Change, Changed};
 pub use delta::{ChangedPage, DeltaHeader, encode_changed, encode_whole};
 pub use encoded::Parts;
 pub use error::PagesError;
@@ -47,7 +52,7 @@ pub use formats::newer_format;
 pub use freeze::{Freeze, Frozen};
 pub use incoming::{Incoming, Ready, Scope};
 pub use page::{PageNo, is_page_size, lock_byte_page, page_hash};
-pub use position::{Applied, DatabaseDescription, Folded, Place, Point};
+pub use position::{Applied, DatabaseDescription, Folded, Place, Point, put_name, read_name};
 pub use store::snapshot::Snapshot;
-pub use store::{ApplyOutcome, Outgoing, Resolution, Store, Waiting};
+pub use store::{ApplyOutcome, Outgoing, Removal, Resolution, Store, Waiting};
 pub use view::{View, ViewedDatabase};

@@ -79,25 +79,33 @@ impl DatabaseDescription {
     /// Encodes the name and the position. The id and the page size are sent separately.
     pub fn encode_name_and_position(&self) -> Vec<u8> {
         let mut out = Vec::new();
-        // This cannot fail: a name has at most 128 bytes, so its length fits into a `u32`.
-        let _ = put_bytes_u32(&mut out, self.name.as_str().as_bytes());
+        put_name(&mut out, &self.name);
         self.folded.encode(&mut out);
         out
     }
 
-    /// Decodes the output of [`DatabaseDescription::encode_name_and_position`].
-    pub fn decode_name_and_position(
+    /// Reads the output of [`DatabaseDescription::encode_name_and_position`].
+    pub fn read_name_and_position(
         id: DatabaseId,
         page_size: usize,
-        about: &[u8],
+        reader: &mut Reader<&[u8]>,
     ) -> Result<DatabaseDescription, Malformed> {
-        let mut reader = Reader::new(about);
-        let name = DatabaseName::new(reader.text_u32()?)
-            .map_err(|_| Malformed::expected("a database name"))?;
-        let folded = Folded::decode(&mut reader)?;
-        reader.finish()?;
+        let (name, folded) = (read_name(reader)?, Folded::decode(reader)?);
         Ok(DatabaseDescription { id, name, page_size, folded })
     }
+}
+
+/// Appends a database's name, with its length.
+pub fn put_name(out: &mut Vec<u8>, name: &DatabaseName) {
+    // This cannot fail: a name is short, so its length fits into a `u32`.
+    let _ = put_bytes_u32(out, name.as_str().as_bytes());
+}
+
+/// Reads the output of [`put_name`].
+pub fn read_name(reader: &mut Reader<&[u8]>) -> Result<DatabaseName, Malformed> {
+    let offset = reader.offset();
+    let name = DatabaseName::stored(reader.text_u32()?);
+    name.map_err(|_| Malformed { offset, what: "a database name" })
 }
 
 /// Progress of Raft's state machine: the last applied log entry, and the membership at that entry.

@@ -17,12 +17,13 @@
 //! releasing the state's lock in between.
 
 mod damage;
+mod name;
 pub(super) mod snapshot;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use futures::channel::oneshot;
@@ -44,7 +45,8 @@ use super::page::{Image, PageNo};
 use super::position::{DatabaseDescription, Folded, Place, Point};
 use super::spill::{PendingBytes, SharedSpill, SpillSpace};
 
-use snapshot::{Snapshot, StillValid};
+pub use name::Removal;
+use snapshot::Snapshot;
 
 /// Number of rewinds that a store remembers. Each rewind ends an epoch. For an epoch older than the
 /// remembered rewinds, the store reports every version as dropped.
@@ -234,7 +236,10 @@ fn link(
 
 pub struct Store {
     id: DatabaseId,
-    name: DatabaseName,
+    name: RwLock<DatabaseName>,
+    pub(super) stem: Mutex<DatabaseName>,
+    names_lost: AtomicU64,
+    removal: OnceLock<Removal>,
     page_size: usize,
     pub(super) node: Arc<NodeWide>,
     pub(super) base: Base,
@@ -286,21 +291,29 @@ impl Store {
         place: Place,
     ) -> Arc<Store> {
         let spill = SpillSpace::new(disk.clone(), Arc::default(), limits::SPILL_BYTES_MAX);
-        let described =
-            DatabaseDescription { id, name, page_size, folded: Folded { point, place } };
-        Store::open_with(&NodeWide::new(disk, spill), described)
+        let (stem, folded) = (name.clone(), Folded { point, place });
+        let described = DatabaseDescription { id, name, page_size, folded };
+        Store::open_with(&NodeWide::new(disk, spill), described, stem)
     }
 
-    /// Opens a database. `node` is the state that all databases of this node share.
-    pub(super) fn open_with(node: &Arc<NodeWide>, described: DatabaseDescription) -> Arc<Store> {
+    /// Opens a database. `node` is the state that all databases of this node share. `stem` is the
+    /// first part of the database's file names.
+    pub(super) fn open_with(
+        node: &Arc<NodeWide>,
+        described: DatabaseDescription,
+        stem: DatabaseName,
+    ) -> Arc<Store> {
         let DatabaseDescription { id, name, page_size, folded } = described;
         let Folded { point: base, place } = folded;
-        let paths = [pages_path(name.as_str()), sums_path(name.as_str())];
+        let paths = [pages_path(stem.as_str()), sums_path(stem.as_str())];
         // The files are opened when a page is needed, so nothing can fail here.
         let file = Base::new(node, "databases", paths, page_size, base.page_count > 0);
         Arc::new(Store {
             id,
-            name,
+            name: RwLock::new(name),
+            stem: Mutex::new(stem),
+            names_lost: AtomicU64::new(0),
+            removal: OnceLock::new(),
             page_size,
             node: node.clone(),
             base: file,
@@ -357,10 +370,6 @@ impl Store {
 
     pub fn id(&self) -> DatabaseId {
         self.id
-    }
-
-    pub fn name(&self) -> &DatabaseName {
-        &self.name
     }
 
     pub fn page_size(&self) -> usize {
@@ -450,7 +459,7 @@ impl Store {
     /// Returns the entry of this database in the checkpoint record: the position of its base file.
     pub fn described(&self) -> DatabaseDescription {
         let folded = self.with_state(|s| Folded { point: s.base, place: s.base_place });
-        let (id, name, page_size) = (self.id, self.name.clone(), self.page_size);
+        let (id, name, page_size) = (self.id, self.name(), self.page_size);
         DatabaseDescription { id, name, page_size, folded }
     }
 
@@ -484,7 +493,7 @@ impl Store {
         let ahead = self.state.lock().pending.len();
         self.rewind_locked(None);
         if ahead > 0 {
-            tracing::warn!(database = %self.name, versions = ahead,
+            tracing::warn!(database = %self.name(), versions = ahead,
                 "leadership was lost: dropped the transactions that were not committed yet");
         }
     }
@@ -758,26 +767,6 @@ impl Store {
     /// commit does not time out while this counter grows.
     pub fn progress(&self) -> u64 {
         self.progress.load(Ordering::Relaxed)
-    }
-
-    /// Reads every page of the applied version and checks the hashes and the digest. A mismatch is
-    /// an error and counts as damage.
-    pub fn verify(self: &Arc<Store>) -> Result<Point, PagesError> {
-        let snapshot = self.snapshot_applied()?;
-        let mut page_bytes = vec![0; self.page_size];
-        let mut digest = 0;
-        for page in 1..=snapshot.point.page_count {
-            let (version, stands): (u64, StillValid<'_>) =
-                (snapshot.point.version, &|| snapshot.check());
-            digest ^= self.read_page(page, version, stands, &mut page_bytes)?;
-            // If the snapshot became invalid meanwhile, the page may belong to another version.
-            snapshot.check()?;
-        }
-        if digest != snapshot.point.digest {
-            let what = "the digest of its pages differs from the recorded one";
-            return Err(self.cannot_read(what.to_owned()));
-        }
-        Ok(snapshot.point)
     }
 }
 

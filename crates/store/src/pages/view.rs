@@ -15,6 +15,7 @@ use super::page::{PageNo, page_hash};
 use super::position::{Applied, DatabaseDescription, Folded};
 use super::store::Store;
 use super::store::snapshot::Snapshot;
+use crate::log::LogId;
 
 /// One database of a view.
 pub struct ViewedDatabase {
@@ -53,6 +54,7 @@ impl ViewedDatabase {
 
 pub struct View {
     applied: Applied,
+    last_change: Option<LogId>,
     databases: Vec<ViewedDatabase>,
 }
 
@@ -64,6 +66,11 @@ impl View {
     /// contains.
     pub fn applied(&self) -> &Applied {
         &self.applied
+    }
+
+    /// Returns the log entry of the last change of the catalog that this view includes.
+    pub fn last_change(&self) -> Option<LogId> {
+        self.last_change
     }
 
     pub fn databases(&self) -> &[ViewedDatabase] {
@@ -85,19 +92,20 @@ impl Catalog {
         let databases = self.all().into_iter().filter(wanted).map(|store| {
             let snapshot = store.snapshot_applied()?;
             let folded = Folded { point: snapshot.point(), place: store.place() };
-            let (id, name, page_size) = (store.id(), store.name().clone(), store.page_size());
+            let (id, name, page_size) = (store.id(), store.name(), store.page_size());
             Ok(ViewedDatabase {
                 snapshot,
                 described: DatabaseDescription { id, name, page_size, folded },
             })
         });
         let databases = databases.collect::<Result<_, PagesError>>()?;
+        let last_change = self.last_change();
         let applied = match only {
             // The receiver's replay of the log must include all parts of an incomplete delta.
             None => self.replay_floor(&applied),
             Some(_) => applied.clone(),
         };
-        Ok(View { applied, databases })
+        Ok(View { applied, last_change, databases })
     }
 }
 
@@ -114,11 +122,14 @@ impl Store {
     /// they match the base's digest and differ from the stored hashes. Returns true if it wrote
     /// them.
     pub fn remake_hashes(&self) -> Result<bool, PagesError> {
-        let DatabaseDescription { name, page_size, folded, .. } = self.described();
-        if folded.point.page_count == 0 || !self.node.disk.exists(&pages_path(name.as_str()))? {
+        // The lock keeps a checkpoint from renaming or removing the files meanwhile.
+        let _files_stay = self.folding.lock();
+        let (DatabaseDescription { page_size, folded, .. }, stem) = (self.described(), self.stem());
+        let has_pages = folded.point.page_count > 0 && !self.is_retired();
+        if !has_pages || !self.node.disk.exists(&pages_path(stem.as_str()))? {
             return Ok(false);
         }
-        let base = BaseFile::open(&*self.node.disk, name.as_str(), page_size)?;
+        let base = BaseFile::open(&*self.node.disk, stem.as_str(), page_size)?;
         Ok(base.remake_hashes(folded.point.page_count, folded.point.digest)?)
     }
 

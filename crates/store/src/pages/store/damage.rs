@@ -24,14 +24,14 @@ impl Store {
         let was_catching_up = self.catching_up.swap(false, Ordering::AcqRel);
         let mut damage = self.damage.lock();
         if !self.damaged.load(Ordering::Acquire) || was_catching_up {
-            tracing::error!(database = %self.name, %what,
+            tracing::error!(database = %self.name(), %what,
                 "this member's copy of the database is damaged; the member stops serving it");
             *damage = Some(what.clone());
         }
         self.damaged.store(true, Ordering::Release);
         drop(damage);
         self.note_changed();
-        PagesError::Damaged { database: self.name.to_string(), what }
+        PagesError::Damaged { database: self.name().to_string(), what }
     }
 
     /// Notes that the fence refused a delta. This copy may differ from the other replicas.
@@ -52,7 +52,7 @@ impl Store {
         if !self.is_partial() || self.damaged.load(Ordering::Acquire) {
             return self.set_damaged(what);
         }
-        PagesError::Damaged { database: self.name.to_string(), what }
+        PagesError::Damaged { database: self.name().to_string(), what }
     }
 
     /// From now on, a damaged page fails only its own read, and the other pages are still served.
@@ -110,11 +110,14 @@ impl Store {
     /// Marks this store as replaced or dropped. Only its current readers still use it.
     pub(in crate::pages) fn retire(&self) {
         self.retired.store(true, Ordering::Release);
-        let _permit = self.take_permit();
+        let permit = self.take_permit();
         self.rewind_locked(None);
+        drop(permit);
+        self.free_if_unread();
     }
 
     /// True when another store has replaced this one, or the database was dropped.
+    #[inline]
     pub fn is_retired(&self) -> bool {
         self.retired.load(Ordering::Acquire)
     }
@@ -125,7 +128,7 @@ impl Store {
         }
         match self.damage() {
             None => Ok(()),
-            Some(what) => Err(PagesError::Damaged { database: self.name.to_string(), what }),
+            Some(what) => Err(PagesError::Damaged { database: self.name().to_string(), what }),
         }
     }
 }

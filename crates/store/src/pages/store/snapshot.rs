@@ -43,6 +43,26 @@ impl Store {
         Ok(Snapshot { store: self.clone(), point, epoch, of_applied })
     }
 
+    /// Reads every page of the applied version and checks the hashes and the digest. A mismatch is
+    /// an error and counts as damage.
+    pub fn verify(self: &Arc<Store>) -> Result<Point, PagesError> {
+        let snapshot = self.snapshot_applied()?;
+        let mut page_bytes = vec![0; self.page_size];
+        let mut digest = 0;
+        for page in 1..=snapshot.point.page_count {
+            let (version, stands): (u64, StillValid<'_>) =
+                (snapshot.point.version, &|| snapshot.check());
+            digest ^= self.read_page(page, version, stands, &mut page_bytes)?;
+            // If the snapshot became invalid meanwhile, the page may belong to another version.
+            snapshot.check()?;
+        }
+        if digest != snapshot.point.digest {
+            let what = "the digest of its pages differs from the recorded one";
+            return Err(self.cannot_read(what.to_owned()));
+        }
+        Ok(snapshot.point)
+    }
+
     /// True when it is certain that no rewind has dropped `version`. `epoch` is the epoch in which
     /// the caller got that version.
     pub fn stands(&self, epoch: u64, version: u64) -> bool {
@@ -190,6 +210,18 @@ impl Snapshot {
         Ok(true)
     }
 
+    /// Reads `count` whole pages, from `first` on.
+    pub fn read_pages(&self, first: PageNo, count: u32) -> Result<Vec<u8>, PagesError> {
+        let page_size = self.store.page_size;
+        let mut out = vec![0; page_size.saturating_mul(count.try_into().unwrap_or(0))];
+        for (page, into) in (first..).zip(out.chunks_exact_mut(page_size)) {
+            if !self.read(page, 0, into)? {
+                return Err(PagesError::Refused("the page is beyond the end of the database"));
+            }
+        }
+        Ok(out)
+    }
+
     /// True when a new write transaction may begin on this snapshot.
     pub fn is_head(&self) -> bool {
         let state = self.store.state.lock();
@@ -216,5 +248,6 @@ impl Snapshot {
 impl Drop for Snapshot {
     fn drop(&mut self) {
         self.store.state.lock().unpin(self.point.version);
+        self.store.free_if_unread();
     }
 }

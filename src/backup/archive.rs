@@ -1,0 +1,89 @@
+//! An *archive* is a directory of backups. It has one directory for each database, with files such
+//! as `shop/2026-12-17T130400Z-v123456.db.zst`: the time in UTC, and the database's version.
+//!
+//! *Invariant*: only files with such names are listed or removed. The backup that was just made is
+//! never removed, even if a wrong clock makes it look old.
+
+use std::time::SystemTime;
+
+use anyhow::Result;
+use bytes::Bytes;
+use futures::Stream;
+
+use quire_base::DatabaseName;
+
+use super::format::Header;
+use super::place::Place;
+
+const SUFFIX: &str = ".db.zst";
+
+/// A backup in an archive.
+pub struct Backup {
+    pub file: Place,
+    name: String,
+    pub taken: SystemTime,
+    pub version: u64,
+    /// Size of the file.
+    pub bytes: u64,
+}
+
+/// Returns the names of the directories that can hold backups, sorted.
+pub async fn databases(archive: &Place) -> Result<Vec<DatabaseName>> {
+    let directories = archive.list().await?.into_iter().filter(|entry| entry.bytes.is_none());
+    let mut names: Vec<_> = directories.filter_map(|it| DatabaseName::new(&it.name).ok()).collect();
+    names.sort();
+    Ok(names)
+}
+
+/// Returns the backups of a database, the oldest first.
+pub async fn backups(archive: &Place, database: &DatabaseName) -> Result<Vec<Backup>> {
+    let directory = archive.join(database.as_str());
+    let backup = |entry: super::place::Entry| {
+        let (taken, version) = parse_name(&entry.name)?;
+        let file = directory.join(&entry.name);
+        Some(Backup { file, taken, version, bytes: entry.bytes?, name: entry.name })
+    };
+    let mut backups: Vec<Backup> = directory.list().await?.into_iter().filter_map(backup).collect();
+    backups.sort_by_key(|backup| (backup.taken, backup.version));
+    Ok(backups)
+}
+
+/// Adds a backup. With `keep`, then removes the oldest backups of this database until that many are
+/// left. Returns the new file and its size.
+pub async fn add(
+    archive: &Place,
+    header: &Header,
+    pieces: impl Stream<Item = Result<Bytes>>,
+    keep: Option<u64>,
+) -> Result<(Place, u64)> {
+    let database = DatabaseName::new(&header.database)?;
+    let name = format!("{}-v{}{SUFFIX}", header.taken.replace(':', ""), header.version);
+    let file = archive.join(database.as_str()).join(&name);
+    let bytes = super::file::write(&file, header, pieces).await?;
+    if let Some(keep) = keep {
+        let earlier = backups(archive, &database).await?.into_iter().filter(|it| it.name != name);
+        let kept = usize::try_from(keep.saturating_sub(1)).unwrap_or(usize::MAX);
+        for old in earlier.rev().skip(kept).collect::<Vec<_>>() {
+            old.file.remove().await?;
+        }
+    }
+    Ok((file, bytes))
+}
+
+/// Writes, reads and removes a small file, to find out if backups would work.
+pub(super) async fn probe(archive: &Place, name: &str) -> Result<()> {
+    let file = archive.join(name);
+    let mut upload = file.create().await?;
+    upload.write(name.into()).await?;
+    upload.finish().await?;
+    file.read(0..1).await?;
+    archive.list().await?;
+    file.remove().await
+}
+
+fn parse_name(name: &str) -> Option<(SystemTime, u64)> {
+    let (time, version) = name.strip_suffix(SUFFIX)?.split_once("Z-v")?;
+    let (hour, minute, second) = (time.get(..13)?, time.get(13..15)?, time.get(15..)?);
+    let taken = humantime::parse_rfc3339(&format!("{hour}:{minute}:{second}Z")).ok()?;
+    Some((taken, version.parse().ok()?))
+}

@@ -1,0 +1,148 @@
+//! Writes a backup file, and reads one with all checks. At most a few frames are in memory.
+//!
+//! *Invariant*: [`BackupReader::next`] returns `None` only after all pages have matched the
+//! header's digest. An error about the file says where the file is damaged.
+
+use std::pin::pin;
+
+use anyhow::{Result, anyhow, bail, ensure};
+use bytes::{Bytes, BytesMut};
+use futures::{Stream, TryStreamExt as _};
+
+use quire_store::pages::page_hash;
+
+use super::format::{self, COMPRESSED_BYTES_MAX, FRAME_BYTES, Frame, HEADER_BYTES_MAX, Header};
+use super::place::{Place, Upload, blocking};
+
+/// Writes the database in `pieces` to `file`, and reads the file back. Returns the file's size.
+/// After an error there is no file.
+pub async fn write(
+    file: &Place,
+    header: &Header,
+    pieces: impl Stream<Item = Result<Bytes>>,
+) -> Result<u64> {
+    let mut upload = file.create().await?;
+    if let Err(error) = write_frames(&mut upload, header, pieces).await {
+        upload.abort().await;
+        return Err(error);
+    }
+    upload.finish().await?;
+    let verified = async { BackupReader::open(file).await?.verify().await }.await;
+    if verified.is_err() {
+        // The error of the check says more than an error of the removal.
+        let _ = file.remove().await;
+    }
+    verified
+}
+
+async fn write_frames(
+    upload: &mut Upload,
+    header: &Header,
+    pieces: impl Stream<Item = Result<Bytes>>,
+) -> Result<()> {
+    upload.write(header.encode()?).await?;
+    let (mut pieces, mut waiting, mut frames) = (pin!(pieces), BytesMut::new(), Vec::new());
+    let mut left = usize::try_from(header.bytes())?;
+    while left > 0 {
+        let bytes = left.min(FRAME_BYTES);
+        while waiting.len() < bytes {
+            let piece = pieces.try_next().await?;
+            waiting
+                .extend_from_slice(&piece.ok_or(anyhow!("the copy of the database ended early"))?);
+        }
+        let pages = waiting.split_to(bytes);
+        let (compressed, frame) = blocking(move || format::compress(&pages)).await?;
+        upload.write(compressed).await?;
+        frames.push(frame);
+        left -= bytes;
+    }
+    upload.write(format::encode_closing(&frames)).await
+}
+
+pub struct BackupReader {
+    file: Place,
+    size: u64,
+    header: Header,
+    frames: std::vec::IntoIter<Frame>,
+    /// Offset of the next frame in the file.
+    offset: u64,
+    /// Number and digest of the pages that were read.
+    pages: u32,
+    digest: u128,
+}
+
+impl BackupReader {
+    /// Opens a backup, and checks its header and its closing frame.
+    pub async fn open(file: &Place) -> Result<BackupReader> {
+        let size = file.size().await?.ok_or_else(|| anyhow!("there is no file {file}"))?;
+        ensure!(size > 0, "{file} is cut short: it is empty");
+        let start = file.read(0..size.min(HEADER_BYTES_MAX)).await?;
+        let (header, offset) = Header::decode(&start).map_err(|why| anyhow!("{file} {why}"))?;
+        let closing_at = size.saturating_sub(format::closing_bytes(header.frames())).max(offset);
+        let closing = file.read(closing_at..size).await?;
+        let Some(frames) = format::decode_closing(&closing) else {
+            ensure!(
+                format::is_closed(&closing),
+                "{file} is cut short or damaged at its end, at byte {size}: it has no closing frame"
+            );
+            bail!("{file} is damaged in its closing frame, in the bytes {closing_at} to {size}");
+        };
+        let listed: u64 = frames.iter().map(|frame| u64::from(frame.bytes)).sum();
+        let is_valid = frames.len() as u64 == header.frames()
+            && frames.iter().all(|frame| frame.bytes <= COMPRESSED_BYTES_MAX);
+        ensure!(is_valid, "{file} is damaged: its closing frame at byte {closing_at} is wrong");
+        let reader = BackupReader {
+            file: file.clone(),
+            size,
+            header,
+            frames: frames.into_iter(),
+            offset,
+            pages: 0,
+            digest: 0,
+        };
+        if offset + listed != closing_at {
+            // Bytes are missing or added. Reading finds the first frame that they affect.
+            reader.verify().await?;
+            bail!("{file} is damaged: it has extra bytes at byte {}", offset + listed);
+        }
+        Ok(reader)
+    }
+
+    pub fn header(&self) -> &Header {
+        &self.header
+    }
+
+    /// Returns the next whole pages, or `None` at the end.
+    pub async fn next(&mut self) -> Result<Option<Bytes>> {
+        let Header { page_size, pages, digest, .. } = self.header;
+        let (file, page_size) = (&self.file, usize::try_from(page_size)?);
+        let Some(frame) = self.frames.next() else {
+            ensure!(self.digest == digest, "{file} is damaged: its pages do not match its digest");
+            return Ok(None);
+        };
+        let (from, to) = (self.offset, self.offset + u64::from(frame.bytes));
+        let count = (pages - self.pages).min(u32::try_from(FRAME_BYTES / page_size)?);
+        let (first, last) = (self.pages + 1, self.pages + count);
+        let compressed = file.read(from..to.min(self.size)).await?;
+        let read = blocking(move || {
+            let pages = format::decompress(&compressed, frame, count as usize * page_size);
+            Ok(pages.map(|pages| {
+                let hashes = (first..=last).zip(pages.chunks(page_size));
+                (hashes.fold(0, |sum, (number, page)| sum ^ page_hash(number, page)), pages)
+            }))
+        });
+        let Some((digest, pages)) = read.await? else {
+            bail!(
+                "{file} is damaged in the bytes {from} to {to}, which hold the pages {first} to {last}"
+            );
+        };
+        (self.offset, self.pages, self.digest) = (to, last, self.digest ^ digest);
+        Ok(Some(pages.into()))
+    }
+
+    /// Reads and checks all remaining pages. Returns the file's size.
+    pub async fn verify(mut self) -> Result<u64> {
+        while self.next().await?.is_some() {}
+        Ok(self.size)
+    }
+}

@@ -1,0 +1,26 @@
+//! Backups. A backup is one compressed file with one version of one database.
+//!
+//! | file | content |
+//! |---|---|
+//! | `format` | the bytes of a backup file |
+//! | `place` | a file or directory on this machine, or in an S3 bucket |
+//! | `file` | writes a backup file, and reads it with all checks |
+//! | `archive` | a directory of backups: names, listing, retention |
+//! | `job` | a member makes a backup for the leader |
+//! | `schedule` | the leader stores schedules, and starts their jobs |
+//!
+//! This module does not restore. A restore is an import of the pages that `file` reads.
+//!
+//! *Invariant*: a backup gets its name only when it is complete. An old backup is removed only
+//! after a new one was read back and matched its digest. Credentials are never replicated.
+
+pub mod archive;
+mod file;
+mod format;
+pub(crate) mod job;
+mod place;
+pub(crate) mod schedule;
+
+pub use file::{BackupReader, write};
+pub use format::{Header, MAGIC};
+pub use place::Place;

@@ -1,0 +1,268 @@
+//! Schedules of backups. They are rows in the node's own database, so every leader has them.
+//!
+//! The leader gives each run to the follower that lags least. If that member fails, the other
+//! members try in turn, and the leader tries last. Runs take place one after the other.
+//!
+//! *Invariant*: a schedule's row shows a success only after its backups were read back. A failed
+//! run is logged, shown in its row, and repeated.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::member::{Failure, Member, Session};
+use crate::raft::calls::CallError;
+use crate::raft::messages::Question;
+use crate::sqlite::{AllRows, Cancel, Value};
+use quire_base::{DatabaseName, MemberInfo, NodeId, ReadLevel, limits};
+use quire_client::wire::{Schedule, ScheduleStatus, Text};
+
+use super::job::{self, ALL, Job};
+
+const CREATE: &str = "CREATE TABLE IF NOT EXISTS backup_schedules(database TEXT, destination TEXT, \
+    every_ms INTEGER, keep INTEGER, succeeded_ms INTEGER DEFAULT 0, member INTEGER DEFAULT 0, \
+    error TEXT DEFAULT '', PRIMARY KEY(database, destination))";
+const ADD: &str = "INSERT INTO backup_schedules(database, destination, every_ms, keep) \
+    VALUES(?1, ?2, ?3, ?4) ON CONFLICT DO UPDATE SET every_ms = ?3, keep = ?4";
+const REMOVE: &str = "DELETE FROM backup_schedules WHERE database = ?1 AND destination = ?2";
+const LIST: &str = "SELECT database, destination, every_ms, keep, succeeded_ms, member, error \
+    FROM backup_schedules ORDER BY 1, 2";
+const SUCCEEDED: &str = "UPDATE backup_schedules SET succeeded_ms = ?3, member = ?4, error = '' \
+    WHERE database = ?1 AND destination = ?2";
+const FAILED: &str =
+    "UPDATE backup_schedules SET error = ?3 WHERE database = ?1 AND destination = ?2";
+
+/// Interval between two checks for runs that are due, and the shortest interval of a schedule.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// Longest pause before a failed run is repeated.
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(60);
+
+/// Time limit of a test of a destination.
+const PROBE_MAX: Duration = Duration::from_secs(20);
+
+/// Time limit of a run. A run that makes no progress fails much earlier.
+const RUN_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// Longest destination, and longest stored error, in bytes or characters.
+const TEXT_MAX: usize = 1000;
+
+fn integer(number: u64) -> Value {
+    Value::Integer(number.cast_signed())
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Returns the primary key of a schedule's row.
+fn key(database: &Text, destination: &Text) -> Vec<Value> {
+    let destination = destination.to_string();
+    let plain = Some(destination.trim_end_matches('/')).filter(|it| !it.is_empty());
+    vec![Value::Text(database.clone()), plain.unwrap_or(&destination).into()]
+}
+
+/// Runs a statement on the node's own database. Returns the number of changed rows.
+async fn write(member: &Arc<Member>, sql: &str, params: Vec<Value>) -> Result<u64, Failure> {
+    let mut session = Session::new(member.clone(), member.open_system_database().await?);
+    Ok(session.exec(sql, params, &Cancel::default()).await?.changes)
+}
+
+async fn read(member: &Arc<Member>, level: ReadLevel) -> Result<Vec<ScheduleStatus>, Failure> {
+    // The database has no pages until its table is created.
+    let database = member.find_database(&DatabaseName::system());
+    let Some(database) = database.filter(|it| it.store().applied().page_count > 0) else {
+        return Ok(Vec::new());
+    };
+    let mut session = Session::new(member.clone(), database);
+    session.set_level(level);
+    let answer = session.query(LIST, Vec::new(), &Cancel::default(), AllRows::default()).await?;
+    Ok(answer.into_sink().0.iter().filter_map(|row| status(row)).collect())
+}
+
+fn status(row: &[Value]) -> Option<ScheduleStatus> {
+    let text = |at: usize| if let Value::Text(it) = row.get(at)? { Some(it.clone()) } else { None };
+    let number = |at: usize| match row.get(at)? {
+        Value::Integer(it) => Some(it.cast_unsigned()),
+        _ => None,
+    };
+    let (database, destination) = (text(0)?, text(1)?);
+    let schedule = Schedule { database, destination, every_ms: number(2)?, keep: number(3)? };
+    Some(ScheduleStatus { schedule, succeeded_ms: number(4)?, member: number(5)?, error: text(6)? })
+}
+
+pub(crate) async fn list(member: &Arc<Member>) -> Result<Vec<ScheduleStatus>, Failure> {
+    member.confirm_by_quorum().await?;
+    read(member, ReadLevel::Local).await
+}
+
+/// Adds or changes a schedule, if every member that answers can write to its destination.
+pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(), Failure> {
+    let refuse = |why: String| Err(Failure::Refused(why));
+    let Schedule { database, destination, every_ms, keep } = schedule;
+    let to = destination.as_str().unwrap_or_default();
+    if !(to.starts_with('/') || to.starts_with("s3://")) || to.len() > TEXT_MAX {
+        return refuse("the destination must be an absolute path, or s3://bucket/prefix".into());
+    }
+    if *every_ms < millis(LOOK) || *keep == 0 {
+        return refuse("a schedule needs an interval of 1s or more, and keeps 1 or more".into());
+    }
+    if database.as_str() != Some(ALL) {
+        let name = DatabaseName::new(&database.to_string_lossy());
+        member.existing(&name.map_err(|error| Failure::Refused(error.to_string()))?).await?;
+    }
+    if list(member).await?.len() >= limits::SCHEDULES_MAX {
+        return refuse("there are too many schedules: use one for all databases".into());
+    }
+    let (members, probe) = (member.core().view().members, Job::Probe { destination: to.into() });
+    let probes = members.iter().map(|runner| give(member, runner, &probe, PROBE_MAX));
+    for (runner, probed) in members.iter().zip(futures::future::join_all(probes).await) {
+        match probed {
+            Err(JobError::Failed(why)) => {
+                return refuse(format!("node {} cannot use the destination: {why}", runner.id));
+            }
+            Err(JobError::Away(why)) => {
+                tracing::warn!(
+                    node = runner.id,
+                    why,
+                    "cannot test the destination of backups there"
+                );
+            }
+            Ok(()) => {}
+        }
+    }
+    write(member, CREATE, Vec::new()).await?;
+    let params = [key(database, destination), vec![integer(*every_ms), integer(*keep)]].concat();
+    write(member, ADD, params).await.map(drop)
+}
+
+pub(crate) async fn remove(
+    member: &Arc<Member>,
+    database: &Text,
+    to: &Text,
+) -> Result<(), Failure> {
+    if list(member).await?.is_empty() || write(member, REMOVE, key(database, to)).await? == 0 {
+        return Err(Failure::Refused(format!("there is no schedule for {database} to {to}")));
+    }
+    Ok(())
+}
+
+enum JobError {
+    /// The member cannot be reached.
+    Away(String),
+    Failed(String),
+}
+
+/// Has `runner` carry out a job, and waits for the result.
+async fn give(
+    member: &Arc<Member>,
+    runner: &MemberInfo,
+    job: &Job,
+    limit: Duration,
+) -> Result<(), JobError> {
+    let done = async {
+        if runner.id == member.id() {
+            return job::run(member, job.clone()).await.map_err(JobError::Failed);
+        }
+        let body = serde_json::to_vec(job).unwrap_or_default().into();
+        let network = member.network();
+        match network.call_patiently(&runner.address, Question::Backup, body, RUN_MAX).await {
+            Ok(_) => Ok(()),
+            Err(CallError::Refused(refusal)) => Err(JobError::Failed(refusal.reason)),
+            Err(error) => Err(JobError::Away(error.to_string())),
+        }
+    };
+    let late = |_| Err(JobError::Failed("the destination does not answer".to_owned()));
+    tokio::time::timeout(limit, done).await.unwrap_or_else(late)
+}
+
+/// Starts the runs that are due, while this node leads.
+pub(crate) async fn keep(member: Arc<Member>) {
+    // Start and result of each schedule's last run under this leader. The rows alone would not do,
+    // because they cannot be written while the disks are full.
+    let mut last_runs: BTreeMap<(String, String), LastRun> = BTreeMap::new();
+    loop {
+        tokio::time::sleep(LOOK).await;
+        let Ok(term) = member.leading_term() else { continue };
+        let Ok(schedules) = read(&member, ReadLevel::Local).await else { continue };
+        let name = |it: &Schedule| (it.database.to_string(), it.destination.to_string());
+        last_runs.retain(|known, _| schedules.iter().any(|it| name(&it.schedule) == *known));
+        for status in &schedules {
+            let began = member.env().clock.monotonic();
+            if !is_due(&member, status, last_runs.get(&name(&status.schedule))) {
+                continue;
+            }
+            let mut leadership = member.watch_leadership();
+            let succeeded = tokio::select! {
+                biased;
+                _ = leadership.wait_for(|now| now.open_term != Some(term)) => break,
+                succeeded = run(&member, status) => succeeded,
+            };
+            let at = if succeeded { began } else { member.env().clock.monotonic() };
+            last_runs.insert(name(&status.schedule), LastRun { at, succeeded });
+        }
+    }
+}
+
+struct LastRun {
+    /// Start of a successful run or end of a failed one, on the monotonic clock.
+    at: Duration,
+    succeeded: bool,
+}
+
+fn is_due(member: &Member, status: &ScheduleStatus, last: Option<&LastRun>) -> bool {
+    let (clock, every) = (&member.env().clock, Duration::from_millis(status.schedule.every_ms));
+    let has_paused = last.is_none_or(|last| {
+        let pause = if last.succeeded { every } else { every.min(RETRY_PAUSE_MAX) };
+        clock.monotonic().saturating_sub(last.at) >= pause
+    });
+    // A success far in the future means that a clock was wrong. It must not stop the backups.
+    let succeeded = Duration::from_millis(status.succeeded_ms);
+    has_paused && (status.succeeded_ms == 0 || clock.unix().abs_diff(succeeded) >= every)
+}
+
+/// Makes the backups of a schedule, and notes the result in its row. Returns true after a success.
+async fn run(member: &Arc<Member>, status: &ScheduleStatus) -> bool {
+    let Schedule { database, destination, every_ms, keep } = &status.schedule;
+    let (began_ms, mut errors) = (millis(member.env().clock.unix()), Vec::new());
+    let mut made_by: Option<NodeId> = None;
+    for runner in runners(member) {
+        let is_repeated = !errors.is_empty() || !status.error.as_bytes().is_empty();
+        let job = Job::Backup {
+            database: database.to_string(),
+            destination: destination.to_string(),
+            keep: *keep,
+            recent_ms: if is_repeated { *every_ms } else { 0 },
+        };
+        match give(member, &runner, &job, RUN_MAX).await {
+            Ok(()) => {
+                made_by = Some(runner.id);
+                break;
+            }
+            Err(JobError::Away(why) | JobError::Failed(why)) => {
+                errors.push(format!("node {}: {why}", runner.id));
+            }
+        }
+    }
+    // The last error is the leader's own, so it is never just a member that is away.
+    let error: String = errors.pop().unwrap_or_default().chars().take(TEXT_MAX).collect();
+    let (sql, result) = match made_by {
+        Some(id) => (SUCCEEDED, vec![integer(began_ms), integer(id)]),
+        None => {
+            tracing::error!(%database, %destination, error, "a scheduled backup failed on every member");
+            (FAILED, vec![error.into()])
+        }
+    };
+    if let Err(error) = write(member, sql, [key(database, destination), result].concat()).await {
+        tracing::warn!(%database, %destination, %error, "cannot note the result of a backup");
+    }
+    made_by.is_some()
+}
+
+/// Returns the members in the order in which they get a run: followers by their lag, then this node.
+fn runners(member: &Member) -> Vec<MemberInfo> {
+    let (mut members, lags) = (member.core().view().members, member.core().lags());
+    let lag = |id| lags.get(&id).copied().unwrap_or(u64::MAX);
+    members.sort_by_key(|it| (it.id == member.id(), lag(it.id), it.id));
+    members
+}

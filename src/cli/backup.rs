@@ -1,0 +1,245 @@
+//! `quire backup`: makes, lists, verifies and schedules backups. `crate::backup` does the work.
+//!
+//! *Invariant*: a backup counts as made only after it was read back and matched its digest.
+
+use std::num::NonZeroU64;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use bytesize::ByteSize;
+use clap::{Args, Subcommand};
+
+use crate::backup::{self, BackupReader, Header, Place, archive};
+use quire_client::wire::code;
+use quire_client::{Client, DriverError, Schedule, ScheduleStatus, Value};
+use quire_store::pages::PAGE_SIZE;
+
+use super::args::{LogArgs, parse_timeout};
+use super::database::{ClusterArgs, explain};
+use super::import::unless_interrupted;
+use super::logging;
+use super::process::{CommandError, progress_bar, runtime, say};
+use super::table::{Mode, Output};
+
+#[derive(Clone, Debug, Args)]
+#[command(subcommand_negates_reqs = true, allow_missing_positional = true)]
+pub(crate) struct BackupArgs {
+    #[command(flatten)]
+    cluster: ClusterArgs,
+    #[command(subcommand)]
+    command: Option<BackupCommand>,
+    /// Back up every database
+    #[arg(long, conflicts_with = "database")]
+    all: bool,
+    /// Copy from this member instead of the leader
+    #[arg(long, value_name = "ADDRESS")]
+    at: Option<String>,
+    /// Afterwards remove older backups, so that this many of each database are left
+    #[arg(long, value_name = "COUNT")]
+    keep: Option<NonZeroU64>,
+    /// Name of the database
+    #[arg(required_unless_present = "all")]
+    database: Option<String>,
+    /// Directory or s3://bucket/prefix; or a new file with a name that ends in .zst
+    #[arg(required = true)]
+    destination: Option<String>,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+enum BackupCommand {
+    /// List the backups in a directory or bucket
+    List {
+        /// Directory or s3://bucket/prefix
+        archive: String,
+        /// Output format
+        #[arg(long, value_enum, default_value_t)]
+        mode: Mode,
+    },
+    /// Read a backup and check it; needs no cluster
+    Verify {
+        /// Path of the file, or s3://bucket/key
+        file: String,
+    },
+    /// Have the cluster make backups at regular times
+    #[command(subcommand)]
+    Schedule(ScheduleCommand),
+}
+
+#[derive(Clone, Debug, Subcommand)]
+enum ScheduleCommand {
+    /// Add a schedule, or change one; the first backup is made at once
+    Add {
+        #[command(flatten)]
+        which: Scheduled,
+        /// Time between two backups, such as 1h
+        #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
+        every: Duration,
+        /// Number of backups to keep of each database
+        #[arg(long, value_name = "COUNT")]
+        keep: NonZeroU64,
+    },
+    /// List the schedules; exits with 1 if the last run of one has failed
+    List {
+        /// Output format
+        #[arg(long, value_enum, default_value_t)]
+        mode: Mode,
+    },
+    /// Remove a schedule; its backups stay
+    Remove(Scheduled),
+}
+
+#[derive(Clone, Debug, Args)]
+#[command(allow_missing_positional = true)]
+struct Scheduled {
+    /// Every database, also those created later
+    #[arg(long, conflicts_with = "database")]
+    all: bool,
+    /// Name of the database
+    #[arg(required_unless_present = "all")]
+    database: Option<String>,
+    /// Absolute path of a directory on the members' machines, or s3://bucket/prefix
+    destination: String,
+}
+
+impl Scheduled {
+    fn database(&self) -> &str {
+        self.database.as_deref().unwrap_or("*")
+    }
+}
+
+pub(crate) fn run(args: &BackupArgs, log: &LogArgs) -> Result<(), CommandError> {
+    logging::start_client(log)?;
+    let run = async {
+        match &args.command {
+            None => back_up_all(args).await,
+            Some(BackupCommand::List { archive, mode }) => list(archive, *mode).await,
+            Some(BackupCommand::Verify { file }) => verify(file).await,
+            Some(BackupCommand::Schedule(command)) => {
+                schedule(&args.cluster.client()?, command).await
+            }
+        }
+    };
+    Ok(runtime()?.block_on(unless_interrupted(run))?)
+}
+
+async fn back_up_all(args: &BackupArgs) -> Result<()> {
+    let destination = args.destination.as_deref().unwrap_or_default();
+    let (place, is_file) = (Place::parse(destination).await?, destination.ends_with(".zst"));
+    if is_file {
+        ensure!(!args.all && args.keep.is_none(), "--all and --keep need a directory, not a file");
+        ensure!(place.size().await?.is_none(), "{place} exists: name another file");
+    }
+    let mut client = args.cluster.client()?;
+    if let Some(address) = &args.at {
+        client = client.at(address)?;
+    }
+    let names = match &args.database {
+        Some(name) => vec![name.clone()],
+        None => client.databases().await?,
+    };
+    for name in names {
+        let (mut dump, digest) = client.backup(&name).await.map_err(|error| match error {
+            DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. } => {
+                anyhow::anyhow!("there is no database {name}")
+            }
+            error => explain(error),
+        })?;
+        // A database without pages has no page size of its own.
+        let page_size = dump.bytes().checked_div(digest.pages).unwrap_or(PAGE_SIZE as u64);
+        let size = (u32::try_from(page_size)?, u32::try_from(digest.pages)?);
+        let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
+        let header = Header::new(&name, now, digest.version, size, digest.value());
+        let progress = progress_bar(dump.bytes());
+        let pieces =
+            futures::stream::try_unfold((&mut dump, &progress), async |(dump, progress)| {
+                let piece = dump.piece().await.context("the copy of the database broke off")?;
+                progress.inc(piece.as_ref().map_or(0, |piece| piece.len() as u64));
+                Ok(piece.map(|piece| (piece, (dump, progress))))
+            });
+        let (file, bytes) = match is_file {
+            true => (place.clone(), backup::write(&place, &header, pieces).await?),
+            false => archive::add(&place, &header, pieces, args.keep.map(u64::from)).await?,
+        };
+        drop(progress);
+        say(format_args!("{file}: {}", describe(&header, bytes)));
+    }
+    Ok(())
+}
+
+fn describe(header: &Header, file_bytes: u64) -> String {
+    let Header { database, version, digest, taken, .. } = header;
+    let (plain, compressed) = (ByteSize(header.bytes()), ByteSize(file_bytes));
+    format!(
+        "{database} at version {version} of {taken}, digest {digest:032x}, {plain} in {compressed}"
+    )
+}
+
+async fn verify(file: &str) -> Result<()> {
+    let reader = BackupReader::open(&Place::parse(file).await?).await?;
+    let header = reader.header().clone();
+    say(format_args!("{file}: ok, {}", describe(&header, reader.verify().await?)));
+    Ok(())
+}
+
+fn time(at: SystemTime) -> Value {
+    humantime::format_rfc3339_seconds(at).to_string().into()
+}
+
+async fn list(archive: &str, mode: Mode) -> Result<()> {
+    let (archive, mut rows) = (Place::parse(archive).await?, Vec::new());
+    for name in archive::databases(&archive).await? {
+        for backup in archive::backups(&archive, &name).await? {
+            let [version, bytes] = [backup.version, backup.bytes].map(|it| it.cast_signed().into());
+            let file = backup.file.to_string().into();
+            rows.push([name.as_str().into(), time(backup.taken), version, bytes, file]);
+        }
+    }
+    ensure!(!rows.is_empty(), "there are no backups in {archive}");
+    let columns = ["database", "taken", "version", "bytes", "file"];
+    // The reader may close the pipe early (`| head`).
+    let _ = Output::new(std::io::stdout(), mode).table(&columns, &rows);
+    Ok(())
+}
+
+async fn schedule(client: &Client, command: &ScheduleCommand) -> Result<()> {
+    match command {
+        ScheduleCommand::Add { which, every, keep } => {
+            let schedule = Schedule {
+                database: which.database().into(),
+                destination: which.destination.as_str().into(),
+                every_ms: u64::try_from(every.as_millis())?,
+                keep: keep.get(),
+            };
+            client.add_schedule(schedule).await.map_err(explain)?;
+            say("scheduled: `quire backup schedule list` shows the results");
+        }
+        ScheduleCommand::Remove(which) => {
+            client.remove_schedule(which.database(), &which.destination).await.map_err(explain)?;
+            say("the schedule is removed; its backups stay");
+        }
+        ScheduleCommand::List { mode } => {
+            let schedules = client.schedules().await.map_err(explain)?;
+            let rows: Vec<_> = schedules.iter().map(schedule_row).collect();
+            let columns = ["database", "destination", "every", "keep", "last", "by", "error"];
+            // The reader may close the pipe early (`| head`).
+            let _ = Output::new(std::io::stdout(), *mode).table(&columns, &rows);
+            if let Some(failed) = schedules.iter().find(|it| !it.error.as_bytes().is_empty()) {
+                let Schedule { database, destination, .. } = &failed.schedule;
+                bail!("the last backup of {database} to {destination} failed: {}", failed.error);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn schedule_row(status: &ScheduleStatus) -> [Value; 7] {
+    let Schedule { database, destination, every_ms, keep } = status.schedule.clone();
+    let every = humantime::format_duration(Duration::from_millis(every_ms)).to_string();
+    let (last, by) = match status.succeeded_ms {
+        0 => (Value::Null, Value::Null),
+        at => (time(UNIX_EPOCH + Duration::from_millis(at)), status.member.cast_signed().into()),
+    };
+    let [database, destination, error] =
+        [database, destination, status.error.clone()].map(Value::Text);
+    [database, destination, every.into(), keep.cast_signed().into(), last, by, error]
+}

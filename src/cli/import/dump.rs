@@ -1,0 +1,77 @@
+//! Turns the output of sqlite3's `.dump` into an SQLite file on this machine.
+//!
+//! A dump with virtual tables writes to `sqlite_schema`, which a node never allows. Plain SQLite
+//! runs the dump here, and the node then checks the resulting file like any other.
+//!
+//! *Invariant*: one statement is in memory at a time. The dump can write no file but the target.
+
+use std::io::BufRead;
+use std::path::Path;
+
+use anyhow::{Result, anyhow, bail, ensure};
+use rusqlite::Connection;
+use rusqlite::fallible_iterator::FallibleIterator as _;
+use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
+
+use quire_client::sql;
+
+/// First words of the dumps that versions of sqlite3 write.
+const STARTS: [&str; 4] =
+    ["PRAGMA foreign_keys=OFF;", "BEGIN TRANSACTION;", "/* WARNING: Script", ".dbconfig"];
+
+pub(super) fn is_dump(start: &[u8]) -> bool {
+    STARTS.iter().any(|words| start.starts_with(words.as_bytes()))
+}
+
+/// Runs the statements of `dump` on a new database at `target`.
+pub(super) fn load(mut dump: impl BufRead, target: &Path) -> Result<()> {
+    let mut sqlite = Connection::open(target)?;
+    sqlite.execute_batch("PRAGMA synchronous = OFF; PRAGMA foreign_keys = OFF")?;
+    crate::sqlite::functions::register(&sqlite)?;
+    sqlite.authorizer(Some(|context: AuthContext<'_>| match context.action {
+        // VACUUM attaches a database without a name.
+        AuthAction::Attach { filename: "" } => Authorization::Allow,
+        AuthAction::Attach { .. } | AuthAction::Unknown { .. } => Authorization::Deny,
+        _ => Authorization::Allow,
+    }))?;
+    let (mut text, mut first, mut lines) = (String::new(), 1, 0);
+    loop {
+        let start = text.len();
+        let read = dump.read_line(&mut text);
+        let is_end = read.map_err(|error| anyhow!("line {}: {error}", lines + 1))? == 0;
+        lines += 1;
+        let line = text[start..].trim_end();
+        // `.recover` begins its output with a setting of the shell.
+        let is_setting = start == 0 && line.starts_with(".dbconfig");
+        if is_setting || is_end || line.ends_with(';') && sql::is_complete(&text) {
+            if !is_setting {
+                run(&sqlite, &text).map_err(|error| anyhow!("near line {first}: {error}"))?;
+            }
+            (first, _) = (lines + 1, text.clear());
+        }
+        if is_end {
+            break;
+        }
+    }
+    ensure!(sqlite.is_autocommit(), "the dump is cut short: it ends without COMMIT");
+    if sqlite.pragma_query_value(None, "page_count", |row| row.get::<_, u32>(0))? == 0 {
+        bail!("the dump creates nothing: it is empty, or it ends with ROLLBACK");
+    }
+    sqlite.close().map_err(|(_, error)| error.into())
+}
+
+fn run(sqlite: &Connection, text: &str) -> Result<()> {
+    ensure!(!text.contains('\0'), "the text has a NUL");
+    let run = || {
+        let mut statements = rusqlite::Batch::new(sqlite, text);
+        while let Some(mut statement) = statements.next()? {
+            statement.raw_query().map(|_| Ok(())).count()?;
+        }
+        Ok(())
+    };
+    run().map_err(|error| match error {
+        // The full error would repeat the statement, which may be very long.
+        rusqlite::Error::SqlInputError { msg, .. } => anyhow!(msg),
+        error => anyhow!("{error}"),
+    })
+}

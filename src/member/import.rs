@@ -1,0 +1,292 @@
+//! On the leader: imports the pages of an SQLite file.
+//!
+//! An import fills a hidden database with ordinary deltas of at most 1 MiB. So the log, checkpoints
+//! and snapshots treat it like any other database, and a new leader continues after the last
+//! applied page. When all pages are there and checked, one log entry gives the database its name.
+//!
+//! *Invariant*: before that entry, no client can see the import. All state of an import is in its
+//! hidden database.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::task::JoinHandle;
+
+use crate::raft::Outcome;
+use crate::sqlite::{Cancel, SqlError};
+use quire_base::memory::Account;
+use quire_base::{DatabaseId, DatabaseName, limits};
+use quire_store::pages::{Change, Freeze, PageNo, PagesError, Resolution, Store, is_page_size};
+
+use super::database::Database;
+use super::write::SlotGuard;
+use super::{Failure, Member};
+
+/// Interval between two checks for abandoned imports.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// Offset of the page count in page 1.
+const PAGE_COUNT_AT: usize = 28;
+
+/// Bytes that a delta needs for each page, in addition to the page.
+const PAGE_OVERHEAD_BYTES: usize = 16;
+
+/// Description of the database that an import makes.
+#[derive(Clone, Debug)]
+pub struct ImportTarget {
+    pub name: DatabaseName,
+    pub page_size: usize,
+    pub pages: PageNo,
+    /// True if the import may replace a database with this name.
+    pub replace: bool,
+    /// False skips the checks of the content, except for the node's reserved tables.
+    pub check: bool,
+}
+
+impl Member {
+    /// Creates the hidden database of an import, and returns its id.
+    pub async fn begin_import(&self, target: &ImportTarget) -> Result<DatabaseId, Failure> {
+        if !is_page_size(target.page_size) {
+            return Err(Failure::Refused(
+                "the file has a page size that SQLite does not allow".into(),
+            ));
+        }
+        self.find_replaced(target).await?;
+        if self.imports().len() >= limits::IMPORTS_MAX {
+            return Err(Failure::Refused(format!(
+                "{} imports are unfinished: retry later; an abandoned one is removed after \
+                 timeouts.import",
+                limits::IMPORTS_MAX
+            )));
+        }
+        self.check_room_for(u64::from(target.pages) * target.page_size as u64)?;
+        let create = Change::Create { name: None, page_size: target.page_size };
+        match self.change_catalog(&create).await? {
+            Outcome::Created(id) => {
+                tracing::info!(database = %target.name, id, target.pages, "an import begins");
+                Ok(id)
+            }
+            _ => Err(Failure::NotLeader),
+        }
+    }
+
+    /// Appends pages to an import, if `first` is its next page. Returns the number of pages that
+    /// the import has afterwards. The client continues there, also after a change of leader.
+    pub async fn import_pages(
+        &self,
+        id: DatabaseId,
+        first: PageNo,
+        pages: Bytes,
+        cancel: &Cancel,
+    ) -> Result<PageNo, Failure> {
+        let (database, slot) = self.take_import(id, cancel).await?;
+        let store = database.store().clone();
+        if pages.len() > limits::IMPORT_PIECE_BYTES
+            || !pages.len().is_multiple_of(store.page_size())
+        {
+            return Err(Failure::Refused(
+                "a piece of an import must be whole pages, and at most 4 MiB".into(),
+            ));
+        }
+        if !pages.is_empty() && store.applied().page_count.checked_add(1) == Some(first) {
+            self.check_room()?;
+            let append = move || {
+                let _slot = slot;
+                let page_size = database.store().page_size();
+                let per_delta = limits::PART_BYTES_MAX / (page_size + PAGE_OVERHEAD_BYTES);
+                // One page fewer leaves room for the delta's header and the change of page 1.
+                pages.chunks((per_delta - 1) * page_size).try_for_each(|pages| {
+                    append(database.store(), pages).inspect(|()| database.wake_proposer())
+                })
+            };
+            let appended = self.env.executor.blocking(append).await.ok_or(Failure::NotLeader)?;
+            appended.map_err(|error| match error {
+                PagesError::Refused(_) => {
+                    Failure::Refused("the file's header does not fit its pages".into())
+                }
+                error => error.into(),
+            })?;
+            self.wait_for_head(&store).await?;
+        }
+        Ok(store.applied().page_count)
+    }
+
+    /// Checks a complete import and gives it its name. `digest` is the digest that the client
+    /// expects, if it knows one. The client may repeat the call.
+    pub async fn finish_import(
+        &self,
+        id: DatabaseId,
+        target: &ImportTarget,
+        digest: Option<u128>,
+        account: &Arc<Account>,
+        cancel: &Cancel,
+    ) -> Result<(), Failure> {
+        let is_finished = || self.catalog.by_id(id).is_some_and(|it| it.name() == target.name);
+        let (database, slot) = match self.take_import(id, cancel).await {
+            Err(_) if is_finished() => return Ok(()),
+            taken => taken?,
+        };
+        let point = database.store().applied();
+        if point.page_count != target.pages || digest.is_some_and(|it| it != point.digest) {
+            return Err(Failure::Refused(
+                "the imported pages differ from the file: import it again".into(),
+            ));
+        }
+        let (reader, stop, check) = (database.reader(account)?, cancel.clone(), target.check);
+        let check = move || (reader.connection.check_imported(check, &stop), slot);
+        let (checked, _slot) = self.sql_threads.scan(check).await.ok_or(Failure::NotLeader)?;
+        checked?;
+        // The file may have results of requests, written at any time until now.
+        self.requests.note_written(id, self.env.clock.monotonic());
+        let (name, replaces) = (target.name.clone(), self.find_replaced(target).await?);
+        match self.change_catalog(&Change::Rename { id, name, replaces }).await? {
+            Outcome::Exists(_) => Err(Failure::Refused(format!(
+                "another client has created the database {} meanwhile: import again",
+                target.name
+            ))),
+            Outcome::Missing => Err(self.no_import()),
+            _ => {
+                tracing::info!(database = %target.name, id, replaces, "an import is finished");
+                Ok(())
+            }
+        }
+    }
+
+    /// Drops the hidden database of an import. Does nothing if there is no such import.
+    pub async fn cancel_import(&self, id: DatabaseId, cancel: &Cancel) -> Result<(), Failure> {
+        // The slot keeps the import from getting its name before it is dropped.
+        let _slot = match self.take_import(id, cancel).await {
+            Err(Failure::Refused(_)) if self.find_import(id).is_none() => return Ok(()),
+            taken => taken?,
+        };
+        self.change_catalog(&Change::Drop { id }).await.map(drop)
+    }
+
+    /// Returns the database that the import would replace. Fails if it must not replace one.
+    async fn find_replaced(&self, target: &ImportTarget) -> Result<Option<DatabaseId>, Failure> {
+        match self.find_confirmed(&target.name).await? {
+            None => self.check_database_count().map(|()| None),
+            Some(store) if target.replace => Ok(Some(store.id())),
+            Some(_) => Err(Failure::Refused(format!(
+                "the database {} exists: use --replace to replace it, or choose another name",
+                target.name
+            ))),
+        }
+    }
+
+    /// Takes the write slot of an import, and waits until all its deltas are applied.
+    async fn take_import(
+        &self,
+        id: DatabaseId,
+        cancel: &Cancel,
+    ) -> Result<(Arc<Database>, SlotGuard), Failure> {
+        self.confirm_by_quorum().await?;
+        self.find_import(id).ok_or_else(|| self.no_import())?;
+        let database = self.open_existing(&DatabaseName::hidden(id)).await?;
+        let slot = database.slot().take(0, self.options.import_idle_max, cancel).await?;
+        self.wait_for_head(database.store()).await?;
+        // The previous holder of the slot may have finished or cancelled the import.
+        self.find_import(id).ok_or_else(|| self.no_import())?;
+        Ok((database, slot))
+    }
+
+    async fn wait_for_head(&self, store: &Store) -> Result<(), Failure> {
+        let waiting = store.wait_applied(store.head().version, store.epoch()).resolved();
+        match tokio::time::timeout(self.options.commit_timeout, waiting).await {
+            Ok(Resolution::Applied) => Ok(()),
+            // The client asks the next leader where to continue, so nothing is done twice.
+            Ok(Resolution::Dropped { .. }) | Err(_) => Err(Failure::NotLeader),
+        }
+    }
+
+    fn find_import(&self, id: DatabaseId) -> Option<Arc<Store>> {
+        self.catalog.by_name(&DatabaseName::hidden(id))
+    }
+
+    fn imports(&self) -> Vec<Arc<Store>> {
+        let mut hidden = self.catalog.hidden();
+        hidden.retain(|store| store.name() == DatabaseName::hidden(store.id()));
+        hidden
+    }
+
+    fn no_import(&self) -> Failure {
+        Failure::Refused(format!(
+            "the import is gone: it was cancelled, or it was silent for {} (timeouts.import)",
+            humantime::format_duration(self.options.import_idle_max)
+        ))
+    }
+
+    /// Fails if a voter lacks the disk space for a new database of `bytes`.
+    fn check_room_for(&self, bytes: u64) -> Result<(), Failure> {
+        // Until a checkpoint, the newest pages are also in the log and in a temporary file.
+        let needed = bytes + 2 * bytes.min(limits::SPILLED_BEFORE_CHECKPOINT_BYTES_MAX);
+        let mut short = self.others_with(|room_bytes| room_bytes < needed);
+        short.extend((self.catalog.room().beyond_bytes() < needed).then_some(self.id));
+        short.sort_unstable();
+        if short.is_empty() {
+            return Ok(());
+        }
+        let needed = bytesize::ByteSize(needed);
+        let why =
+            format!("the import needs {needed} of disk: free some space on the nodes {short:?}");
+        Err(Failure::Sql(SqlError::new(rusqlite::ffi::SQLITE_FULL, &why)))
+    }
+}
+
+/// Publishes a delta that appends `pages`. Also writes the new page count into page 1, as every
+/// transaction does. After the last delta, page 1 has the count of the imported file again.
+fn append(store: &Arc<Store>, pages: &[u8]) -> Result<(), PagesError> {
+    let snapshot = store.snapshot_head()?;
+    let mut written = Freeze::new(store, snapshot.point().page_count);
+    for page in pages.chunks(store.page_size()) {
+        let number = written.page_count().checked_add(1).filter(|number| *number < PageNo::MAX);
+        written.write(number.ok_or(PagesError::Refused("too many pages"))?, page)?;
+    }
+    let mut first = pages[..store.page_size()].to_vec();
+    // In the first delta there is no page 1 to read, so `first` keeps the file's first page.
+    snapshot.read(1, 0, &mut first)?;
+    first[PAGE_COUNT_AT..][..4].copy_from_slice(&written.page_count().to_be_bytes());
+    written.write(1, &first)?;
+    if let Some(frozen) = store.freeze(&snapshot, &written)? {
+        store.publish(frozen);
+    }
+    Ok(())
+}
+
+/// Starts the task that drops abandoned imports. It also forgets the connections of dropped and
+/// renamed databases.
+pub(super) fn spawn_cleaner(member: &Arc<Member>) -> JoinHandle<()> {
+    let member = member.clone();
+    tokio::spawn(async move {
+        // Version of each import, and the time since which the import is idle at that version.
+        let mut idle: BTreeMap<DatabaseId, (u64, Duration)> = BTreeMap::new();
+        let mut last_change = None;
+        loop {
+            tokio::time::sleep(LOOK).await;
+            let changed = member.catalog.last_change();
+            if std::mem::replace(&mut last_change, changed) != changed {
+                let of = member.clone();
+                member.env.executor.blocking(move || of.forget_departed()).await;
+            }
+            let now = member.env.clock.monotonic();
+            let imports = if member.leading_term().is_ok() { member.imports() } else { Vec::new() };
+            let since = |store: &Arc<Store>| {
+                let (id, version) = (store.id(), store.applied().version);
+                let is_used =
+                    member.databases.lock().get(&id).is_some_and(|it| it.slot().is_used());
+                let before = idle.get(&id).filter(|(seen, _)| *seen == version && !is_used);
+                (id, before.copied().unwrap_or((version, now)))
+            };
+            idle = imports.iter().map(since).collect();
+            for (id, (_, since)) in &idle {
+                if now.saturating_sub(*since) > member.options.import_idle_max
+                    && member.cancel_import(*id, &Cancel::default()).await.is_ok()
+                {
+                    tracing::warn!(id, "an abandoned import was removed");
+                }
+            }
+        }
+    })
+}

@@ -1,0 +1,53 @@
+//! Behaviour of a session when its database is dropped, replaced or renamed.
+//!
+//! A session belongs to a *name*. Between transactions it continues with the database that has the
+//! name now. If there is none, its statements fail with an error that says what happened.
+//!
+//! *Invariant*: a transaction never continues in another database. A session creates no database.
+
+use rusqlite::ffi;
+
+use super::super::Failure;
+use super::Session;
+use super::debts::Debts;
+
+impl Session {
+    /// Switches to the store that has the session's name now. A snapshot, a repair, an import or a
+    /// renaming may have changed it. Must not be called while the session has its own connection.
+    /// `debts` are those of the request's earlier statements.
+    #[inline]
+    pub(super) fn follow_replacement(&mut self, debts: &Debts) -> Result<(), Failure> {
+        if self.database.is_outdated() {
+            if !debts.is_unused() {
+                // The statements of one request must not run in two databases.
+                return Err(Failure::NotLeader);
+            }
+            let name = self.database.name();
+            // A member that got a snapshot only knows that the name is gone.
+            let unknown = || format!("the database {name} was dropped or renamed");
+            let gone = || Failure::Departed(self.database.departure().unwrap_or_else(unknown));
+            self.database = self.member.find_database(name).ok_or_else(gone)?;
+        }
+        Ok(())
+    }
+
+    /// Names the true reason if `failure` came from a drop, a replacement or a renaming.
+    pub(super) fn explain_departure(&mut self, failure: Failure) -> Failure {
+        let is_caused = match &failure {
+            Failure::NotLeader | Failure::Interrupted | Failure::Stopped(_) => true,
+            Failure::Sql(error) => error.primary() == ffi::SQLITE_IOERR,
+            _ => false,
+        };
+        let Some(why) = self.database.departure().filter(|_| is_caused) else { return failure };
+        self.drop_own();
+        if !self.believed.is_none() {
+            return Failure::TransactionEnded(super::believed::ended_because(&why));
+        }
+        let has_successor = self.member.catalog().by_name(self.database.name()).is_some();
+        match failure {
+            // Nothing was executed, so the client repeats the statement on the new database.
+            Failure::NotLeader if has_successor => failure,
+            _ => Failure::Departed(why),
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! Checks an imported database before clients can use it.
+//!
+//! *Invariant*: the checks only read. A refusal is one sentence that names the first problems.
+
+use rusqlite::ffi;
+
+use super::super::guard::{defines_reserved, is_reserved};
+use super::once::COLUMNS;
+use super::{Cancel, Columns, Connection, RowSink, SqlError, Surplus, Value, ValueRef};
+
+/// Most problems that one refusal names.
+const PROBLEMS_MAX: usize = 3;
+
+/// Most characters of a name or message from the file in a refusal.
+const SHOWN_CHARS_MAX: usize = 200;
+
+/// Starts of SQLite's messages about features that a node does not have or does not allow. A view
+/// can be broken in other ways, for example after DROP TABLE. It is then just as broken in SQLite.
+const UNSUPPORTED: [&str; 6] = [
+    "no such module",
+    "no such function",
+    "no such collation",
+    "no such tokenizer",
+    "unsafe use of",
+    "not authorized",
+];
+
+/// Sink that keeps all rows. Only for the node's own queries with small results.
+#[derive(Default)]
+pub struct AllRows(pub Vec<Vec<Value>>);
+
+impl RowSink for AllRows {
+    fn columns(&mut self, _: Columns<'_>) -> Result<(), SqlError> {
+        Ok(())
+    }
+
+    fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
+        self.0.push(values.iter().map(|value| value.stored().to_value()).collect());
+        Ok(())
+    }
+
+    fn begin(&mut self, _: super::Delivery) -> bool {
+        self.0.clear();
+        true
+    }
+}
+
+/// Row of `sqlite_schema`.
+struct Definition {
+    kind: String,
+    name: String,
+    table: String,
+    sql: String,
+}
+
+impl Connection {
+    /// Fails if the database misuses the node's reserved names. With `all`, also fails if pages are
+    /// broken, or if the schema needs something that the node does not have.
+    pub fn check_imported(&self, all: bool, cancel: &Cancel) -> Result<(), SqlError> {
+        let (mut problems, mut after) = (Vec::new(), 0);
+        // Reads one definition at a time, because the schema may be large.
+        while problems.len() < PROBLEMS_MAX
+            && let Some((rowid, definition)) =
+                self.definition_after(after, cancel).map_err(broken)?
+        {
+            after = rowid;
+            let problem = match definition.misuses_reserved() {
+                true => Some("names that begin with _quire_ are reserved".to_owned()),
+                false if all => self.unsupported_by(&definition, cancel)?,
+                false => None,
+            };
+            let Definition { kind, name, .. } = &definition;
+            problems.extend(problem.map(|why| shown(&format!("{kind} {name}: {why}"))));
+        }
+        if !problems.is_empty() {
+            let why =
+                format!("the file has a schema that quire cannot use ({})", problems.join("; "));
+            return Err(SqlError::new(ffi::SQLITE_ERROR, &why));
+        }
+        if !all {
+            return Ok(());
+        }
+        let found = self.texts("PRAGMA quick_check(1)", &[], cancel).map_err(broken)?;
+        match found.first().and_then(|row| row.first()).map(String::as_str) {
+            Some("ok") | None => Ok(()),
+            Some(problem) => {
+                let problem = problem.trim_start_matches("*** in database main ***\n");
+                Err(broken(SqlError::new(ffi::SQLITE_CORRUPT, problem)))
+            }
+        }
+    }
+
+    fn definition_after(
+        &self,
+        rowid: i64,
+        cancel: &Cancel,
+    ) -> Result<Option<(i64, Definition)>, SqlError> {
+        let sql = "SELECT rowid, type, name, tbl_name, sql FROM sqlite_schema WHERE rowid > ? \
+                   ORDER BY rowid LIMIT 1";
+        let row = self.texts(sql, &[Value::Integer(rowid)], cancel)?.pop();
+        let Some([rowid, kind, name, table, sql]) =
+            row.and_then(|row| <[String; 5]>::try_from(row).ok())
+        else {
+            return Ok(None);
+        };
+        Ok(Some((rowid.parse().unwrap_or(i64::MAX), Definition { kind, name, table, sql })))
+    }
+
+    /// Prepares statements that use a definition, as a client would. Returns SQLite's message if
+    /// one of them needs a feature that the node does not have.
+    fn unsupported_by(&self, of: &Definition, cancel: &Cancel) -> Result<Option<String>, SqlError> {
+        let table = quoted(&of.table);
+        let mut statements = vec![format!("SELECT * FROM {table}")];
+        if of.kind != "view" && !of.table.starts_with("sqlite_") && !is_reserved(&of.table) {
+            // Preparing a write also compiles the table's triggers, indexes and constraints.
+            let columns = "SELECT name FROM pragma_table_info(?)";
+            let columns = self.texts(columns, &[of.table.as_str().into()], cancel);
+            let set = |name: &String| format!("{} = NULL", quoted(name));
+            let all: Vec<String> = columns.unwrap_or_default().iter().flatten().map(set).collect();
+            statements.push(format!("INSERT INTO {table} DEFAULT VALUES"));
+            statements.push(format!("UPDATE {table} SET {}", all.join(", ")));
+            statements.push(format!("DELETE FROM {table}"));
+        }
+        // The statements for a table cover its indexes and triggers. Only a trigger on a view needs
+        // statements of its own.
+        let is_covered = of.kind == "index" || of.kind == "trigger" && !self.is_view(of, cancel)?;
+        for statement in statements.iter().filter(|_| !is_covered) {
+            match self.describe(statement) {
+                Err(error) if UNSUPPORTED.iter().any(|it| error.message.contains(it)) => {
+                    return Ok(Some(error.message));
+                }
+                Err(error) if error.cause.is_some() => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(None)
+    }
+
+    fn is_view(&self, of: &Definition, cancel: &Cancel) -> Result<bool, SqlError> {
+        let sql = "SELECT 1 FROM sqlite_schema WHERE type = 'view' AND name = ?";
+        Ok(!self.texts(sql, &[of.table.as_str().into()], cancel)?.is_empty())
+    }
+
+    /// Runs a query, and returns its values as texts.
+    fn texts(
+        &self,
+        sql: &str,
+        params: &[Value],
+        cancel: &Cancel,
+    ) -> Result<Vec<Vec<String>>, SqlError> {
+        let mut rows = AllRows::default();
+        // The time limit for clients' statements does not apply: a large file takes long to check.
+        let run = || self.prepare_and_step(sql, params, Surplus::Refused, &mut rows);
+        self.stop.watch_until(std::time::Duration::MAX, cancel, run)?;
+        let text = |value| match value {
+            Value::Integer(integer) => integer.to_string(),
+            Value::Text(text) => text.to_string_lossy().into_owned(),
+            Value::Blob(blob) => String::from_utf8_lossy(&blob).into_owned(),
+            _ => String::new(),
+        };
+        Ok(rows.0.into_iter().map(|row| row.into_iter().map(text).collect()).collect())
+    }
+}
+
+impl Definition {
+    /// True unless the only use of a reserved name is the node's own table of requests. A backup
+    /// has that table.
+    fn misuses_reserved(&self) -> bool {
+        let is_own_table = self.sql == format!("CREATE TABLE _quire_requests{COLUMNS}");
+        let is_own_index = self.name == "sqlite_autoindex__quire_requests_1" && self.sql.is_empty();
+        let is_used = is_reserved(&self.name) || is_reserved(&self.table);
+        (is_used || defines_reserved(&self.sql)) && !is_own_table && !is_own_index
+    }
+}
+
+fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// Shortens a text from the file to one line without control characters.
+fn shown(text: &str) -> String {
+    text.chars().take(SHOWN_CHARS_MAX).map(|c| if c.is_control() { ' ' } else { c }).collect()
+}
+
+/// Says that the file is at fault, if SQLite found it corrupt.
+fn broken(error: SqlError) -> SqlError {
+    let codes = [ffi::SQLITE_CORRUPT, ffi::SQLITE_NOTADB, ffi::SQLITE_ERROR];
+    if error.cause.is_some() || !codes.contains(&error.primary()) {
+        return error;
+    }
+    let why = format!(
+        "the file is damaged ({}): repair it with `.recover` of sqlite3",
+        shown(&error.message)
+    );
+    SqlError::new(ffi::SQLITE_ERROR, &why)
+}
