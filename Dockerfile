@@ -8,13 +8,15 @@
 
 FROM rust:1.95-slim-bookworm AS build
 # SQLite and the allocator are compiled from source, which needs a C compiler and make.
+# Backups to S3 need the certificates.
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends gcc libc6-dev make \
+    && apt-get install --yes --no-install-recommends ca-certificates gcc libc6-dev make \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
 RUN cargo rustc --release --locked --bin quire -- -C target-feature=+crt-static -C strip=symbols \
     && install -D target/release/quire /image/usr/local/bin/quire \
+    && install -D --mode 0644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt \
     && install --directory --owner 10001 --group 10001 --mode 0700 /image/data \
     && install --directory --mode 1777 /image/tmp
 

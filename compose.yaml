@@ -1,6 +1,6 @@
 # A cluster of three: `docker compose up --build`, then
 #
-#   docker compose exec quire-1 quire sql --server quire-1:9001 shop
+#   docker compose exec quire-1 quire sql --server quire-1:9001 --create shop
 #
 # Plain text on a network of its own (there is no TLS yet): no port is published.
 

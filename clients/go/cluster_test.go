@@ -130,7 +130,7 @@ func findLeader(t *testing.T) *node {
 	defer cancel()
 	for pause := backoff(0); pause.wait(ctx); {
 		for _, n := range nodes {
-			if s, err := probe(ctx, n.address, false); err == nil {
+			if s, err := new(connector).probe(ctx, n.address, false); err == nil {
 				s.Close()
 				return n
 			}

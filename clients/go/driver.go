@@ -79,7 +79,7 @@ func (Driver) OpenConnector(dsn string) (driver.Connector, error) {
 	for _, setting := range strings.Split(settings, "&") {
 		if setting != "" && !c.applySetting(setting) {
 			return nil, fmt.Errorf("quire: the setting %q is invalid: use read (linearizable, "+
-				"lease, local) or timeout (5s, 500ms)", setting)
+				"lease, local), timeout (5s, 500ms) or create (true, false)", setting)
 		}
 	}
 	return c, nil
@@ -87,10 +87,11 @@ func (Driver) OpenConnector(dsn string) (driver.Connector, error) {
 
 // connector is the state that all connections of one sql.DB share.
 type connector struct {
-	addresses []string
-	database  string
-	timeout   time.Duration
-	readLevel uint64
+	addresses  []string
+	database   string
+	timeout    time.Duration
+	readLevel  uint64
+	helloFlags uint64
 
 	mutex      sync.Mutex
 	leader     string    // Address of the last known leader, or empty.
@@ -104,6 +105,8 @@ func (c *connector) applySetting(setting string) (valid bool) {
 	switch key, value, _ := strings.Cut(setting, "="); key {
 	case "read":
 		c.readLevel, valid = map[string]uint64{"linearizable": 0, "lease": 1, "local": 2}[value]
+	case "create":
+		c.helloFlags, valid = map[string]uint64{"true": 0, "false": helloNoCreate}[value]
 	case "timeout":
 		timeout, err := time.ParseDuration(value)
 		c.timeout, valid = timeout, err == nil && timeout > 0

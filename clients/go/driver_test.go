@@ -9,6 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
+	"os/exec"
 	"reflect"
 	"strings"
 	"testing"
@@ -237,4 +239,38 @@ func TestAnyAddressLeadsToTheLeader(t *testing.T) {
 	if errors.Is(err, ErrOutcomeUnknown) {
 		t.Fatalf("nothing was sent, but the error is %v", err)
 	}
+}
+
+func TestCreateFalseCreatesNoDatabase(t *testing.T) {
+	requireCluster(t)
+	all := strings.Join(addresses, ",")
+	db := open(t, fmt.Sprintf("quire://%s/named?create=false&timeout=%v", all, patience))
+	// A statement that is repeated until its time limit does not end with an *Error.
+	expectRefusal := func(s session, want string) {
+		t.Helper()
+		for _, text := range []string{"CREATE TABLE u(v)", "SELECT 1"} {
+			_, err := s.ExecContext(context.Background(), text)
+			if codeOf(err) != 14 || !strings.Contains(err.Error(), want) {
+				t.Fatalf("%s: got %v, want %q", text, err, want)
+			}
+		}
+	}
+	manage := func(arguments ...string) {
+		t.Helper()
+		command := exec.Command(os.Getenv("QUIRE_BIN"), append(arguments, "--server", all)...)
+		if output, err := command.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %v: %s", arguments, err, output)
+		}
+	}
+	expectRefusal(db, "there is no database named")
+
+	// This fails if the driver has created the database.
+	manage("database", "create", "named")
+	conn, err := db.Conn(context.Background())
+	check(t, err)
+	defer conn.Close()
+	mustExec(t, conn, "CREATE TABLE t(v)")
+	manage("database", "drop", "named")
+	expectRefusal(conn, "was dropped")
+	expectRefusal(db, "there is no database named")
 }

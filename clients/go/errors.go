@@ -31,6 +31,7 @@ const (
 	codeCorrupt          = 11
 	codeNotFound         = 12
 	codeFull             = 13
+	codeCannotOpen       = 14
 	codeConstraint       = 19
 	codeRequestForgotten = 1101
 	codeNotLeader        = 10250

@@ -18,6 +18,7 @@ func TestConnectionStrings(t *testing.T) {
 		"quire://a:1/shop?timeuot=5s":  "is invalid",
 		"quire://a:1/shop?timeout=5":   "is invalid",
 		"quire://a:1/shop?read=strong": "is invalid",
+		"quire://a:1/shop?create=no":   "is invalid",
 	} {
 		_, err := Driver{}.OpenConnector(dsn)
 		if (err == nil) != (problem == "") || err != nil && !strings.Contains(err.Error(), problem) {

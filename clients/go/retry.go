@@ -83,6 +83,9 @@ func (c *conn) sendUntilAnswered(ctx context.Context, r request) ([]*frame, erro
 		switch {
 		case r.writes && codeOf(err) == codeRequestForgotten, inDoubt && r.id == nil:
 			return nil, newOutcomeError(ctx, ErrOutcomeUnknown, err)
+		case inDoubt && sent && codeOf(err) == codeCannotOpen:
+			// The database was renamed or dropped, and the ids with it.
+			return nil, newOutcomeError(ctx, ErrOutcomeUnknown, err)
 		case !inDoubt && errors.Is(err, errTooLarge):
 			return nil, explainError(ctx, err)
 		case needsNewSocket(err), inDoubt && (!sent || mayPrecedeLookup(err)):

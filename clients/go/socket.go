@@ -132,7 +132,7 @@ func networkOf(address string) string {
 
 // probe returns a socket if the node at the address leads. Otherwise it asks the leader that
 // the node names, if follow is set.
-func probe(parent context.Context, address string, follow bool) (*socket, error) {
+func (c *connector) probe(parent context.Context, address string, follow bool) (*socket, error) {
 	ctx, cancel := context.WithTimeout(parent, probeTimeout)
 	defer cancel()
 	connection, err := new(net.Dialer).DialContext(ctx, networkOf(address), address)
@@ -140,7 +140,7 @@ func probe(parent context.Context, address string, follow bool) (*socket, error)
 		return nil, err
 	}
 	s := &socket{Conn: connection, reader: bufio.NewReader(connection), address: address}
-	leader, leaderAddress, err := s.askLeader(ctx)
+	leader, leaderAddress, err := s.askLeader(ctx, c.helloFlags)
 	if err == nil && leader == s.node {
 		return s, nil
 	}
@@ -151,15 +151,15 @@ func probe(parent context.Context, address string, follow bool) (*socket, error)
 	case leaderAddress == "":
 		return nil, fmt.Errorf("%s knows no leader", address)
 	case follow:
-		return probe(parent, leaderAddress, false)
+		return c.probe(parent, leaderAddress, false)
 	}
 	return nil, fmt.Errorf("%s does not lead", address)
 }
 
 // askLeader begins the protocol and notes the node's id. It returns the leader's id and address.
-func (s *socket) askLeader(ctx context.Context) (uint64, string, error) {
+func (s *socket) askLeader(ctx context.Context, helloFlags uint64) (uint64, string, error) {
 	defer s.watch(ctx, nil)()
-	hello := newFrame(requestHello).putWord(extensionVersion).putWord(0).finish()
+	hello := newFrame(requestHello).putWord(extensionVersion).putWord(helloFlags).finish()
 	requests := append(append(encoder{}.putWord(protocolVersion), hello...), leaderFrame...)
 	answer, err := s.call(requests, answerHello)
 	if err != nil && isUnanswered(err) {
@@ -189,7 +189,7 @@ func (c *connector) searchLeader(ctx context.Context) (*socket, error) {
 	results := make(chan probed)
 	for _, address := range c.addresses {
 		go func(address string) {
-			s, err := probe(ctx, address, true)
+			s, err := c.probe(ctx, address, true)
 			results <- probed{s, err}
 		}(address)
 	}
@@ -221,7 +221,7 @@ func (c *connector) dialLeader(ctx context.Context) (*socket, error) {
 	address := c.leader
 	c.mutex.Unlock()
 	if address != "" {
-		if s, err := probe(ctx, address, false); err == nil {
+		if s, err := c.probe(ctx, address, false); err == nil {
 			return s, nil
 		}
 		c.forgetLeader(address)

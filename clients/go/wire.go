@@ -18,6 +18,7 @@ const (
 
 	protocolVersion  = 1
 	extensionVersion = 3 // Has request ids, and texts with a NUL.
+	helloNoCreate    = 4 // Flag of Hello: Open fails if the database is missing.
 
 	requestLeader    = 0
 	requestOpen      = 3

@@ -427,10 +427,17 @@ impl Cluster {
     /// Returns a field of node `id`'s `/proc/PID/status` (VmHWM, RssAnon), in bytes.
     pub fn memory_bytes(&self, id: usize, field: &str) -> Result<u64> {
         let pid = self.pid(id).with_context(|| format!("node {id} does not run"))?;
-        let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-        let line = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
-        let kib = line.and_then(|line| line.split_whitespace().next());
-        Ok(kib.with_context(|| format!("no {field} of node {id}"))?.parse::<u64>()? << 10)
+        Ok(process_number(pid, "status", field)? << 10)
+    }
+
+    /// Returns the sorted names of the files in node `id`'s directory of databases.
+    pub fn database_files(&self, id: usize) -> Result<Vec<String>> {
+        file_names(&self.dir(id).join("databases"))
+    }
+
+    /// Returns a path for a test's own file. The file is removed with the cluster.
+    pub fn scratch(&self, name: &str) -> String {
+        self.dir(1).with_file_name(name).display().to_string()
     }
 
     /// Returns a client that follows the leader.
@@ -634,6 +641,24 @@ pub fn copy_dir(from: &Path, to: &Path) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Returns the sorted names of the entries of a directory.
+pub fn file_names(dir: &Path) -> Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in std::fs::read_dir(dir).with_context(|| dir.display().to_string())? {
+        names.push(entry?.file_name().to_string_lossy().into_owned());
+    }
+    names.sort();
+    Ok(names)
+}
+
+/// Returns the number in the line `field` of `/proc/PID/FILE`.
+fn process_number(pid: u32, file: &str, field: &str) -> Result<u64> {
+    let lines = std::fs::read_to_string(format!("/proc/{pid}/{file}"))?;
+    let line = lines.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
+    let number = line.and_then(|line| line.split_whitespace().next());
+    Ok(number.with_context(|| format!("no {field} of process {pid}"))?.parse()?)
 }
 
 fn duplicate(file: &File) -> Result<Stdio> {

@@ -4,7 +4,7 @@
 //! *Invariant*: only files with such names are listed or removed. The backup that was just made is
 //! never removed, even if a wrong clock makes it look old.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
 use bytes::Bytes;
@@ -17,10 +17,11 @@ use super::place::Place;
 
 const SUFFIX: &str = ".db.zst";
 
+const SECOND: Duration = Duration::from_secs(1);
+
 /// A backup in an archive.
 pub struct Backup {
     pub file: Place,
-    name: String,
     pub taken: SystemTime,
     pub version: u64,
     /// Size of the file.
@@ -41,7 +42,7 @@ pub async fn backups(archive: &Place, database: &DatabaseName) -> Result<Vec<Bac
     let backup = |entry: super::place::Entry| {
         let (taken, version) = parse_name(&entry.name)?;
         let file = directory.join(&entry.name);
-        Some(Backup { file, taken, version, bytes: entry.bytes?, name: entry.name })
+        Some(Backup { file, taken, version, bytes: entry.bytes? })
     };
     let mut backups: Vec<Backup> = directory.list().await?.into_iter().filter_map(backup).collect();
     backups.sort_by_key(|backup| (backup.taken, backup.version));
@@ -49,21 +50,29 @@ pub async fn backups(archive: &Place, database: &DatabaseName) -> Result<Vec<Bac
 }
 
 /// Adds a backup. With `keep`, then removes the oldest backups of this database until that many are
-/// left. Returns the new file and its size.
+/// left. Returns the new file and its size. May move the header's time forward by some seconds.
 pub async fn add(
     archive: &Place,
-    header: &Header,
+    header: &mut Header,
     pieces: impl Stream<Item = Result<Bytes>>,
     keep: Option<u64>,
 ) -> Result<(Place, u64)> {
     let database = DatabaseName::new(&header.database)?;
+    // Versions begin again after an import, so only the time tells backups apart and orders them.
+    let (earlier, mut taken) =
+        (backups(archive, &database).await?, humantime::parse_rfc3339(&header.taken)?);
+    while earlier.iter().any(|backup| backup.taken == taken) {
+        tokio::time::sleep(SECOND).await;
+        taken += SECOND;
+    }
+    header.taken = humantime::format_rfc3339_seconds(taken).to_string();
     let name = format!("{}-v{}{SUFFIX}", header.taken.replace(':', ""), header.version);
     let file = archive.join(database.as_str()).join(&name);
     let bytes = super::file::write(&file, header, pieces).await?;
-    if let Some(keep) = keep {
-        let earlier = backups(archive, &database).await?.into_iter().filter(|it| it.name != name);
+    // An empty database may come from a client's Open after a drop by mistake.
+    if let Some(keep) = keep.filter(|_| header.pages > 0) {
         let kept = usize::try_from(keep.saturating_sub(1)).unwrap_or(usize::MAX);
-        for old in earlier.rev().skip(kept).collect::<Vec<_>>() {
+        for old in &earlier[..earlier.len().saturating_sub(kept)] {
             old.file.remove().await?;
         }
     }
@@ -76,9 +85,8 @@ pub(super) async fn probe(archive: &Place, name: &str) -> Result<()> {
     let mut upload = file.create().await?;
     upload.write(name.into()).await?;
     upload.finish().await?;
-    file.read(0..1).await?;
-    archive.list().await?;
-    file.remove().await
+    let read = async { file.read(0..1).await.and(archive.list().await) }.await;
+    read.and(file.remove().await)
 }
 
 fn parse_name(name: &str) -> Option<(SystemTime, u64)> {

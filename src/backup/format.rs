@@ -175,3 +175,75 @@ pub(super) fn decompress(compressed: &[u8], frame: Frame, bytes: usize) -> Optio
     (crc32c::crc32c(compressed) == frame.checksum).then_some(())?;
     zstd::bulk::decompress(compressed, bytes).ok().filter(|pages| pages.len() == bytes)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn header(pages: u32) -> Header {
+        Header::new("shop", Duration::from_secs(86_400), 3, (4096, pages), 0x55 << 64 | 0x44)
+    }
+
+    fn with_crc(bytes: &[u8]) -> Vec<u8> {
+        [bytes, &crc32c::crc32c(bytes).to_le_bytes()].concat()
+    }
+
+    /// Compares the layout with docs/format.md. The values have no meaning.
+    #[test]
+    fn the_bytes_are_the_drawn_ones() {
+        let json = concat!(
+            r#"{"format":1,"database":"shop","taken":"1970-01-02T00:00:00Z","version":3,"#,
+            r#""page_size":4096,"pages":2,"digest":"00000000000000550000000000000044"}"#,
+        );
+        let length = u32::try_from(json.len() + 4).unwrap().to_le_bytes();
+        let first = with_crc(&[&b"\x51\x2a\x4d\x18"[..], &length, json.as_bytes()].concat());
+        assert_eq!(header(2).encode().unwrap(), first);
+        assert_eq!(Header::decode(&first), Ok((header(2), first.len() as u64)));
+
+        let frames = vec![Frame { bytes: 258, checksum: 7 }];
+        let mut closing = with_crc(b"\x51\x2a\x4d\x18\x14\0\0\0\x02\x01\0\0\x07\0\0\0");
+        closing.extend(b"QUIREEND");
+        assert_eq!(encode_closing(&frames), closing);
+        assert_eq!(closing_bytes(1), closing.len() as u64);
+        assert_eq!(decode_closing(&closing), Some(frames));
+    }
+
+    #[test]
+    fn zstandard_alone_gives_the_pages() {
+        let header = header(1025);
+        let pages: Vec<u8> = (0..=250).cycle().take(1025 * 4096).collect();
+        let (mut file, mut frames) = (header.encode().unwrap(), Vec::new());
+        for piece in pages.chunks(FRAME_BYTES) {
+            let (compressed, frame) = compress(piece).unwrap();
+            assert!(decompress(&compressed, frame, piece.len()).unwrap() == piece);
+            file.extend(compressed);
+            frames.push(frame);
+        }
+        file.extend(encode_closing(&frames));
+        assert_eq!((frames.len(), header.frames()), (2, 2));
+        assert!(zstd::decode_all(&file[..]).unwrap() == pages);
+    }
+
+    #[test]
+    fn a_newer_format_is_named() {
+        let error = Header::decode(&skippable(br#"{"format":2,"pages":[]}"#, b"")).unwrap_err();
+        assert!(error.starts_with("has format 2, of a newer version"), "{error}");
+    }
+
+    proptest! {
+        #[test]
+        fn arbitrary_bytes_never_panic(bytes: Vec<u8>) {
+            let marked = [&MAGIC[..], &bytes].concat();
+            for bytes in [skippable(&bytes, b""), skippable(&bytes, END), marked, bytes] {
+                let frame = Frame { bytes: 0, checksum: crc32c::crc32c(&bytes) };
+                let _ = Header::decode(&bytes);
+                let _ = decode_closing(&bytes);
+                let _ = decompress(&bytes, frame, 4096);
+            }
+        }
+    }
+}

@@ -122,8 +122,8 @@ async fn back_up(
         return Ok(());
     }
     let size = (u32::try_from(store.page_size())?, point.page_count);
-    let header = Header::new(name.as_str(), now, point.version, size, point.digest);
-    let (file, bytes) = archive::add(archive, &header, pieces(snapshot), Some(keep)).await?;
+    let mut header = Header::new(name.as_str(), now, point.version, size, point.digest);
+    let (file, bytes) = archive::add(archive, &mut header, pieces(snapshot), Some(keep)).await?;
     tracing::info!(database = %name, version = point.version, %file, bytes, "made a backup");
     Ok(())
 }

@@ -81,6 +81,10 @@ impl Place {
     /// Reads a path, or `s3://bucket/key`.
     pub async fn parse(text: &str) -> Result<Place> {
         let Some((scheme, rest)) = text.split_once("://") else {
+            // These are an unset variable, standard output, and a typing error.
+            if text.is_empty() || text == "-" || text.starts_with("s3:") {
+                bail!("`{text}`: write a path, or s3://bucket/prefix");
+            }
             return Ok(Place::Local(text.into()));
         };
         let (bucket, key) = rest.split_once('/').unwrap_or((rest, ""));
@@ -91,7 +95,7 @@ impl Place {
         let key = Key::parse(key).map_err(|error| anyhow!("{text}: {error}"))?;
         let name = bucket.to_owned();
         // Connecting reads the machine's certificates.
-        let store = blocking(move || connect(&name).map_err(io::Error::other)).await;
+        let store = blocking(move || Ok(connect(&name))).await?;
         let store = store.map_err(|error| anyhow!("{text}: {error}"))?;
         Ok(Place::Bucket { store, bucket: bucket.to_owned(), key })
     }
@@ -106,12 +110,12 @@ impl Place {
     }
 
     /// Waits for `call` at most [`limits::BACKUP_STALL_MAX`]. An error names this place.
-    async fn within<T, E: fmt::Display>(
+    async fn within<T, E: Into<anyhow::Error>>(
         &self,
         call: impl Future<Output = Result<T, E>>,
     ) -> Result<T> {
         match tokio::time::timeout(limits::BACKUP_STALL_MAX, call).await {
-            Ok(done) => done.map_err(|error| anyhow!("{self}: {error}")),
+            Ok(done) => done.map_err(|error| anyhow!("{self}: {}", explain(&error.into()))),
             Err(_) => bail!("{self} does not answer"),
         }
     }
@@ -239,7 +243,7 @@ impl Upload {
     }
 }
 
-fn connect(bucket: &str) -> object_store::Result<Arc<dyn ObjectStore>> {
+fn connect(bucket: &str) -> Result<Arc<dyn ObjectStore>> {
     // rustls prefers aws-lc for its post-quantum key exchange: see docs/decisions/0034.
     #[allow(deprecated)]
     let provider = rustls::crypto::ring::default_provider();
@@ -248,14 +252,42 @@ fn connect(bucket: &str) -> object_store::Result<Arc<dyn ObjectStore>> {
     let retry = RetryConfig { max_retries: 5, ..RetryConfig::default() };
     let mut builder = AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(retry);
     let endpoint = builder.get_config_value(&AmazonS3ConfigKey::Endpoint);
-    if endpoint.is_some_and(|endpoint| endpoint.starts_with("http://")) {
-        builder = builder.with_allow_http(true);
+    // The library panics if it cannot build a request from its settings.
+    if let Some(endpoint) = endpoint {
+        let rest = endpoint.strip_prefix("http://").or(endpoint.strip_prefix("https://"));
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:/[]".contains(&byte);
+        if !rest.is_some_and(|rest| !rest.is_empty() && rest.bytes().all(is_plain)) {
+            bail!("AWS_ENDPOINT is {endpoint:?}: write it as https://host:port");
+        }
+        if endpoint.starts_with("http://") {
+            builder = builder.with_allow_http(true);
+        }
+    }
+    for key in [AmazonS3ConfigKey::AccessKeyId, AmazonS3ConfigKey::Token, AmazonS3ConfigKey::Region]
+    {
+        let value = builder.get_config_value(&key).unwrap_or_default();
+        if !value.bytes().all(|byte| byte.is_ascii_graphic()) {
+            bail!("{} has a space or a line end: remove it", key.as_ref().to_uppercase());
+        }
     }
     if std::env::var_os("AWS_TIMEOUT").is_none() {
         // The library's default of 30 s is too short for a part on a slow link.
         builder = builder.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), "5m");
     }
     Ok(Arc::new(builder.build()?))
+}
+
+/// Shortens an error to its cause. The errors of a bucket have a whole request and XML in them.
+fn explain(error: &anyhow::Error) -> String {
+    let (all, cause) = (error.to_string(), error.root_cause().to_string());
+    let tag = |name| Some(all.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
+    match (tag("Code"), tag("Message")) {
+        (Some(code), Some(message)) => format!("{code}: {message}"),
+        _ if all.contains("/latest/api/token") => {
+            "there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned()
+        }
+        _ => cause,
+    }
 }
 
 fn directory_of(file: &Path) -> &Path {

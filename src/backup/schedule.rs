@@ -104,14 +104,27 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
     if !(to.starts_with('/') || to.starts_with("s3://")) || to.len() > TEXT_MAX {
         return refuse("the destination must be an absolute path, or s3://bucket/prefix".into());
     }
-    if *every_ms < millis(LOOK) || *keep == 0 {
+    if *every_ms < millis(LOOK) || !(1..=i64::MAX.cast_unsigned()).contains(keep) {
         return refuse("a schedule needs an interval of 1s or more, and keeps 1 or more".into());
     }
     if database.as_str() != Some(ALL) {
         let name = DatabaseName::new(&database.to_string_lossy());
         member.existing(&name.map_err(|error| Failure::Refused(error.to_string()))?).await?;
     }
-    if list(member).await?.len() >= limits::SCHEDULES_MAX {
+    let schedules = list(member).await?;
+    let overlaps = |other: &Schedule| {
+        let names = [database, &other.database].map(Text::as_str);
+        let is_same_place = key(database, destination) == key(database, &other.destination);
+        is_same_place && names[0] != names[1] && names.contains(&Some(ALL))
+    };
+    if let Some(other) = schedules.iter().find(|it| overlaps(&it.schedule)) {
+        return refuse(format!(
+            "the schedule for {} has this destination, and each would remove the other's backups: \
+             choose another destination",
+            other.schedule.database
+        ));
+    }
+    if schedules.len() >= limits::SCHEDULES_MAX {
         return refuse("there are too many schedules: use one for all databases".into());
     }
     let (members, probe) = (member.core().view().members, Job::Probe { destination: to.into() });

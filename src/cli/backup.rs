@@ -21,28 +21,25 @@ use super::logging;
 use super::process::{CommandError, progress_bar, runtime, say};
 use super::table::{Mode, Output};
 
+/// Advice for an operator who names the directory of one database.
+pub(super) const LAYOUT: &str = "name the directory that has a directory for each database";
+
 #[derive(Clone, Debug, Args)]
-#[command(subcommand_negates_reqs = true, allow_missing_positional = true)]
+#[command(override_usage = "quire backup [OPTIONS] <DATABASE|--all> <PLACE>\n       \
+                            quire backup [OPTIONS] <COMMAND>")]
 pub(crate) struct BackupArgs {
     #[command(flatten)]
     cluster: ClusterArgs,
     #[command(subcommand)]
     command: Option<BackupCommand>,
-    /// Back up every database
-    #[arg(long, conflicts_with = "database")]
-    all: bool,
+    #[command(flatten)]
+    which: Which,
     /// Copy from this member instead of the leader
     #[arg(long, value_name = "ADDRESS")]
     at: Option<String>,
     /// Afterwards remove older backups, so that this many of each database are left
     #[arg(long, value_name = "COUNT")]
     keep: Option<NonZeroU64>,
-    /// Name of the database
-    #[arg(required_unless_present = "all")]
-    database: Option<String>,
-    /// Directory or s3://bucket/prefix; or a new file with a name that ends in .zst
-    #[arg(required = true)]
-    destination: Option<String>,
 }
 
 #[derive(Clone, Debug, Subcommand)]
@@ -70,7 +67,7 @@ enum ScheduleCommand {
     /// Add a schedule, or change one; the first backup is made at once
     Add {
         #[command(flatten)]
-        which: Scheduled,
+        which: Which,
         /// Time between two backups, such as 1h
         #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
         every: Duration,
@@ -85,56 +82,73 @@ enum ScheduleCommand {
         mode: Mode,
     },
     /// Remove a schedule; its backups stay
-    Remove(Scheduled),
+    Remove(Which),
 }
 
+// clap cannot leave out the first of two arguments if options may stand between them.
 #[derive(Clone, Debug, Args)]
-#[command(allow_missing_positional = true)]
-struct Scheduled {
-    /// Every database, also those created later
-    #[arg(long, conflicts_with = "database")]
+pub(super) struct Which {
+    /// Every database, instead of a name
+    #[arg(long)]
     all: bool,
     /// Name of the database
-    #[arg(required_unless_present = "all")]
     database: Option<String>,
-    /// Absolute path of a directory on the members' machines, or s3://bucket/prefix
-    destination: String,
+    /// Directory or s3://bucket/prefix; or, except in a schedule, one file that ends in .zst
+    place: Option<String>,
 }
 
-impl Scheduled {
-    fn database(&self) -> &str {
-        self.database.as_deref().unwrap_or("*")
+impl Which {
+    /// Returns the database, or `None` for all, and the place.
+    pub(super) fn split(&self) -> Result<(Option<&str>, &str), CommandError> {
+        match (self.all, self.database.as_deref(), self.place.as_deref()) {
+            (true, Some(place), None) => Ok((None, place)),
+            (false, Some(database), Some(place)) => Ok((Some(database), place)),
+            _ => Err(CommandError::Usage(
+                "name a database or --all, and then the place of the backups".to_owned(),
+            )),
+        }
     }
 }
 
 pub(crate) fn run(args: &BackupArgs, log: &LogArgs) -> Result<(), CommandError> {
     logging::start_client(log)?;
+    let (database, place) = match &args.command {
+        None => args.which.split()?,
+        Some(BackupCommand::Schedule(
+            ScheduleCommand::Add { which, .. } | ScheduleCommand::Remove(which),
+        )) => which.split()?,
+        Some(_) => (None, ""),
+    };
     let run = async {
         match &args.command {
-            None => back_up_all(args).await,
+            None => back_up_all(args, database, place).await,
             Some(BackupCommand::List { archive, mode }) => list(archive, *mode).await,
             Some(BackupCommand::Verify { file }) => verify(file).await,
             Some(BackupCommand::Schedule(command)) => {
-                schedule(&args.cluster.client()?, command).await
+                schedule(&args.cluster.client()?, command, database.unwrap_or("*"), place).await
             }
         }
     };
     Ok(runtime()?.block_on(unless_interrupted(run))?)
 }
 
-async fn back_up_all(args: &BackupArgs) -> Result<()> {
-    let destination = args.destination.as_deref().unwrap_or_default();
+async fn back_up_all(args: &BackupArgs, database: Option<&str>, destination: &str) -> Result<()> {
+    ensure!(
+        !destination.ends_with(".db"),
+        "a backup is compressed: name it {destination}.zst, or use `quire dump`"
+    );
     let (place, is_file) = (Place::parse(destination).await?, destination.ends_with(".zst"));
     if is_file {
-        ensure!(!args.all && args.keep.is_none(), "--all and --keep need a directory, not a file");
+        let is_one = database.is_some() && args.keep.is_none();
+        ensure!(is_one, "--all and --keep need a directory, not a file");
         ensure!(place.size().await?.is_none(), "{place} exists: name another file");
     }
     let mut client = args.cluster.client()?;
     if let Some(address) = &args.at {
         client = client.at(address)?;
     }
-    let names = match &args.database {
-        Some(name) => vec![name.clone()],
+    let names = match database {
+        Some(name) => vec![name.to_owned()],
         None => client.databases().await?,
     };
     for name in names {
@@ -148,17 +162,18 @@ async fn back_up_all(args: &BackupArgs) -> Result<()> {
         let page_size = dump.bytes().checked_div(digest.pages).unwrap_or(PAGE_SIZE as u64);
         let size = (u32::try_from(page_size)?, u32::try_from(digest.pages)?);
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
-        let header = Header::new(&name, now, digest.version, size, digest.value());
+        let mut header = Header::new(&name, now, digest.version, size, digest.value());
         let progress = progress_bar(dump.bytes());
         let pieces =
             futures::stream::try_unfold((&mut dump, &progress), async |(dump, progress)| {
-                let piece = dump.piece().await.context("the copy of the database broke off")?;
+                let piece =
+                    dump.piece().await.context("the backup failed: run the command again")?;
                 progress.inc(piece.as_ref().map_or(0, |piece| piece.len() as u64));
                 Ok(piece.map(|piece| (piece, (dump, progress))))
             });
         let (file, bytes) = match is_file {
             true => (place.clone(), backup::write(&place, &header, pieces).await?),
-            false => archive::add(&place, &header, pieces, args.keep.map(u64::from)).await?,
+            false => archive::add(&place, &mut header, pieces, args.keep.map(u64::from)).await?,
         };
         drop(progress);
         say(format_args!("{file}: {}", describe(&header, bytes)));
@@ -194,27 +209,32 @@ async fn list(archive: &str, mode: Mode) -> Result<()> {
             rows.push([name.as_str().into(), time(backup.taken), version, bytes, file]);
         }
     }
-    ensure!(!rows.is_empty(), "there are no backups in {archive}");
+    ensure!(!rows.is_empty(), "there are no backups in {archive}: {LAYOUT}");
     let columns = ["database", "taken", "version", "bytes", "file"];
     // The reader may close the pipe early (`| head`).
     let _ = Output::new(std::io::stdout(), mode).table(&columns, &rows);
     Ok(())
 }
 
-async fn schedule(client: &Client, command: &ScheduleCommand) -> Result<()> {
+async fn schedule(
+    client: &Client,
+    command: &ScheduleCommand,
+    database: &str,
+    to: &str,
+) -> Result<()> {
     match command {
-        ScheduleCommand::Add { which, every, keep } => {
+        ScheduleCommand::Add { every, keep, .. } => {
             let schedule = Schedule {
-                database: which.database().into(),
-                destination: which.destination.as_str().into(),
+                database: database.into(),
+                destination: to.into(),
                 every_ms: u64::try_from(every.as_millis())?,
                 keep: keep.get(),
             };
             client.add_schedule(schedule).await.map_err(explain)?;
             say("scheduled: `quire backup schedule list` shows the results");
         }
-        ScheduleCommand::Remove(which) => {
-            client.remove_schedule(which.database(), &which.destination).await.map_err(explain)?;
+        ScheduleCommand::Remove(_) => {
+            client.remove_schedule(database, to).await.map_err(explain)?;
             say("the schedule is removed; its backups stay");
         }
         ScheduleCommand::List { mode } => {

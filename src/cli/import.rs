@@ -15,6 +15,7 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use bytes::Bytes;
 use bytesize::ByteSize;
 use clap::Args;
+use tokio::signal::unix::{SignalKind, signal};
 
 use quire_base::DatabaseName;
 use quire_client::{Client, DriverError, Import, ImportTarget};
@@ -114,10 +115,12 @@ async fn send(
     Ok(progress)
 }
 
-/// Runs `work`. Ctrl-C ends it with an error, so that the caller can clean up.
+/// Runs `work`. Ctrl-C and SIGTERM end it with an error, so that the caller can clean up.
 pub(crate) async fn unless_interrupted<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
+    let mut terminate = signal(SignalKind::terminate())?;
     tokio::select! {
         done = work => done,
+        Some(()) = terminate.recv() => bail!("terminated"),
         Ok(()) = tokio::signal::ctrl_c() => bail!("interrupted"),
     }
 }

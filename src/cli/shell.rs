@@ -278,7 +278,7 @@ impl<W: Write> Shell<W> {
             (".import", _) => {
                 let imported = csv::import(&mut self.session, arguments).await;
                 let rows = imported.map_err(|error| failed(format!("{error:#}")))?;
-                eprintln!("{rows} rows were imported");
+                eprintln!("imported rows: {rows}");
                 Ok(())
             }
             (".databases" | ".database", _) => {

@@ -131,7 +131,7 @@ fn how_to_connect(addresses: &[String]) -> String {
         if addresses.contains(&default) { String::new() } else { format!("--server {list} ") };
     let quoted: Vec<String> = addresses.iter().map(|address| format!("\"{address}\"")).collect();
     format!(
-        "\nA shell on the database `shop`:  {} sql {server}shop\n\
+        "\nA shell on the database `shop`:  {} sql {server}--create shop\n\
          A client of the dqlite protocol:  {}\n\
          Ctrl-C stops the cluster; its data stays.",
         program(),
@@ -389,9 +389,9 @@ mod tests {
     fn the_default_server_need_not_be_typed() {
         let addresses = |first: u16| (first..first + 3).map(|p| format!("127.0.0.1:{p}")).collect();
         let default: Vec<String> = addresses(9001);
-        assert!(how_to_connect(&default).contains(" sql shop\n"));
+        assert!(how_to_connect(&default).contains(" sql --create shop\n"));
         let other: Vec<String> = addresses(7001);
-        let line = " sql --server 127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003 shop\n";
+        let line = " sql --server 127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003 --create shop\n";
         assert!(how_to_connect(&other).contains(line));
     }
 }

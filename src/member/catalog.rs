@@ -26,9 +26,11 @@ impl Member {
         }
         self.check_database_count()?;
         match self.propose(command::create(name, PAGE_SIZE), term).await? {
-            Outcome::Exists(_) => Err(exists(name)),
-            _ => Ok(()),
+            Outcome::Exists(_) => return Err(exists(name)),
+            // Lets sessions write that had an earlier database with this name open.
+            _ => drop(self.open_existing(name).await),
         }
+        Ok(())
     }
 
     pub async fn rename_database(
@@ -37,7 +39,8 @@ impl Member {
         to: &DatabaseName,
     ) -> Result<(), Failure> {
         let id = self.existing(name).await?.id();
-        match self.change_catalog(&Change::Rename { id, name: to.clone(), replaces: None }).await? {
+        let rename = Change::Rename { id, from: name.clone(), name: to.clone(), replaces: None };
+        match self.change_catalog(&rename).await? {
             Outcome::Exists(_) => Err(exists(to)),
             Outcome::Missing => Err(Failure::NoDatabase(name.clone())),
             _ => {
@@ -49,7 +52,8 @@ impl Member {
 
     pub async fn drop_database(&self, name: &DatabaseName) -> Result<(), Failure> {
         let id = self.existing(name).await?.id();
-        if self.change_catalog(&Change::Drop { id }).await? == Outcome::Missing {
+        if self.change_catalog(&Change::Drop { id, name: name.clone() }).await? == Outcome::Missing
+        {
             return Err(Failure::NoDatabase(name.clone()));
         }
         tracing::warn!(database = %name, "a database was dropped");

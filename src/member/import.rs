@@ -97,8 +97,8 @@ impl Member {
                 let page_size = database.store().page_size();
                 let per_delta = limits::PART_BYTES_MAX / (page_size + PAGE_OVERHEAD_BYTES);
                 // One page fewer leaves room for the delta's header and the change of page 1.
-                pages.chunks((per_delta - 1) * page_size).try_for_each(|pages| {
-                    append(database.store(), pages).inspect(|()| database.wake_proposer())
+                pages.chunks((per_delta - 1) * page_size).try_fold(first - 1, |count, pages| {
+                    append(database.store(), count, pages).inspect(|_| database.wake_proposer())
                 })
             };
             let appended = self.env.executor.blocking(append).await.ok_or(Failure::NotLeader)?;
@@ -140,8 +140,14 @@ impl Member {
         checked?;
         // The file may have results of requests, written at any time until now.
         self.requests.note_written(id, self.env.clock.monotonic());
-        let (name, replaces) = (target.name.clone(), self.find_replaced(target).await?);
-        match self.change_catalog(&Change::Rename { id, name, replaces }).await? {
+        let replaces = match self.find_replaced(target).await {
+            // The entry of an earlier attempt was applied meanwhile.
+            _ if is_finished() => return Ok(()),
+            replaces => replaces?,
+        };
+        let (from, name) = (DatabaseName::hidden(id), target.name.clone());
+        match self.change_catalog(&Change::Rename { id, from, name, replaces }).await? {
+            Outcome::Missing if is_finished() => Ok(()),
             Outcome::Exists(_) => Err(Failure::Refused(format!(
                 "another client has created the database {} meanwhile: import again",
                 target.name
@@ -155,13 +161,11 @@ impl Member {
     }
 
     /// Drops the hidden database of an import. Does nothing if there is no such import.
-    pub async fn cancel_import(&self, id: DatabaseId, cancel: &Cancel) -> Result<(), Failure> {
-        // The slot keeps the import from getting its name before it is dropped.
-        let _slot = match self.take_import(id, cancel).await {
-            Err(Failure::Refused(_)) if self.find_import(id).is_none() => return Ok(()),
-            taken => taken?,
-        };
-        self.change_catalog(&Change::Drop { id }).await.map(drop)
+    pub async fn cancel_import(&self, id: DatabaseId) -> Result<(), Failure> {
+        if self.find_confirmed(&DatabaseName::hidden(id)).await?.is_none() {
+            return Ok(());
+        }
+        self.change_catalog(&Change::Drop { id, name: DatabaseName::hidden(id) }).await.map(drop)
     }
 
     /// Returns the database that the import would replace. Fails if it must not replace one.
@@ -235,11 +239,15 @@ impl Member {
     }
 }
 
-/// Publishes a delta that appends `pages`. Also writes the new page count into page 1, as every
-/// transaction does. After the last delta, page 1 has the count of the imported file again.
-fn append(store: &Arc<Store>, pages: &[u8]) -> Result<(), PagesError> {
+/// Publishes a delta that appends `pages` to `count` pages, and returns the new count. Also writes
+/// that count into page 1, as every transaction does. After the last delta, page 1 has the count of
+/// the imported file again.
+fn append(store: &Arc<Store>, count: PageNo, pages: &[u8]) -> Result<PageNo, PagesError> {
     let snapshot = store.snapshot_head()?;
-    let mut written = Freeze::new(store, snapshot.point().page_count);
+    if snapshot.point().page_count != count {
+        return Err(PagesError::Rewound);
+    }
+    let mut written = Freeze::new(store, count);
     for page in pages.chunks(store.page_size()) {
         let number = written.page_count().checked_add(1).filter(|number| *number < PageNo::MAX);
         written.write(number.ok_or(PagesError::Refused("too many pages"))?, page)?;
@@ -252,7 +260,7 @@ fn append(store: &Arc<Store>, pages: &[u8]) -> Result<(), PagesError> {
     if let Some(frozen) = store.freeze(&snapshot, &written)? {
         store.publish(frozen);
     }
-    Ok(())
+    Ok(written.page_count())
 }
 
 /// Starts the task that drops abandoned imports. It also forgets the connections of dropped and
@@ -282,7 +290,7 @@ pub(super) fn spawn_cleaner(member: &Arc<Member>) -> JoinHandle<()> {
             idle = imports.iter().map(since).collect();
             for (id, (_, since)) in &idle {
                 if now.saturating_sub(*since) > member.options.import_idle_max
-                    && member.cancel_import(*id, &Cancel::default()).await.is_ok()
+                    && member.cancel_import(*id).await.is_ok()
                 {
                     tracing::warn!(id, "an abandoned import was removed");
                 }

@@ -200,8 +200,9 @@ impl Session {
     }
 
     /// Returns true if the connection's state was lost. The client has to open the database again.
+    /// That waits until the name has a database, because an Open would create a dropped one again.
     pub fn has_lost_state(&self) -> bool {
-        self.state_lost
+        self.state_lost && self.member.catalog().by_name(self.database.name()).is_some()
     }
 
     /// Removes the time limits of the open transaction. Returns true if a transaction is open.

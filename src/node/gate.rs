@@ -11,6 +11,7 @@
 //! *Invariant*: a node with a gate never serves a client before the gate is open.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -40,6 +41,7 @@ use quire_schema::{
     self, Cluster, Error, Extensions, FileSystem, Gate, Module, Notify, Registration, Replicated,
     Signal, WaitOptions,
 };
+use quire_store::pages::Store;
 
 /// Name of the module (a named list of schema updates) that is read from `schema.dir`.
 pub const MODULE: &str = "app";
@@ -209,13 +211,40 @@ impl NodeGate {
     }
 
     pub(crate) fn spawn(self: &Arc<NodeGate>) -> Vec<JoinHandle<()>> {
-        let [passing, following, telling, keeping] = [(); 4].map(|()| self.clone());
+        let [passing, keeping] = [(); 2].map(|()| self.clone());
         vec![
-            tokio::spawn(async move { passing.pass().await }),
-            tokio::spawn(async move { following.follow().await }),
-            tokio::spawn(async move { telling.tell().await }),
+            tokio::spawn(async move { passing.guard().await }),
             tokio::spawn(async move { keeping.keep_nodes().await }),
         ]
+    }
+
+    /// Passes the gate. Closes it and passes it again after an import or a restore has replaced the
+    /// database, because the new database may have another schema.
+    async fn guard(&self) {
+        loop {
+            tokio::select! {
+                biased;
+                () = self.wait_replaced() => {}
+                () = self.pass() => return,
+            }
+            self.member.shut(&Gate::Starting.to_string());
+            let (node, database) = (self.member.id(), &self.database);
+            tracing::warn!(node, database, "the database was replaced: checking its schema again");
+        }
+    }
+
+    fn store(&self) -> Option<Arc<Store>> {
+        self.member.catalog().by_name(&DatabaseName::new(&self.database).ok()?)
+    }
+
+    async fn wait_replaced(&self) {
+        let mut first = None;
+        loop {
+            if self.store().is_some_and(|store| *first.get_or_insert(store.id()) != store.id()) {
+                return;
+            }
+            tokio::time::sleep(LOOK_MIN).await;
+        }
     }
 
     /// Waits until the gate opens, and lets clients in. Sets `failed` if the gate cannot open, or
@@ -230,6 +259,8 @@ impl NodeGate {
                 // Starts again when the leader changes, because the attempt may be waiting for an
                 // answer from the old leader.
                 () = self.wait_for_other_leader(leader) => {}
+                never = self.follow() => match never {},
+                never = self.tell() => match never {},
             }
         };
         let node = self.member.id();
@@ -340,30 +371,25 @@ impl NodeGate {
     }
 
     /// Updates the reason that clients get while the gate is closed.
-    async fn tell(&self) {
+    async fn tell(&self) -> Infallible {
         let mut state = self.cluster.gate();
         loop {
             let gate = state.borrow_and_update().clone();
             // `pass` lets clients in, once this replica has the new schema.
-            if gate == Gate::Ready {
-                return;
+            if gate != Gate::Ready {
+                self.member.shut(&gate.to_string());
             }
-            self.member.shut(&gate.to_string());
-            if state.changed().await.is_err() {
-                return;
-            }
+            // This cannot fail: `self.cluster` owns the channel's sender.
+            let _ = state.changed().await;
         }
     }
 
-    /// Wakes the gate whenever the result of `nodes_here` changes, until the gate is open. That
-    /// result has each node's id, level and `pending` flag, but no heartbeats.
-    async fn follow(&self) {
-        let Ok(name) = DatabaseName::new(&self.database) else { return };
-        self.wait_for_leader().await;
-        let mut state = self.cluster.gate();
+    /// Wakes the gate whenever the result of `nodes_here` changes. That result has each node's id,
+    /// level and `pending` flag, but no heartbeats.
+    async fn follow(&self) -> Infallible {
         let mut last = None;
-        while *state.borrow_and_update() != Gate::Ready {
-            let applied = self.member.catalog().by_name(&name);
+        loop {
+            let applied = self.store();
             let seen = applied.as_ref().map(|store| (store.applied().version, store.epoch()));
             if let Some(found) = self.nodes_here().await
                 && last.as_ref() != Some(&found)

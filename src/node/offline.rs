@@ -224,8 +224,11 @@ impl Versions {
             Ok(Decoded::Change(Change::Create { .. })) => {
                 self.known.entry(index).or_insert((DatabaseName::hidden(index).to_string(), 0));
             }
-            Ok(Decoded::Change(Change::Drop { id })) => drop(self.known.remove(&id)),
-            Ok(Decoded::Change(Change::Rename { id, name, replaces })) => {
+            Ok(Decoded::Change(
+                Change::Drop { id, name } | Change::Rename { id, from: name, .. },
+            )) if self.known.get(&id).is_none_or(|(has, _)| has != name.as_str()) => {}
+            Ok(Decoded::Change(Change::Drop { id, .. })) => drop(self.known.remove(&id)),
+            Ok(Decoded::Change(Change::Rename { id, name, replaces, .. })) => {
                 let other = self.known.iter().find(|(_, (other, _))| other == name.as_str());
                 if other.is_none_or(|(other, _)| Some(*other) == replaces)
                     && let Some(known) = self.known.get_mut(&id)

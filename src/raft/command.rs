@@ -89,16 +89,18 @@ pub fn change(change: &Change) -> Command {
             out.extend_from_slice(&u32::try_from(*page_size).unwrap_or(0).to_le_bytes());
             name.iter().for_each(|name| put_name(&mut out, name));
         }
-        Change::Rename { id, name, replaces } => {
+        Change::Rename { id, from, name, replaces } => {
             out.push(CHANGE_RENAME);
             out.extend_from_slice(&id.to_le_bytes());
             // No database has the id 0, because the log's first entry is a membership.
             out.extend_from_slice(&replaces.unwrap_or(0).to_le_bytes());
+            put_name(&mut out, from);
             put_name(&mut out, name);
         }
-        Change::Drop { id } => {
+        Change::Drop { id, name } => {
             out.push(CHANGE_DROP);
             out.extend_from_slice(&id.to_le_bytes());
+            put_name(&mut out, name);
         }
     }
     Command(out.into())
@@ -113,9 +115,9 @@ fn read_change(reader: &mut Reader<&[u8]>) -> Result<Change, Malformed> {
         }
         CHANGE_RENAME => {
             let (id, replaces) = (reader.u64()?, Some(reader.u64()?).filter(|id| *id != 0));
-            Change::Rename { id, name: read_name(reader)?, replaces }
+            Change::Rename { id, from: read_name(reader)?, name: read_name(reader)?, replaces }
         }
-        CHANGE_DROP => Change::Drop { id: reader.u64()? },
+        CHANGE_DROP => Change::Drop { id: reader.u64()?, name: read_name(reader)? },
         _ => return Err(Malformed::expected("a change of a known kind")),
     })
 }
@@ -216,8 +218,8 @@ mod tests {
         assert_eq!(bytes, drawn);
         let Command(bytes) = discard(7, id);
         assert_eq!(bytes, [&b"\x04"[..], drawn_id].concat());
-        let name = DatabaseName::new("a").unwrap();
-        let rename = b"\x05\x02\x07\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x01\0\0\0a";
+        let [from, name] = ["b", "a"].map(|name| DatabaseName::new(name).unwrap());
+        let rename = b"\x05\x02\x07\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x01\0\0\0b\x01\0\0\0a";
         let system = Some(DatabaseName::system());
         for (drawn, sent) in [
             (&b"\x05\x01\0\x02\0\0"[..], Change::Create { name: None, page_size: 512 }),
@@ -225,8 +227,8 @@ mod tests {
                 b"\x05\x01\0\x02\0\0\x06\0\0\0_quire",
                 Change::Create { name: system, page_size: 512 },
             ),
-            (rename, Change::Rename { id: 7, name, replaces: Some(3) }),
-            (b"\x05\x03\x07\0\0\0\0\0\0\0", Change::Drop { id: 7 }),
+            (rename, Change::Rename { id: 7, from, name: name.clone(), replaces: Some(3) }),
+            (b"\x05\x03\x07\0\0\0\0\0\0\0\x01\0\0\0a", Change::Drop { id: 7, name }),
         ] {
             assert_eq!(change(&sent).0, drawn);
             assert!(matches!(decode(drawn), Ok(Decoded::Change(got)) if got == sent));

@@ -64,7 +64,7 @@ pub(super) async fn import(
         ImportAction::Finish { id, target, digest } => {
             member.finish_import(id, &checked(target)?, digest, account, cancel).await?;
         }
-        ImportAction::Cancel(id) => member.cancel_import(id, cancel).await?,
+        ImportAction::Cancel(id) => member.cancel_import(id).await?,
     }
     Ok(Response::Empty)
 }

@@ -532,7 +532,8 @@ impl Client {
                 Err(failure) => return Err(failure.into()),
             },
             None => self.member.find_on_follower(&name, self.level).await?.ok_or_else(|| {
-                Refusal::new(code::CANTOPEN, &format!("no database {name} on this member"))
+                let text = format!("{} {name} on this member", code::MISSING_DATABASE);
+                Refusal::new(code::CANTOPEN, &text)
             })?,
         };
         let mut session = Session::new(self.member.clone(), database);

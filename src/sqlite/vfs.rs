@@ -374,6 +374,10 @@ impl MainFile {
         // FCNTL_SYNC comes a second time if SQLite restores the old pages after a failed commit.
         // The publish permit of the first call must be released before this call takes it again.
         self.thaw();
+        // After a renaming, sessions of the new name have a write slot of their own.
+        if self.link.is_ended() {
+            return Err(self.fail(PagesError::NotLeader));
+        }
         let (Some(written), Some(snapshot)) = (&mut self.written, &self.snapshot) else {
             return Ok(());
         };

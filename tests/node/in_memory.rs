@@ -7,6 +7,7 @@
 
 mod embedded;
 mod ended;
+mod imports;
 mod many;
 
 use std::sync::Arc;

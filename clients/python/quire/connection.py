@@ -44,6 +44,7 @@ class Connection:
 
     - `failover_timeout`: seconds for which a call is repeated after its first failure.
     - `foreign_keys`: enforces foreign keys. They are off by default, as in `sqlite3`.
+    - `create`: creates a missing database. With false, a missing database is an error.
     """
 
     def __init__(
@@ -58,6 +59,7 @@ class Connection:
         autocommit: bool | int = LEGACY_TRANSACTION_CONTROL,
         failover_timeout: float = 30.0,
         foreign_keys: bool = False,
+        create: bool = True,
     ):
         addresses, _, database = url.removeprefix("quire://").rpartition("/")
         is_name = database and "?" not in database and "\0" not in database
@@ -75,7 +77,8 @@ class Connection:
         settings = [f"PRAGMA busy_timeout = {int(timeout * 1000)}"]
         if not foreign_keys:
             settings.append("PRAGMA foreign_keys = OFF")
-        cluster = Cluster([address.strip() for address in addresses.split(",")], failover_timeout)
+        given = [address.strip() for address in addresses.split(",")]
+        cluster = Cluster(given, failover_timeout, create)
         self._session: Session | None = Session(cluster, database, settings)
         _connections.add(self)
 

@@ -15,6 +15,7 @@ _URL_OPTIONS = {
     "timeout": float,
     "failover_timeout": float,
     "foreign_keys": util.asbool,
+    "create": util.asbool,
     "isolation_level": str,
     "detect_types": int,
     "check_same_thread": util.asbool,

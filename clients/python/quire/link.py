@@ -86,9 +86,9 @@ class Link:
     def close(self) -> None:
         self._socket.close()
 
-    def greet(self) -> tuple[int, str]:
+    def greet(self, create: bool) -> tuple[int, str]:
         """Sends the first requests. Returns id and address of the leader that the node knows."""
-        self._send(wire.HANDSHAKE_AND_HELLO + wire.ASK_LEADER)
+        self._send(wire.HANDSHAKE + wire.encode_hello(create) + wire.ASK_LEADER)
         kind, hello = self._read_frame()
         if kind != wire.HELLO_OK or hello.read_u64() < wire.VERSION:
             raise wire.Malformed("the server is not Quire, or its version is too old")
@@ -208,10 +208,11 @@ class Link:
 class Cluster:
     """Addresses of a cluster: the given ones, and the members that the leader named last."""
 
-    def __init__(self, addresses: list[str], failover_timeout: float):
+    def __init__(self, addresses: list[str], failover_timeout: float, create: bool = True):
         for address in addresses:
             parse_address(address)
         self.failover_timeout = failover_timeout
+        self._create = create
         self._given = addresses
         # The last leader is first. Addresses that failed are last.
         self._order = list(addresses)
@@ -231,7 +232,7 @@ class Cluster:
             try:
                 with contextlib.ExitStack() as cleanup:
                     link = cleanup.enter_context(contextlib.closing(Link(address)))
-                    leader_id, leader = link.greet()
+                    leader_id, leader = link.greet(self._create)
                     if leader_id == link.node_id != 0:
                         cleanup.pop_all()
                         self._move(address, to_front=True)

@@ -424,7 +424,8 @@ def _judge_refusal(request_id: RequestId, is_final: bool = True):
             raise _RetryHere(error) from error
         if request_id.in_doubt and _primary_code(error) in _EARLY_ERRORS:
             raise _RetryHere(error) from error
-        if is_final:
+        # CANTOPEN: the database was renamed or dropped, and the ids with it.
+        if is_final and _primary_code(error) != sqlite3.SQLITE_CANTOPEN:
             request_id.in_doubt = False
         raise
 

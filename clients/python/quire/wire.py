@@ -22,6 +22,9 @@ FAILURE, NODE, NODES, RESULT, ROWS, HELLO_OK, ALREADY_EXECUTED = 0, 1, 3, 6, 7, 
 # Types of requests.
 _LEADER, _OPEN, _EXEC_SQL, _QUERY_SQL, _CLUSTER, _HELLO, _REQUEST_ID = 0, 3, 8, 9, 16, 128, 133
 
+# Flag of Hello: Open fails if the database is missing.
+_HELLO_NO_CREATE = 4
+
 # Type codes of values.
 _INTEGER, _FLOAT, _TEXT, _BLOB, _NULL = 1, 2, 3, 4, 5
 _UNIX_TIME, _TIME_TEXT, _BOOLEAN, _TEXT_WITH_NUL = 9, 10, 11, 12
@@ -90,7 +93,12 @@ def encode_request_id(request_id: bytes, age_ms: int) -> bytes:
     return _encode_frame(_REQUEST_ID, _ZERO + request_id + _U64.pack(age_ms))
 
 
-HANDSHAKE_AND_HELLO = _U64.pack(1) + _encode_frame(_HELLO, _U64.pack(VERSION) + _ZERO)
+def encode_hello(create: bool) -> bytes:
+    flags = 0 if create else _HELLO_NO_CREATE
+    return _encode_frame(_HELLO, _U64.pack(VERSION) + _U64.pack(flags))
+
+
+HANDSHAKE = _U64.pack(1)
 ASK_LEADER = _encode_frame(_LEADER, _ZERO)
 ASK_MEMBERS = _encode_frame(_CLUSTER, _ZERO)
 # An empty text runs nothing. Its answer has the rowid and the row count of the statement before.

@@ -176,7 +176,7 @@ class Proxy:
 
         def cut(client, node, data):
             # The node answers in order, so the answer to this Hello is the last one.
-            node.sendall(data + quire.wire.HANDSHAKE_AND_HELLO[8:])
+            node.sendall(data + quire.wire.encode_hello(create=True))
             with node.makefile("rb") as answers:
                 kind = None
                 while kind != quire.wire.HELLO_OK:

@@ -275,6 +275,33 @@ class Connections(NodeTest):
             self.connect(detect_types=quire.PARSE_DECLTYPES)
         self.assertRaises(quire.NotSupportedError, self.connect().create_function, "f", 0, int)
 
+    def test_create_false_creates_no_database(self):
+        def manage(*arguments):
+            command = [os.environ["QUIRE_BIN"], "database", *arguments, self.database]
+            command += ["--server", ",".join(self.nodes.addresses)]
+            subprocess.run(command, check=True, capture_output=True)
+
+        def expect_refusal(text, call, *arguments, **keywords):
+            with self.assertRaisesRegex(quire.OperationalError, text) as raised:
+                call(*arguments, **keywords)
+            # A call that is repeated until its time limit has another code.
+            self.assertEqual(raised.exception.sqlite_errorcode, sqlite3.SQLITE_CANTOPEN)
+
+        missing = f"there is no database {self.database}"
+        expect_refusal(missing, self.connect, create=False)
+        # This fails if the client has created the database.
+        manage("create")
+        connection = self.connect()
+        connection.execute("CREATE TABLE t(n)")
+        connection.execute("INSERT INTO t VALUES (1)")
+        manage("drop")
+        self.assertRaisesRegex(quire.OperationalError, "was dropped", connection.commit)
+        connection.rollback()
+        # An open connection does not create the database again, even without create=False.
+        for _ in range(3):
+            expect_refusal("was dropped", connection.execute, "CREATE TABLE u(n)")
+        expect_refusal(missing, self.connect, create=False)
+
     def test_the_node_has_the_promised_version_of_sqlite(self):
         [(version,)] = self.query("SELECT sqlite_version()")
         self.assertGreaterEqual(tuple(map(int, version.split("."))), quire.sqlite_version_info)

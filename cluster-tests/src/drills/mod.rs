@@ -12,6 +12,7 @@ mod drill;
 mod machines;
 mod members;
 mod sizes;
+mod transfers;
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -85,6 +86,8 @@ drills! { size:
     "old-reader" => sizes::old_reader(),
     "long-statements" => sizes::long_statements(size),
     "vacuum" => sizes::vacuum(size),
+    "import" => transfers::import(size),
+    "backup-restored" => transfers::backup_restored(),
 }
 
 /// Runs `count` drills in full size. Seed 1 runs the first `count` drills of `NAMES`, seed 2 the

@@ -17,6 +17,7 @@ in_ci!(all_killed, node_killed, quorum_lost, two_of_five_gone);
 in_ci!(founder_emptied, directory_copied, directories_swapped);
 in_ci!(one_disk_full, disk_read_only, disks_stalled, clock_wrong);
 in_ci!(far_behind, late_join, long_statements);
+in_ci!(import, backup_restored);
 
 #[test]
 fn the_operators_guide_lists_every_drill() {

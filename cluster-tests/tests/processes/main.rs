@@ -1,10 +1,12 @@
 //! Tests with real processes. `cluster_tests` limits how many clusters run at a time.
 
+mod backups;
 mod bad_input;
 mod commands;
 mod concurrency;
 mod connections;
 mod damage;
+mod databases;
 mod documented;
 mod drills;
 mod driver;
@@ -14,6 +16,7 @@ mod faults;
 mod frames;
 mod go;
 mod harness;
+mod import;
 mod large;
 mod levels;
 mod log_damage;

@@ -139,7 +139,9 @@ fn row(table: &str, id: usize, n: &mut Numbers) -> String {
     }
 }
 
-fn script() -> Result<String> {
+/// Returns the script that creates and fills the shop. The shop has the shape of Chinook, a widely
+/// used sample database.
+pub fn script() -> Result<String> {
     let mut script = String::from("/* A shop; of music. */\n-- It's generated;\n");
     for (table, _) in TABLES.iter().rev() {
         writeln!(script, "DROP TABLE IF EXISTS [{table}];\n")?;
@@ -161,7 +163,8 @@ fn script() -> Result<String> {
     Ok(script)
 }
 
-fn printed(output: &Output) -> Result<String> {
+/// Returns the standard output of a command that must have succeeded.
+pub fn printed(output: &Output) -> Result<String> {
     ensure!(output.status.success(), "{output:?}");
     Ok(String::from_utf8(output.stdout.clone())?)
 }

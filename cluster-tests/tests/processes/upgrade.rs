@@ -336,6 +336,24 @@ async fn a_new_cluster_makes_its_schema_once() -> Result<()> {
     fleet.check_migrated(&[2, 3]).await
 }
 
+/// An operator restores a backup from before an upgrade. Past bug: the gates stayed open, and the
+/// new program got the old schema.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_with_an_older_schema_is_migrated_after_its_restore() -> Result<()> {
+    let mut fleet = Fleet::old().await?;
+    let (new, backup) = (fleet.new.clone(), fleet.cluster.scratch("old.db.zst"));
+    crate::import::run(&fleet.cluster, &["backup", DATABASE, &backup])?;
+    fleet.upgrade_all(&new).await?;
+    crate::import::run(&fleet.cluster, &["restore", "--replace", DATABASE, &backup])?;
+    wait_for("the migration", async || Ok(fleet.words().await.ok())).await?;
+    fleet.wait_all_online((3, 2)).await?;
+    for id in 1..=3 {
+        wait_for("an open gate", async || Ok(fleet.local(id)?.query("SELECT 1", ()).await.ok()))
+            .await?;
+    }
+    fleet.check_migrated(&[2, 3]).await
+}
+
 /// A joining node must have the level of the cluster. A node with another level exits, and gets no
 /// row in `quire_nodes`.
 #[tokio::test(flavor = "multi_thread")]

@@ -117,6 +117,10 @@ impl<'a> Sending<'a> {
             {
                 AttemptError::Again(Outcome::Broke(message.to_string()))
             }
+            // The database was renamed or dropped, and the ids with it.
+            AttemptError::Fail(_) if number == code::CANTOPEN && self.is_in_doubt() => {
+                AttemptError::Fail(DriverError::OutcomeUnknown { cause: message.to_string() })
+            }
             setback => setback,
         }
     }

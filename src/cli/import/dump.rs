@@ -5,7 +5,7 @@
 //!
 //! *Invariant*: one statement is in memory at a time. The dump can write no file but the target.
 
-use std::io::BufRead;
+use std::io::{BufRead, ErrorKind};
 use std::path::Path;
 
 use anyhow::{Result, anyhow, bail, ensure};
@@ -16,10 +16,13 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use quire_client::sql;
 
 /// First words of the dumps that versions of sqlite3 write.
-const STARTS: [&str; 4] =
-    ["PRAGMA foreign_keys=OFF;", "BEGIN TRANSACTION;", "/* WARNING: Script", ".dbconfig"];
+const STARTS: [&str; 5] =
+    ["PRAGMA foreign_keys=OFF;", "BEGIN TRANSACTION;", "BEGIN;", "/* WARNING: Script", ".dbconfig"];
+
+const CUT: &str = "the dump is cut short: it ends without COMMIT";
 
 pub(super) fn is_dump(start: &[u8]) -> bool {
+    let start = start.strip_prefix("\u{feff}".as_bytes()).unwrap_or(start);
     STARTS.iter().any(|words| start.starts_with(words.as_bytes()))
 }
 
@@ -38,14 +41,21 @@ pub(super) fn load(mut dump: impl BufRead, target: &Path) -> Result<()> {
     loop {
         let start = text.len();
         let read = dump.read_line(&mut text);
-        let is_end = read.map_err(|error| anyhow!("line {}: {error}", lines + 1))? == 0;
         lines += 1;
+        let is_end = match read {
+            Err(error) if error.kind() == ErrorKind::InvalidData => {
+                bail!("line {lines} is not UTF-8: import the SQLite file itself, by its path")
+            }
+            read => read? == 0,
+        };
         let line = text[start..].trim_end();
         // `.recover` begins its output with a setting of the shell.
         let is_setting = start == 0 && line.starts_with(".dbconfig");
         if is_setting || is_end || line.ends_with(';') && sql::is_complete(&text) {
             if !is_setting {
-                run(&sqlite, &text).map_err(|error| anyhow!("near line {first}: {error}"))?;
+                let ran = run(&sqlite, &text);
+                ensure!(ran.is_ok() || !is_end || sqlite.is_autocommit(), CUT);
+                ran.map_err(|error| anyhow!("near line {first}: {error}"))?;
             }
             (first, _) = (lines + 1, text.clear());
         }
@@ -53,7 +63,7 @@ pub(super) fn load(mut dump: impl BufRead, target: &Path) -> Result<()> {
             break;
         }
     }
-    ensure!(sqlite.is_autocommit(), "the dump is cut short: it ends without COMMIT");
+    ensure!(sqlite.is_autocommit(), CUT);
     if sqlite.pragma_query_value(None, "page_count", |row| row.get::<_, u32>(0))? == 0 {
         bail!("the dump creates nothing: it is empty, or it ends with ROLLBACK");
     }

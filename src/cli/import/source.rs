@@ -14,7 +14,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bytes::Bytes;
 use rusqlite::backup::{Backup, StepResult};
-use rusqlite::{Connection, OpenFlags};
+use rusqlite::{Connection, ErrorCode, OpenFlags};
 
 use quire_base::limits::IMPORT_PIECE_BYTES;
 
@@ -83,7 +83,14 @@ impl Source {
             "{name} has a newer format than SQLite {} can read: import a `.dump` of it",
             rusqlite::version()
         );
-        let failed = |error: rusqlite::Error| anyhow!("SQLite cannot read {name}: {error}");
+        ensure!(file.metadata()?.is_file(), "{name} is a pipe: name the SQLite file itself");
+        let failed = |error: rusqlite::Error| match error.sqlite_error_code() {
+            Some(ErrorCode::ReadOnly) if Path::new(&format!("{name}-journal")).exists() => {
+                anyhow!("{name} has an unfinished transaction: open it once with sqlite3")
+            }
+            Some(ErrorCode::DatabaseCorrupt) => anyhow!("{name} is damaged or cut short: {error}"),
+            _ => anyhow!("SQLite cannot read {name}: {error}"),
+        };
         // An absolute path is never taken for a URI, and the `-wal` of a link is at its target.
         let path = path.canonicalize().with_context(|| format!("cannot read {name}"))?;
         let lock = Connection::open_with_flags(&path, FLAGS).map_err(failed)?;

@@ -1,7 +1,7 @@
 //! `.import FILE TABLE`: inserts the rows of a CSV file.
 //!
 //! As in sqlite3, every value is inserted as text, and a missing table is created from the first
-//! row. If the table exists, a first row with its column names is skipped.
+//! row. If the table exists, a first row with its column names gives the order of the columns.
 //!
 //! *Invariant*: all rows are inserted, or none. One statement's rows are in memory at a time.
 
@@ -41,7 +41,10 @@ pub(super) async fn import(session: &mut Session, arguments: &[&str]) -> Result<
     };
     session.execute(begin, params![]).await?;
     match insert_all(session, &mut rows, table).await {
-        Ok(count) => Ok(session.execute(end, params![]).await.map(|_| count)?),
+        Ok(count) => {
+            let ended = session.execute(end, params![]).await;
+            ended.map(|_| count).with_context(|| format!("{file}: at the commit"))
+        }
         Err(error) => {
             // This fails only if the whole transaction is lost, which also undoes the rows.
             let _ = session.execute(undo, params![]).await;
@@ -61,9 +64,12 @@ async fn insert_all(session: &mut Session, rows: &mut Rows, table: &str) -> Resu
         let create = format!("CREATE TABLE {}({})", quoted(table), all.join(", "));
         session.execute(&create, params![]).await?;
         next = rows.next()?;
-    } else if next.as_ref().is_some_and(|(_, first)| is_header(first, &columns)) {
+    } else if let Some((_, header)) = next.take_if(|(_, first)| is_header(first, &columns)) {
+        columns = header;
         next = rows.next()?;
     }
+    let names: Vec<String> = columns.iter().map(|name| quoted(name)).collect();
+    let insert = format!("INSERT INTO {}({}) VALUES ", quoted(table), names.join(","));
     let (row, mut count) = (format!("({})", vec!["?"; columns.len()].join(",")), 0);
     while let Some((first, _)) = next {
         let (mut values, mut bytes, mut last) = (Vec::new(), 0, first);
@@ -72,25 +78,26 @@ async fn insert_all(session: &mut Session, rows: &mut Rows, table: &str) -> Resu
             && let Some((number, fields)) = next.take()
         {
             let (has, needs) = (fields.len(), columns.len());
+            let plural = if has == 1 { "" } else { "s" };
             ensure!(
                 has == needs,
-                "row {number} has {has} columns, but the table {table} has {needs}"
+                "row {number} has {has} column{plural}, but the table {table} has {needs}"
             );
             bytes += fields.iter().map(|field| field.len() + 8).sum::<usize>();
             values.extend(fields.into_iter().map(Value::from));
             (last, next) = (number, rows.next()?);
         }
         let added = values.len() / columns.len();
-        let sql = format!("INSERT INTO {} VALUES {}", quoted(table), vec![&*row; added].join(","));
+        let sql = format!("{insert}{}", vec![&*row; added].join(","));
         let inserted = session.execute(&sql, values).await;
-        inserted.with_context(|| format!("in the rows {first} to {last}"))?;
-        count += added as u64;
+        count += inserted.with_context(|| format!("in the rows {first} to {last}"))?.rows_affected;
     }
     Ok(count)
 }
 
 fn is_header(row: &[String], columns: &[String]) -> bool {
-    row.len() == columns.len() && row.iter().zip(columns).all(|(a, b)| a.eq_ignore_ascii_case(b))
+    let is_in_row = |name: &String| row.iter().any(|field| field.eq_ignore_ascii_case(name));
+    row.len() == columns.len() && columns.iter().all(is_in_row)
 }
 
 fn quoted(name: &str) -> String {

@@ -140,7 +140,7 @@ impl Session {
         {
             self.drop_own();
         }
-        if self.state_lost { Err(self.explain_departure(Failure::NotLeader)) } else { Ok(()) }
+        if self.has_lost_state() { Err(self.explain_departure(Failure::NotLeader)) } else { Ok(()) }
     }
 
     pub(super) fn roll_back(&mut self) {

@@ -28,7 +28,8 @@ impl Session {
             let gone = || Failure::Departed(self.database.departure().unwrap_or_else(unknown));
             self.database = self.member.find_database(name).ok_or_else(gone)?;
         }
-        Ok(())
+        // The name may have got a database since `leave_old_epoch` looked.
+        if self.state_lost { Err(Failure::NotLeader) } else { Ok(()) }
     }
 
     /// Names the true reason if `failure` came from a drop, a replacement or a renaming.

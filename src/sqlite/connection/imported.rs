@@ -16,7 +16,8 @@ const SHOWN_CHARS_MAX: usize = 200;
 
 /// Starts of SQLite's messages about features that a node does not have or does not allow. A view
 /// can be broken in other ways, for example after DROP TABLE. It is then just as broken in SQLite.
-const UNSUPPORTED: [&str; 6] = [
+const UNSUPPORTED: [&str; 7] = [
+    "unknown function",
     "no such module",
     "no such function",
     "no such collation",
@@ -57,13 +58,14 @@ impl Connection {
     /// Fails if the database misuses the node's reserved names. With `all`, also fails if pages are
     /// broken, or if the schema needs something that the node does not have.
     pub fn check_imported(&self, all: bool, cancel: &Cancel) -> Result<(), SqlError> {
-        let (mut problems, mut after) = (Vec::new(), 0);
+        let count =
+            self.texts("SELECT count(*) FROM sqlite_schema", &[], cancel).map_err(broken)?;
+        let count: u64 = count.concat().concat().parse().unwrap_or(0);
+        let (mut problems, mut from) = (Vec::new(), Some(i64::MIN));
         // Reads one definition at a time, because the schema may be large.
-        while problems.len() < PROBLEMS_MAX
-            && let Some((rowid, definition)) =
-                self.definition_after(after, cancel).map_err(broken)?
-        {
-            after = rowid;
+        for _ in 0..count {
+            let (rowid, definition) = self.next_definition(from, cancel).map_err(broken)?;
+            from = rowid.checked_add(1);
             let problem = match definition.misuses_reserved() {
                 true => Some("names that begin with _quire_ are reserved".to_owned()),
                 false if all => self.unsupported_by(&definition, cancel)?,
@@ -71,10 +73,13 @@ impl Connection {
             };
             let Definition { kind, name, .. } = &definition;
             problems.extend(problem.map(|why| shown(&format!("{kind} {name}: {why}"))));
+            if problems.len() == PROBLEMS_MAX {
+                break;
+            }
         }
         if !problems.is_empty() {
-            let why =
-                format!("the file has a schema that quire cannot use ({})", problems.join("; "));
+            let problems = problems.join("; ");
+            let why = format!("the file has a schema that quire cannot use ({problems})");
             return Err(SqlError::new(ffi::SQLITE_ERROR, &why));
         }
         if !all {
@@ -83,6 +88,10 @@ impl Connection {
         let found = self.texts("PRAGMA quick_check(1)", &[], cancel).map_err(broken)?;
         match found.first().and_then(|row| row.first()).map(String::as_str) {
             Some("ok") | None => Ok(()),
+            Some(problem) if problem.contains("constraint failed") => {
+                let why = format!("{}: correct the rows, or use --no-check", shown(problem));
+                Err(SqlError::new(ffi::SQLITE_ERROR, &why))
+            }
             Some(problem) => {
                 let problem = problem.trim_start_matches("*** in database main ***\n");
                 Err(broken(SqlError::new(ffi::SQLITE_CORRUPT, problem)))
@@ -90,20 +99,21 @@ impl Connection {
         }
     }
 
-    fn definition_after(
+    /// Returns the first definition with a rowid of `from` or more. Fails if there is none: keys
+    /// that are out of order could hide a definition from the checks.
+    fn next_definition(
         &self,
-        rowid: i64,
+        from: Option<i64>,
         cancel: &Cancel,
-    ) -> Result<Option<(i64, Definition)>, SqlError> {
-        let sql = "SELECT rowid, type, name, tbl_name, sql FROM sqlite_schema WHERE rowid > ? \
-                   ORDER BY rowid LIMIT 1";
-        let row = self.texts(sql, &[Value::Integer(rowid)], cancel)?.pop();
-        let Some([rowid, kind, name, table, sql]) =
-            row.and_then(|row| <[String; 5]>::try_from(row).ok())
-        else {
-            return Ok(None);
-        };
-        Ok(Some((rowid.parse().unwrap_or(i64::MAX), Definition { kind, name, table, sql })))
+    ) -> Result<(i64, Definition), SqlError> {
+        let disorder = || SqlError::new(ffi::SQLITE_CORRUPT, "sqlite_schema is out of order");
+        let from = from.ok_or_else(disorder)?;
+        let sql = "SELECT rowid, CAST(type AS TEXT), CAST(name AS TEXT), CAST(tbl_name AS TEXT), \
+                   CAST(sql AS TEXT) FROM sqlite_schema WHERE rowid >= ? ORDER BY rowid LIMIT 1";
+        let row = self.texts(sql, &[Value::Integer(from)], cancel)?.pop().unwrap_or_default();
+        let [rowid, kind, name, table, sql] = row.try_into().map_err(|_| disorder())?;
+        let rowid = rowid.parse().ok().filter(|rowid| *rowid >= from).ok_or_else(disorder)?;
+        Ok((rowid, Definition { kind, name, table, sql }))
     }
 
     /// Prepares statements that use a definition, as a client would. Returns SQLite's message if
@@ -155,7 +165,6 @@ impl Connection {
         let text = |value| match value {
             Value::Integer(integer) => integer.to_string(),
             Value::Text(text) => text.to_string_lossy().into_owned(),
-            Value::Blob(blob) => String::from_utf8_lossy(&blob).into_owned(),
             _ => String::new(),
         };
         Ok(rows.0.into_iter().map(|row| row.into_iter().map(text).collect()).collect())
@@ -189,7 +198,7 @@ fn broken(error: SqlError) -> SqlError {
         return error;
     }
     let why = format!(
-        "the file is damaged ({}): repair it with `.recover` of sqlite3",
+        "the file is damaged ({}): repair it with `.recover` of sqlite3, or use --no-check",
         shown(&error.message)
     );
     SqlError::new(ffi::SQLITE_ERROR, &why)

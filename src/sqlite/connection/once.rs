@@ -368,7 +368,7 @@ impl Connection {
         let bytes = i64::try_from(result.len()).unwrap_or(i64::MAX);
         let end = position.saturating_add(overhead).saturating_add(bytes);
         let bytes_max = i64::try_from(request.retention.bytes_max).unwrap_or(i64::MAX);
-        self.forget(position.min(end.saturating_sub(bytes_max)) - 1)?;
+        self.forget(position.min(end.saturating_sub(bytes_max)).saturating_sub(1))?;
         let aged = at.saturating_sub(millis(request.retention.kept_for));
         let bytes_min = i64::try_from(request.retention.bytes_min).unwrap_or(i64::MAX);
         let kept = position.min(end.saturating_sub(bytes_min));

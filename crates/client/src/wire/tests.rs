@@ -197,7 +197,8 @@ fn a_large_frame_leaves_no_memory_behind() {
 #[test]
 fn a_claimed_count_costs_nothing() {
     let body = Bytes::from_static(&[0xF0; 16]);
-    for kind in [response::kind::NODES, response::kind::FILES, response::kind::DATABASES_OK] {
+    use response::kind::{DATABASES_OK, FILES, NODES, SCHEDULES_OK};
+    for kind in [NODES, FILES, DATABASES_OK, SCHEDULES_OK] {
         let frame = Frame { header: Header { words: 2, kind, schema: 0 }, body: body.clone() };
         assert!(matches!(Response::decode(&frame), Err(WireError::Truncated(_))));
     }
@@ -453,7 +454,57 @@ fn request() -> impl Strategy<Value = Request> {
         (number(), blob()).prop_map(|(database, outcome)| Request::Outcome { database, outcome }),
         (number(), prop::collection::vec(batch_statement(), 0..4))
             .prop_map(|(database, statements)| Request::Batch { database, statements }),
+        database_request(),
     ]
+}
+
+fn database_request() -> impl Strategy<Value = Request> {
+    let catalog = prop_oneof![
+        text().prop_map(CatalogAction::Create),
+        text().prop_map(CatalogAction::Drop),
+        (text(), text()).prop_map(|(name, to)| CatalogAction::Rename(name, to)),
+    ];
+    let import = prop_oneof![
+        import_target().prop_map(ImportAction::Begin),
+        (any::<(u64, u32)>(), blob()).prop_map(|((id, first), pages)| ImportAction::Pages {
+            id,
+            first,
+            pages
+        }),
+        (any::<u64>(), import_target(), any::<Option<u128>>())
+            .prop_map(|(id, target, digest)| ImportAction::Finish { id, target, digest }),
+        any::<u64>().prop_map(ImportAction::Cancel),
+    ];
+    let schedule = prop_oneof![
+        Just(ScheduleAction::List),
+        schedule().prop_map(ScheduleAction::Add),
+        (text(), text()).prop_map(|(database, to)| ScheduleAction::Remove(database, to)),
+    ];
+    prop_oneof![
+        catalog.prop_map(Request::Catalog),
+        import.prop_map(Request::Import),
+        text().prop_map(|name| Request::Backup { name }),
+        schedule.prop_map(Request::Schedule),
+    ]
+}
+
+fn import_target() -> impl Strategy<Value = ImportTarget> {
+    (text(), any::<(u32, u32, bool, bool)>()).prop_map(|(name, fields)| {
+        let (page_size, pages, replace, check) = fields;
+        ImportTarget { name, page_size, pages, replace, check }
+    })
+}
+
+fn schedule() -> impl Strategy<Value = Schedule> {
+    (text(), text(), any::<[u64; 2]>()).prop_map(|(database, destination, [every_ms, keep])| {
+        Schedule { database, destination, every_ms, keep }
+    })
+}
+
+fn schedule_status() -> impl Strategy<Value = ScheduleStatus> {
+    (schedule(), any::<[u64; 2]>(), text()).prop_map(|(schedule, [succeeded_ms, member], error)| {
+        ScheduleStatus { schedule, succeeded_ms, member, error }
+    })
 }
 
 fn batch_statement() -> impl Strategy<Value = BatchItem> {
@@ -600,6 +651,8 @@ fn response() -> impl Strategy<Value = (Response, Dialect)> {
         (any::<i64>(), number(), blob()).prop_map(|(last_insert_id, rows_affected, outcome)| {
             Response::AlreadyExecuted { last_insert_id, rows_affected, outcome }
         }),
+        (number(), any::<u32>()).prop_map(|(id, pages)| Response::ImportOk { id, pages }),
+        prop::collection::vec(schedule_status(), 0..4).prop_map(Response::SchedulesOk),
     ];
     let old = Dialect { legacy: true, roles: false };
     prop_oneof![
@@ -622,6 +675,13 @@ fn table() -> impl Strategy<Value = (Vec<Vec<u8>>, Vec<Vec<Value>>)> {
 proptest! {
     #[test]
     fn requests_come_back(request in request()) {
+        let bytes = encode_request(&request);
+        prop_assert_eq!(Request::decode(&frame(&bytes)), Ok(request));
+    }
+
+    /// `request()` alone would make too few of each action.
+    #[test]
+    fn database_requests_come_back(request in database_request()) {
         let bytes = encode_request(&request);
         prop_assert_eq!(Request::decode(&frame(&bytes)), Ok(request));
     }

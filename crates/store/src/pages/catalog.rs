@@ -27,12 +27,12 @@ use quire_disk::{Disk, Room};
 
 use super::error::PagesError;
 use super::fold::{Target, redo};
-use super::incoming::Claims;
+use super::incoming::{Claims, remove_received};
 use super::install;
 use super::moves::{self, StoreMove};
 use super::node_wide::NodeWide;
 use super::position::{DatabaseDescription, Folded, Place, Point};
-use super::record::{CheckpointRecord, read_record, write_record};
+use super::record::{CheckpointRecord, read_record, settle_record, write_record};
 use super::spill::SpillSpace;
 use super::store::Store;
 
@@ -74,8 +74,8 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    /// Returns the checkpoint record that covers `applied`, with the stems after `moves`. The caller
-    /// holds the `checkpointing` lock, so the bases and their stems cannot change.
+    /// Returns the checkpoint record that covers `applied`, with the stems after `moves`. The
+    /// caller holds the `checkpointing` lock, so the bases and their stems cannot change.
     pub(super) fn record(&self, applied: Applied, moves: &[StoreMove]) -> CheckpointRecord {
         let moved: BTreeMap<_, _> =
             moves.iter().filter_map(|it| Some((it.store.id(), it.to.clone()?))).collect();
@@ -142,6 +142,7 @@ impl Catalog {
         let installed = install::recover(&*disk)?;
         let record = read_record(&*disk)?;
         if !record.moves.is_empty() {
+            settle_record(&*disk, &record)?;
             record.moves.iter().try_for_each(|unfinished| unfinished.make(&*disk))?;
             disk.sync_dir("databases")?;
         }
@@ -417,6 +418,9 @@ impl Catalog {
         }
         moving.iter().try_for_each(|it| it.make(&**self.disk()))?;
         self.disk().sync_dir("databases")?;
+        for removed in moving.iter().filter(|it| it.to.is_none()) {
+            remove_received(&**self.disk(), removed.store.id())?;
+        }
         for StoreMove { store, .. } in moving.drain(..).filter(|it| it.to.is_none()) {
             self.databases.write().removed.retain(|other| other.id() != store.id());
             self.node.changed.lock().remove(&store.id());

@@ -17,6 +17,8 @@ use super::catalog::Catalog;
 use super::store::{Removal, Store};
 use crate::log::LogId;
 
+/// A rename and a drop also carry the name that the leader saw. They do nothing if an earlier entry
+/// has renamed the database. So cancelling an import never drops the finished database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// Creates an empty database. Without a name, the database gets a hidden name from its id.
@@ -27,11 +29,13 @@ pub enum Change {
     /// Gives the database `id` a name. If the database `replaces` has that name, removes it.
     Rename {
         id: DatabaseId,
+        from: DatabaseName,
         name: DatabaseName,
         replaces: Option<DatabaseId>,
     },
     Drop {
         id: DatabaseId,
+        name: DatabaseName,
     },
 }
 
@@ -42,7 +46,7 @@ pub enum Changed {
     Done,
     /// Nothing changed, because the database with this id has the name.
     NameTaken(DatabaseId),
-    /// Nothing changed, because the database does not exist.
+    /// Nothing changed, because the database does not exist or has another name.
     Missing,
 }
 
@@ -74,8 +78,13 @@ impl Catalog {
                 self.create(entry.index, name, *page_size);
                 Changed::Done
             }
-            Change::Rename { id, name, replaces } => self.rename(*id, name, *replaces),
-            Change::Drop { id } => {
+            Change::Rename { id, from: name, .. } | Change::Drop { id, name }
+                if self.by_name(name).is_none_or(|store| store.id() != *id) =>
+            {
+                Changed::Missing
+            }
+            Change::Rename { id, name, replaces, .. } => self.rename(*id, name, *replaces),
+            Change::Drop { id, .. } => {
                 let Some(store) = self.databases.write().remove(*id) else {
                     return Changed::Missing;
                 };

@@ -1,6 +1,8 @@
 //! Tests of copying databases between members: the sender's `View`, the transfer, the install, and
 //! power cuts at every disk call.
 
+mod changes;
+
 use std::sync::Arc;
 
 use super::catalog::Catalog;
@@ -38,13 +40,23 @@ impl Member {
     }
 
     fn store(&self, name: &str) -> Arc<Store> {
-        self.catalog.by_name(&DatabaseName::new(name).unwrap()).unwrap()
+        self.catalog.by_name(&DatabaseName::stored(name).unwrap()).unwrap()
     }
 
     fn create(&self, index: u64, name: &str) {
         let mut applied = self.catalog.applied();
-        self.catalog.create(index, DatabaseName::new(name).unwrap(), PAGE);
-        applied.last = Some(LogId { term: 1, index });
+        let entry = LogId { term: 1, index };
+        if !self.catalog.includes(entry) {
+            self.catalog.create(index, DatabaseName::new(name).unwrap(), PAGE);
+        }
+        applied.last = Some(entry);
+    }
+
+    fn change(&self, index: u64, change: &Change) -> Changed {
+        let mut applied = self.catalog.applied();
+        let entry = LogId { term: 1, index };
+        applied.last = Some(entry);
+        self.catalog.change(entry, change)
     }
 
     fn apply(&self, index: u64, bytes: &[u8]) {
@@ -106,6 +118,7 @@ struct Script {
 enum Event {
     Create(&'static str),
     Delta(Vec<u8>),
+    Change(Change),
 }
 
 impl Script {
@@ -129,6 +142,7 @@ impl Script {
             match &self.entries[at] {
                 Event::Create(name) => to.create(at as u64 + 1, name),
                 Event::Delta(delta) => to.apply(at as u64 + 1, delta),
+                Event::Change(change) => _ = to.change(at as u64 + 1, change),
             }
         }
     }

@@ -27,6 +27,7 @@ use quire_disk::{Disk, DiskFile, SqliteLock, read_exact_at};
 
 use super::base_file::{BaseFile, BaseRead};
 use super::error::PagesError;
+use super::moves::remove;
 use super::page::{Image, PageNo, page_hash};
 use super::position::{DatabaseDescription, FOLDED_BYTES, Folded, Point};
 use super::store::Store;
@@ -318,6 +319,8 @@ pub(super) fn redo(
     base.lock(SqliteLock::Exclusive)?;
     base.allocate(folded.point.page_count)?;
     written.copy_into(&base, name)?;
+    // A second attempt at this fold may have left the file, and no further fold may be due.
+    remove(disk, &temporary_path(stem.as_str()))?;
     Ok(Some(folded))
 }
 

@@ -27,6 +27,7 @@ use super::base::Base;
 use super::base_file::BaseRead;
 use super::catalog::Catalog;
 use super::error::PagesError;
+use super::moves::remove;
 use super::page::{PageNo, is_page_size, page_hash};
 use super::position::{Applied, DatabaseDescription};
 use super::store::Store;
@@ -379,6 +380,11 @@ fn remove_others(disk: &dyn Disk, databases: &[DatabaseDescription]) -> io::Resu
         }
     }
     Ok(())
+}
+
+/// Removes the pages that an unfinished repair has received for a database that is now gone.
+pub(super) fn remove_received(disk: &dyn Disk, id: DatabaseId) -> io::Result<()> {
+    ["db", "sum"].iter().try_for_each(|kind| remove(disk, &incoming_path(id, kind)))
 }
 
 /// Moves complete files that were never installed back to `incoming/`, for the next transfer.

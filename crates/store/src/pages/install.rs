@@ -22,6 +22,7 @@
 //! the new ones. The checkpoint record never pairs an old base with the new version, or the
 //! reverse.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
@@ -33,9 +34,9 @@ use quire_disk::{self, Disk};
 use super::base_file::{pages_path, sums_path};
 use super::catalog::Catalog;
 use super::error::PagesError;
-use super::fold::ckpt_path;
+use super::fold::{ckpt_path, temporary_path};
 use super::incoming::{DIR, Ready, Scope, staged_path, take_back_staged};
-use super::moves::{StoreMove, remove};
+use super::moves::{StoreMove, remove, stems_on};
 use super::position::{DatabaseDescription, put_name, read_name};
 use super::record::{CheckpointRecord, Move, decode_record, encode_record, write_record};
 use super::store::Store;
@@ -66,6 +67,7 @@ impl Plan {
         let moved = || self.record.databases.iter().filter(|entry| self.moved.contains(&entry.id));
         for stem in moved().map(|entry| self.record.stem_of(entry)) {
             remove(disk, &ckpt_path(stem.as_str()))?;
+            remove(disk, &temporary_path(stem.as_str()))?;
         }
         for entry in moved() {
             let stem = self.record.stem_of(entry);
@@ -194,26 +196,28 @@ impl Catalog {
     ) -> Result<Vec<Arc<Store>>, PagesError> {
         let _no_checkpoint = self.checkpointing.lock();
         self.finish_install()?;
-        let Some(plan) = self.plan(&ready).map(Arc::new) else {
+        let stems = stems_on(&**self.disk())?;
+        let Some(plan) = self.plan(&ready, stems).map(Arc::new) else {
             for (described, kind) in ready.databases.iter().flat_map(|it| [(it, "db"), (it, "sum")])
             {
                 remove(&**self.disk(), &staged_path(described.id, kind))?;
             }
             return Err(PagesError::Refused(REMOVED));
         };
-        quire_disk::replace(&**self.disk(), &record_path(), &plan.encode())?;
+        // Even a failed write may leave the install record, so the plan counts from now on.
         *self.unfinished.lock() = Some(plan.clone());
         let stores = self.carry_out(&plan, covered)?;
         *self.unfinished.lock() = None;
         Ok(stores)
     }
 
-    /// Carries out steps 2 to 6.
+    /// Carries out steps 1 to 6.
     fn carry_out(
         &self,
         plan: &Plan,
         covered: impl FnOnce(LogId) -> io::Result<()>,
     ) -> Result<Vec<Arc<Store>>, PagesError> {
+        quire_disk::replace(&**self.disk(), &record_path(), &plan.encode())?;
         let mut old = self.all();
         old.extend(self.databases.read().removed.iter().cloned());
         old.retain(|store| plan.whole || plan.moved.contains(&store.id()));
@@ -249,8 +253,9 @@ impl Catalog {
         Ok(())
     }
 
-    /// Returns `None` if a repaired database was dropped or replaced meanwhile.
-    fn plan(&self, ready: &Ready) -> Option<Plan> {
+    /// Returns `None` if a repaired database was dropped or replaced meanwhile. `stems` are the
+    /// stems of the files on the disk.
+    fn plan(&self, ready: &Ready, mut stems: BTreeSet<DatabaseName>) -> Option<Plan> {
         let moved = ready.databases.iter().map(|described| described.id).collect();
         let listing = {
             let _no_change = self.applied();
@@ -259,7 +264,8 @@ impl Catalog {
         if let Scope::Whole { applied, last_change } = &ready.scope {
             let stays = |stem: &DatabaseName| ready.databases.iter().any(|it| it.name == *stem);
             let stores = listing.listed.iter().map(|(store, _)| store).chain(&listing.removed);
-            let dropped = stores.map(|store| store.stem()).filter(|stem| !stays(stem)).collect();
+            stems.extend(stores.map(|store| store.stem()));
+            let dropped = stems.into_iter().filter(|stem| !stays(stem)).collect();
             let record = CheckpointRecord {
                 applied: applied.clone(),
                 databases: ready.databases.clone(),

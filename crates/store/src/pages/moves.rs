@@ -80,12 +80,14 @@ pub(super) fn choose(
     listed: &[(Arc<Store>, DatabaseName)],
     removed: &[Arc<Store>],
 ) -> Vec<StoreMove> {
-    let all = listed.iter().map(|(store, _)| store).chain(removed);
-    let used: BTreeSet<DatabaseName> = all.map(|store| store.stem()).collect();
     let misplaced = || listed.iter().filter(|(store, name)| store.stem() != *name);
+    // Some file systems ignore case.
+    let lower = |stem: &DatabaseName| stem.as_str().to_ascii_lowercase();
+    let leaving = misplaced().map(|(store, _)| store).chain(removed);
+    let used: BTreeSet<String> = leaving.map(|store| lower(&store.stem())).collect();
     let to = |store: &Arc<Store>, to| StoreMove { store: store.clone(), to };
     let removals = removed.iter().map(|store| to(store, None));
-    let free = misplaced().filter(|(_, name)| !used.contains(name));
+    let free = misplaced().filter(|(_, name)| !used.contains(&lower(name)));
     let moves: Vec<_> =
         removals.chain(free.map(|(store, name)| to(store, Some(name.clone())))).collect();
     if !moves.is_empty() {
@@ -96,6 +98,16 @@ pub(super) fn choose(
     let hidden = misplaced().map(|(store, _)| (store, DatabaseName::hidden(store.id())));
     let hidden = hidden.filter(|(store, hidden)| store.stem() != *hidden);
     hidden.map(|(store, hidden)| to(store, Some(hidden))).collect()
+}
+
+/// Returns the stems of the node's files in `databases/`. A crash can leave files of a database
+/// that no record lists yet. A lone `NAME.db` may be an operator's file, so it does not count.
+pub(super) fn stems_on(disk: &dyn Disk) -> io::Result<BTreeSet<DatabaseName>> {
+    let stem = |file: &String| {
+        let hidden = file.strip_suffix(".db").filter(|stem| stem.starts_with('_'));
+        DatabaseName::stored(file.strip_suffix(".sum").or(hidden)?).ok()
+    };
+    Ok(disk.list("databases")?.iter().filter_map(stem).collect())
 }
 
 /// Removes a file, if it exists.

@@ -82,6 +82,18 @@ pub(super) fn write_record(disk: &dyn Disk, record: &CheckpointRecord) -> io::Re
     quire_disk::replace(disk, RECORD_PATH, &bytes)
 }
 
+/// Makes `record` durable in both files. A start calls this before it makes the record's moves,
+/// because an earlier record does not fit the moved files.
+pub(super) fn settle_record(disk: &dyn Disk, record: &CheckpointRecord) -> io::Result<()> {
+    let bytes = encode_record(record);
+    let has_it = |path| quire_disk::read_all(disk, path).is_ok_and(|found| found == bytes);
+    if has_it(COPY_PATH) && has_it(RECORD_PATH) {
+        // The earlier process may have ended between the rename and the fsync.
+        return disk.sync_dir("");
+    }
+    write_record(disk, record)
+}
+
 pub(super) fn encode_record(record: &CheckpointRecord) -> Vec<u8> {
     let mut out = if record.last_change.is_some() { MAGIC } else { MAGIC_1 }.to_vec();
     match record.applied.last {

@@ -64,6 +64,42 @@ fn statements() -> Vec<(&'static str, Request)> {
     ]
 }
 
+/// Every action of the requests that manage whole databases.
+fn database_requests() -> Vec<(&'static str, Request)> {
+    let name = || Text::from("shop");
+    let (catalog, import) = (Request::Catalog, Request::Import);
+    let target =
+        |replace, check| ImportTarget { name: name(), page_size: 4096, pages: 3, replace, check };
+    let pages = |pages| ImportAction::Pages { id: 258, first: 2, pages: Bytes::from_static(pages) };
+    let finish = |digest| ImportAction::Finish { id: 258, target: target(false, true), digest };
+    let remove = ScheduleAction::Remove(name(), "/backups".into());
+    vec![
+        ("> Catalog, create", catalog(CatalogAction::Create(name()))),
+        ("> Catalog, drop", catalog(CatalogAction::Drop(name()))),
+        ("> Catalog, rename", catalog(CatalogAction::Rename(name(), "store".into()))),
+        ("> Import, begin, replace", import(ImportAction::Begin(target(true, true)))),
+        ("> Import, begin, no check", import(ImportAction::Begin(target(false, false)))),
+        ("> Import, pages", import(pages(b"sixteen bytes..."))),
+        ("> Import, no pages", import(pages(b""))),
+        ("> Import, finish", import(finish(Some(6 << 64 | 5)))),
+        ("> Import, finish without a digest", import(finish(None))),
+        ("> Import, cancel", import(ImportAction::Cancel(258))),
+        ("> Backup", Request::Backup { name: name() }),
+        ("> Schedule, list", Request::Schedule(ScheduleAction::List)),
+        ("> Schedule, add", Request::Schedule(ScheduleAction::Add(schedule()))),
+        ("> Schedule, remove", Request::Schedule(remove)),
+    ]
+}
+
+fn schedule() -> Schedule {
+    Schedule { database: "shop".into(), destination: "/backups".into(), every_ms: 1500, keep: 7 }
+}
+
+fn schedules() -> Vec<ScheduleStatus> {
+    let error = "no space".into();
+    vec![ScheduleStatus { schedule: schedule(), succeeded_ms: 258, member: 2, error }]
+}
+
 fn requests() -> Vec<(&'static str, Request)> {
     let name = || Text::from("shop");
     let address = || Text::from("10.0.0.1:9001");
@@ -101,6 +137,7 @@ fn requests() -> Vec<(&'static str, Request)> {
     let delete = BatchItem { sql: "DELETE".into(), changes: None, params: delete };
     all.push(("> Batch", Request::Batch { database: 1, statements: vec![update, delete] }));
     all.extend(statements());
+    all.extend(database_requests());
     all
 }
 
@@ -246,6 +283,8 @@ fn responses() -> Vec<(&'static str, Response, Dialect)> {
         ("< SchemaOk", Response::SchemaOk(schema_status()), now),
         ("< SessionsOk", Response::SessionsOk(sessions()), now),
         ("< SessionEnded", Response::SessionEnded { what: sessions::ENDED_TRANSACTION }, now),
+        ("< ImportOk", Response::ImportOk { id: 258, pages: 3 }, now),
+        ("< SchedulesOk", Response::SchedulesOk(schedules()), now),
     ]
 }
 
