@@ -69,8 +69,7 @@ pub async fn add(
     let name = format!("{}-v{}{SUFFIX}", header.taken.replace(':', ""), header.version);
     let file = archive.join(database.as_str()).join(&name);
     let bytes = super::file::write(&file, header, pieces).await?;
-    // An empty database may come from a client's Open after a drop by mistake.
-    if let Some(keep) = keep.filter(|_| header.pages > 0) {
+    if let Some(keep) = keep {
         let kept = usize::try_from(keep.saturating_sub(1)).unwrap_or(usize::MAX);
         for old in &earlier[..earlier.len().saturating_sub(kept)] {
             old.file.remove().await?;

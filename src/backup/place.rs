@@ -254,9 +254,9 @@ fn connect(bucket: &str) -> Result<Arc<dyn ObjectStore>> {
     let endpoint = builder.get_config_value(&AmazonS3ConfigKey::Endpoint);
     // The library panics if it cannot build a request from its settings.
     if let Some(endpoint) = endpoint {
-        let rest = endpoint.strip_prefix("http://").or(endpoint.strip_prefix("https://"));
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:/[]".contains(&byte);
-        if !rest.is_some_and(|rest| !rest.is_empty() && rest.bytes().all(is_plain)) {
+        let is_http = ["http://", "https://"].iter().any(|start| endpoint.starts_with(start));
+        if !is_http || !endpoint.bytes().all(is_plain) || reqwest::Url::parse(&endpoint).is_err() {
             bail!("AWS_ENDPOINT is {endpoint:?}: write it as https://host:port");
         }
         if endpoint.starts_with("http://") {
@@ -266,8 +266,8 @@ fn connect(bucket: &str) -> Result<Arc<dyn ObjectStore>> {
     for key in [AmazonS3ConfigKey::AccessKeyId, AmazonS3ConfigKey::Token, AmazonS3ConfigKey::Region]
     {
         let value = builder.get_config_value(&key).unwrap_or_default();
-        if !value.bytes().all(|byte| byte.is_ascii_graphic()) {
-            bail!("{} has a space or a line end: remove it", key.as_ref().to_uppercase());
+        if !value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+-./=@_".contains(&byte)) {
+            bail!("{} has a quote, a space or a line end: remove it", key.as_ref().to_uppercase());
         }
     }
     if std::env::var_os("AWS_TIMEOUT").is_none() {

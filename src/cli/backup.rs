@@ -158,6 +158,11 @@ async fn back_up_all(args: &BackupArgs, database: Option<&str>, destination: &st
             }
             error => explain(error),
         })?;
+        if digest.pages == 0 && !is_file {
+            // Its backups would push useful ones out, if a client's Open created it after a drop.
+            say(format_args!("{name} is empty, and gets no backup"));
+            continue;
+        }
         // A database without pages has no page size of its own.
         let page_size = dump.bytes().checked_div(digest.pages).unwrap_or(PAGE_SIZE as u64);
         let size = (u32::try_from(page_size)?, u32::try_from(digest.pages)?);

@@ -5,7 +5,7 @@
 //! - opens databases only for other members, which need the databases for their own gates;
 //! - if it leads, hands leadership to a voter that admits clients, if there is one.
 //!
-//! *Invariant*: after [`Member::admit_clients`] a member admits clients until it stops.
+//! *Invariant*: only the node's schema gate shuts a member. Clients that are connected stay.
 
 use std::sync::Arc;
 
@@ -14,28 +14,23 @@ use super::membership::Description;
 use super::state::Entry;
 
 impl Member {
-    /// Refuses clients from now on, for the reason `why`. Later calls replace the reason. Does
-    /// nothing after [`Member::admit_clients`].
+    /// Refuses new clients from now on, for the reason `why`. Later calls replace the reason.
     pub fn shut(&self, why: &str) {
-        self.entry.send_modify(|state| {
-            if !matches!(state, Entry::Passed) {
-                *state = Entry::Shut(why.to_owned());
-            }
-        });
+        self.entry.send_replace(Entry::Shut(why.to_owned()));
     }
 
     pub fn admit_clients(&self) {
-        self.entry.send_replace(Entry::Passed);
+        self.entry.send_replace(Entry::Open);
     }
 
     pub fn admits_clients(&self) -> bool {
-        !matches!(*self.entry.borrow(), Entry::Shut(_))
+        matches!(*self.entry.borrow(), Entry::Open)
     }
 
     pub fn refusal_reason(&self) -> Option<String> {
         match &*self.entry.borrow() {
             Entry::Shut(why) => Some(why.clone()),
-            Entry::Open | Entry::Passed => None,
+            Entry::Open => None,
         }
     }
 

@@ -34,11 +34,8 @@ pub(crate) struct Traits {
 }
 
 pub(crate) enum Entry {
-    /// Initial state: clients are admitted, but the schema gate may still change the state to
-    /// `Shut`.
+    /// Clients are admitted.
     Open,
     /// No client is admitted, for this reason.
     Shut(String),
-    /// Final state: clients are admitted, and the schema gate can no longer refuse them.
-    Passed,
 }

@@ -221,12 +221,14 @@ impl NodeGate {
     /// Passes the gate. Closes it and passes it again after an import or a restore has replaced the
     /// database, because the new database may have another schema.
     async fn guard(&self) {
+        let mut was_replaced = false;
         loop {
             tokio::select! {
                 biased;
                 () = self.wait_replaced() => {}
-                () = self.pass() => return,
+                () = self.pass(was_replaced) => return,
             }
+            was_replaced = true;
             self.member.shut(&Gate::Starting.to_string());
             let (node, database) = (self.member.id(), &self.database);
             tracing::warn!(node, database, "the database was replaced: checking its schema again");
@@ -249,7 +251,7 @@ impl NodeGate {
 
     /// Waits until the gate opens, and lets clients in. Sets `failed` if the gate cannot open, or
     /// if this node later loses its row in the table of nodes.
-    async fn pass(&self) {
+    async fn pass(&self, was_replaced: bool) {
         let passed = loop {
             self.wait_for_leader().await;
             let leader = self.member.leadership().leader;
@@ -271,6 +273,13 @@ impl NodeGate {
                 let why = self.wait_row_lost().await;
                 tracing::error!(node, "{why}");
                 self.failed.send_replace(Some(why));
+            }
+            // The node stays up, so that the operator can restore another backup.
+            Err(error) if was_replaced => {
+                let why = format!("the restored database does not fit: {error}");
+                tracing::error!(node, "{why}; restore another backup");
+                self.member.shut(&why);
+                std::future::pending().await
             }
             Err(error) => {
                 tracing::error!(node, %error, "the schema gate stays closed");

@@ -144,7 +144,7 @@ async fn a_new_backup_never_destroys_the_last_useful_one() -> Result<()> {
     run(&cluster, &["database", "create", "useful"])?;
     run(&cluster, &["backup", "useful", "--keep", "1", &to])?;
     let listed = run(&cluster, &["backup", "list", &to, "--mode", "jsonl"])?;
-    ensure!(listed.lines().count() == 3, "{listed}");
+    ensure!(listed.lines().count() == 2, "{listed}");
     Ok(())
 }
 

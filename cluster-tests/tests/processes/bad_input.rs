@@ -501,7 +501,8 @@ async fn files_of_a_newer_format_are_refused_and_left_as_they_are() -> Result<()
         let before = std::fs::read(&file).ok();
         std::fs::create_dir_all(file.parent().context("a directory")?)?;
         std::fs::write(&file, newer(magic))?;
-        refuses(&dir, &address, &[], &["newer version", path, "format 2", advice]).await?;
+        let format = format!("format {}", char::from(magic[7]));
+        refuses(&dir, &address, &[], &["newer version", path, &format, advice]).await?;
         match before {
             Some(bytes) => std::fs::write(&file, bytes)?,
             None => std::fs::remove_file(&file)?,

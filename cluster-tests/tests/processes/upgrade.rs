@@ -17,6 +17,7 @@ use cluster_tests::raw::{self, Raw};
 use cluster_tests::{Cluster, Options, free_address, program, wait_for};
 use quire_client::{NodeInfo, Value};
 
+use crate::import::run;
 use fleet::{BEHIND, Builds, DATABASE, Fleet, OPEN, WORDS, Writer, seen, waits_for};
 
 /// A whole upgrade, as its operator and its clients see it.
@@ -336,21 +337,35 @@ async fn a_new_cluster_makes_its_schema_once() -> Result<()> {
     fleet.check_migrated(&[2, 3]).await
 }
 
-/// An operator restores a backup from before an upgrade. Past bug: the gates stayed open, and the
-/// new program got the old schema.
+/// An operator restores a foreign database by mistake, and then a backup from before an upgrade.
+/// Past bugs: the gates stayed open, so the new program got the old schema. And the foreign database
+/// ended all nodes.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_with_an_older_schema_is_migrated_after_its_restore() -> Result<()> {
+async fn a_restored_database_passes_the_gate_again() -> Result<()> {
     let mut fleet = Fleet::old().await?;
-    let (new, backup) = (fleet.new.clone(), fleet.cluster.scratch("old.db.zst"));
-    crate::import::run(&fleet.cluster, &["backup", DATABASE, &backup])?;
-    fleet.upgrade_all(&new).await?;
-    crate::import::run(&fleet.cluster, &["restore", "--replace", DATABASE, &backup])?;
-    wait_for("the migration", async || Ok(fleet.words().await.ok())).await?;
-    fleet.wait_all_online((3, 2)).await?;
-    for id in 1..=3 {
-        wait_for("an open gate", async || Ok(fleet.local(id)?.query("SELECT 1", ()).await.ok()))
+    let [old, foreign] = ["old.zst", "foreign.zst"].map(|name| fleet.cluster.scratch(name));
+    run(&fleet.cluster, &["backup", DATABASE, &old])?;
+    run(&fleet.cluster, &["sql", "--create", "foreign", "CREATE TABLE words(a)"])?;
+    run(&fleet.cluster, &["backup", "foreign", &foreign])?;
+    fleet.upgrade_all(&fleet.new.clone()).await?;
+
+    for (backup, is_refused) in [(&foreign, true), (&old, false)] {
+        run(&fleet.cluster, &["restore", "--replace", DATABASE, backup])?;
+        for id in 1..=3 {
+            wait_for("the gate's decision", async || {
+                let mut raw = Raw::connect(fleet.cluster.address(id)).await?;
+                let why = raw.ask(&raw::open(DATABASE)).await?.failure().unwrap_or_default().1;
+                let is_decided = match is_refused {
+                    true => why.contains("the restored database does not fit"),
+                    false => !why.contains("lets no clients in"),
+                };
+                Ok(is_decided.then_some(()))
+            })
             .await?;
+        }
     }
+    assert_eq!(fleet.words().await?, ["first"]);
+    fleet.wait_all_online((3, 2)).await?;
     fleet.check_migrated(&[2, 3]).await
 }
 

@@ -90,7 +90,8 @@ async fn insert_all(session: &mut Session, rows: &mut Rows, table: &str) -> Resu
         let added = values.len() / columns.len();
         let sql = format!("{insert}{}", vec![&*row; added].join(","));
         let inserted = session.execute(&sql, values).await;
-        count += inserted.with_context(|| format!("in the rows {first} to {last}"))?.rows_affected;
+        inserted.with_context(|| format!("in the rows {first} to {last}"))?;
+        count += added as u64;
     }
     Ok(count)
 }

@@ -283,6 +283,30 @@ fn a_cut_transfer_goes_on_where_it_was() {
     }
 }
 
+/// Past bug, found by the simulation: the sync of received pages failed. The next transfer found
+/// these pages in the cache and did not write them again, so a power cut damaged the database.
+#[test]
+fn pages_of_a_failed_transfer_are_durable_after_the_next_one() {
+    let (script, _) = script();
+    let view = script.leader.catalog.view(None).unwrap();
+    for call in 0.. {
+        let follower = Member::new(FakeDisk::new());
+        let transfer =
+            || receive(&view, &follower.catalog, whole(&view), u64::MAX, &mut Traffic::default());
+        let failing = follower.disk.calls() + call;
+        follower.disk.fail_call(failing, Fault::Io);
+        let ready = transfer().or_else(|_| transfer());
+        if follower.disk.calls() <= failing {
+            return assert!(call > 50);
+        }
+        install(&follower, ready.unwrap().unwrap());
+        for seed in 0..3 {
+            let restarted = Member::new(follower.disk.after_cut(follower.disk.calls(), seed));
+            assert_eq!(restarted.state(), script.leader.state(), "call {call} seed {seed}");
+        }
+    }
+}
+
 #[test]
 fn what_is_wrong_is_not_taken() {
     let (script, known) = script();

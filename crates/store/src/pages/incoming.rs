@@ -329,7 +329,8 @@ impl Incoming {
 
 impl Receiving {
     /// Returns true if the file in `incoming/` or this member's own copy has the page with the hash
-    /// `wanted`. In the second case, copies the page to the file in `incoming/`.
+    /// `wanted`. Writes the page to the file in `incoming/` in both cases: after a failed sync, a
+    /// page can be read although no later sync makes it durable.
     fn find_locally(
         &self,
         page: PageNo,
@@ -337,13 +338,14 @@ impl Receiving {
         content: &mut [u8],
     ) -> Result<bool, PagesError> {
         let found = self.file.open()?.read(page, content)?;
-        let mixed = planted(Bug::SnapshotMixed) && found != BaseRead::Mismatch;
-        if found == BaseRead::Good(wanted) || mixed {
-            return Ok(true);
-        }
-        let Some(own) = &self.own else { return Ok(false) };
-        if !own.page_with_hash(page, wanted, content)? {
-            return Ok(false);
+        if found != BaseRead::Good(wanted) {
+            if planted(Bug::SnapshotMixed) && found != BaseRead::Mismatch {
+                return Ok(true);
+            }
+            let Some(own) = &self.own else { return Ok(false) };
+            if !own.page_with_hash(page, wanted, content)? {
+                return Ok(false);
+            }
         }
         self.file.open()?.write(page, content, wanted)?;
         Ok(true)
