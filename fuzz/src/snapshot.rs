@@ -135,6 +135,12 @@ impl World {
             _ => Scope::Whole { applied: applied(10 + self.version), last_change: None },
         };
         let databases = offered.iter().map(|offered| offered.described.clone()).collect();
+        // A repaired database keeps its name, because the sender may not have applied a renaming.
+        for Offered { described, .. } in offered.iter_mut().filter(|_| scope == Scope::Part) {
+            if let Some(own) = self.catalog.by_id(described.id) {
+                described.name = own.name();
+            }
+        }
         match Incoming::begin(&self.catalog, scope, databases) {
             Ok(incoming) => {
                 self.incoming = Some(incoming);

@@ -133,7 +133,8 @@ impl BackupReader {
         });
         let Some((digest, pages)) = read.await? else {
             bail!(
-                "{file} is damaged in the bytes {from} to {to}, which hold the pages {first} to {last}"
+                "{file} is damaged in the bytes {from} to {to}, which hold the pages {first} to \
+                 {last}"
             );
         };
         (self.offset, self.pages, self.digest) = (to, last, self.digest ^ digest);

@@ -262,7 +262,9 @@ async fn run(member: &Arc<Member>, status: &ScheduleStatus) -> bool {
     let (sql, result) = match made_by {
         Some(id) => (SUCCEEDED, vec![integer(began_ms), integer(id)]),
         None => {
-            tracing::error!(%database, %destination, error, "a scheduled backup failed on every member");
+            tracing::error!(
+                %database, %destination, error, "a scheduled backup failed on every member"
+            );
             (FAILED, vec![error.into()])
         }
     };
@@ -272,7 +274,7 @@ async fn run(member: &Arc<Member>, status: &ScheduleStatus) -> bool {
     made_by.is_some()
 }
 
-/// Returns the members in the order in which they get a run: followers by their lag, then this node.
+/// Returns the members in the order in which they get a run: followers by lag, then this node.
 fn runners(member: &Member) -> Vec<MemberInfo> {
     let (mut members, lags) = (member.core().view().members, member.core().lags());
     let lag = |id| lags.get(&id).copied().unwrap_or(u64::MAX);

@@ -23,7 +23,8 @@ pub(crate) struct ClusterArgs {
     #[command(flatten)]
     server: ServerArgs,
     /// Time limit of each request
-    #[arg(long, global = true, value_name = "TIME", value_parser = parse_timeout, default_value = "30s")]
+    #[arg(long, global = true, value_name = "TIME", default_value = "30s")]
+    #[arg(value_parser = parse_timeout)]
     timeout: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! Helpers for all commands: the error type, printing to stdout, progress bars, and the Tokio runtime.
+//! Helpers for all commands: the error type, printing, progress bars, and the Tokio runtime.
 
 use std::io::Write;
 

@@ -157,7 +157,8 @@ fn advise(error: &DriverError) -> String {
 }
 
 fn is_missing_database(error: &DriverError) -> bool {
-    matches!(error, DriverError::Sqlite { code: code::CANTOPEN, message } if message.starts_with(code::MISSING_DATABASE))
+    let DriverError::Sqlite { code: code::CANTOPEN, message } = error else { return false };
+    message.starts_with(code::MISSING_DATABASE)
 }
 
 /// Splits the line of a dot command into words. Quotes keep a word with spaces together.

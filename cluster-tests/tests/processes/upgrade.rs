@@ -338,8 +338,8 @@ async fn a_new_cluster_makes_its_schema_once() -> Result<()> {
 }
 
 /// An operator restores a foreign database by mistake, and then a backup from before an upgrade.
-/// Past bugs: the gates stayed open, so the new program got the old schema. And the foreign database
-/// ended all nodes.
+/// Past bugs: the gates stayed open, so the new program got the old schema. And the foreign
+/// database ended all nodes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_database_passes_the_gate_again() -> Result<()> {
     let mut fleet = Fleet::old().await?;

@@ -1,8 +1,7 @@
 //! Reads the pages of the user's file in the form that a node needs: no WAL and no reserved bytes.
 //!
-//! SQLite opens the file and holds a read transaction, so other programs may use the file meanwhile.
-//! Most files are then read directly. A file with a non-empty `-wal` or with reserved bytes is first
-//! copied by SQLite.
+//! SQLite holds a read transaction on the file, so other programs may use it meanwhile. Most files
+//! are read directly. SQLite first copies a file with a non-empty `-wal` or with reserved bytes.
 //!
 //! *Invariant*: all pages are of one version of the file. The file is never changed.
 
@@ -67,7 +66,8 @@ impl Source {
         );
         ensure!(
             dump::is_dump(&header) || path.extension().is_some_and(|it| it == "sql"),
-            "{name} is neither an SQLite database nor a dump of one (is it encrypted or compressed?)"
+            "{name} is neither an SQLite database nor a dump of one (is it encrypted or \
+             compressed?)"
         );
         dump::load(BufReader::new(header.chain(file)), copy).with_context(|| name.to_string())?;
         Source::open(copy, &copy.with_extension("2"))

@@ -14,7 +14,8 @@ use std::sync::Arc;
 use quire_base::{DatabaseId, DatabaseName};
 
 use super::catalog::Catalog;
-use super::store::{Removal, Store};
+use super::error::Removal;
+use super::store::Store;
 use crate::log::LogId;
 
 /// A rename and a drop also carry the name that the leader saw. They do nothing if an earlier entry

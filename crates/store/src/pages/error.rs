@@ -1,4 +1,4 @@
-//! Error of the page store.
+//! Error of the page store, and the reasons why a database is gone.
 
 use std::io;
 
@@ -47,4 +47,12 @@ impl PagesError {
             PagesError::Refused(_) => Fate::Reject,
         }
     }
+}
+
+/// Reason why a database is no longer in the catalog.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Removal {
+    Dropped,
+    /// Another database has taken its name.
+    Replaced,
 }

@@ -37,7 +37,7 @@ use super::apply::Stage;
 use super::base::Base;
 use super::base_file::{BaseFile, pages_path, sums_path};
 use super::encoded::{Encoded, Parts};
-use super::error::PagesError;
+use super::error::{PagesError, Removal};
 use super::freeze::Frozen;
 use super::node_wide::NodeWide;
 use super::overlay::{Held, Overlay};
@@ -45,7 +45,6 @@ use super::page::{Image, PageNo};
 use super::position::{DatabaseDescription, Folded, Place, Point};
 use super::spill::{PendingBytes, SharedSpill, SpillSpace};
 
-pub use name::Removal;
 use snapshot::Snapshot;
 
 /// Number of rewinds that a store remembers. Each rewind ends an epoch. For an epoch older than the

@@ -8,15 +8,8 @@ use std::sync::atomic::Ordering;
 use quire_base::DatabaseName;
 
 use super::Store;
+use crate::pages::error::Removal;
 use crate::pages::overlay::Overlay;
-
-/// Reason why a database is no longer in the catalog.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Removal {
-    Dropped,
-    /// Another database has taken its name.
-    Replaced,
-}
 
 impl Store {
     pub fn name(&self) -> DatabaseName {
