@@ -17,6 +17,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -91,7 +92,7 @@ type connector struct {
 	database   string
 	timeout    time.Duration
 	readLevel  uint64
-	helloFlags uint64
+	helloFlags atomic.Uint64
 
 	mutex      sync.Mutex
 	leader     string    // Address of the last known leader, or empty.
@@ -106,7 +107,9 @@ func (c *connector) applySetting(setting string) (valid bool) {
 	case "read":
 		c.readLevel, valid = map[string]uint64{"linearizable": 0, "lease": 1, "local": 2}[value]
 	case "create":
-		c.helloFlags, valid = map[string]uint64{"true": 0, "false": helloNoCreate}[value]
+		var flags uint64
+		flags, valid = map[string]uint64{"true": 0, "false": helloNoCreate}[value]
+		c.helloFlags.Store(flags)
 	case "timeout":
 		timeout, err := time.ParseDuration(value)
 		c.timeout, valid = timeout, err == nil && timeout > 0

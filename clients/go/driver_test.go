@@ -270,7 +270,12 @@ func TestCreateFalseCreatesNoDatabase(t *testing.T) {
 	check(t, err)
 	defer conn.Close()
 	mustExec(t, conn, "CREATE TABLE t(v)")
+	creating := open(t, fmt.Sprintf("quire://%s/named?timeout=%v", all, patience))
+	creating.SetMaxIdleConns(0)
+	mustExec(t, creating, "INSERT INTO t VALUES (1)")
 	manage("database", "drop", "named")
+	// Only the first connection of a sql.DB creates the database.
+	expectRefusal(creating, "there is no database named")
 	expectRefusal(conn, "was dropped")
 	expectRefusal(db, "there is no database named")
 }

@@ -137,7 +137,10 @@ func (c *conn) openDatabase(s *socket) (err error) {
 		}
 	}
 	open := newFrame(requestOpen).putText(c.connector.database).putWord(0).putText("").finish()
-	_, err = s.call(open, answerDatabase)
+	if _, err = s.call(open, answerDatabase); err == nil {
+		// A later socket must not bring back a database that was dropped or renamed.
+		c.connector.helloFlags.Store(helloNoCreate)
+	}
 	for _, pragma := range c.pragmas {
 		if err == nil {
 			_, err = s.call(encodeExec(pragma), answerResult)

@@ -140,7 +140,7 @@ func (c *connector) probe(parent context.Context, address string, follow bool) (
 		return nil, err
 	}
 	s := &socket{Conn: connection, reader: bufio.NewReader(connection), address: address}
-	leader, leaderAddress, err := s.askLeader(ctx, c.helloFlags)
+	leader, leaderAddress, err := s.askLeader(ctx, c.helloFlags.Load())
 	if err == nil && leader == s.node {
 		return s, nil
 	}

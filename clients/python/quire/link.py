@@ -109,6 +109,8 @@ class Link:
                 members = [(nodes.read_u64(), nodes.read_text()) for _ in range(nodes.read_u64())]
                 cluster.set_members([address for _, address in members])
         self.call(wire.encode_open(database))
+        # A later link must not bring back a database that was dropped or renamed.
+        cluster.create = False
 
     def call(self, request: bytes, id_frame: bytes = b"", counts: bool = False) -> wire.Answer:
         """Sends a request and returns its answer. `counts` also asks for rowid and row count."""
@@ -212,7 +214,7 @@ class Cluster:
         for address in addresses:
             parse_address(address)
         self.failover_timeout = failover_timeout
-        self._create = create
+        self.create = create
         self._given = addresses
         # The last leader is first. Addresses that failed are last.
         self._order = list(addresses)
@@ -232,7 +234,7 @@ class Cluster:
             try:
                 with contextlib.ExitStack() as cleanup:
                     link = cleanup.enter_context(contextlib.closing(Link(address)))
-                    leader_id, leader = link.greet(self._create)
+                    leader_id, leader = link.greet(self.create)
                     if leader_id == link.node_id != 0:
                         cleanup.pop_all()
                         self._move(address, to_front=True)

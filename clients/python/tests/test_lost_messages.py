@@ -1,5 +1,7 @@
 """A proxy loses one chosen request or answer. So each test takes exactly one path of the client."""
 
+import os
+import subprocess
 import time
 from unittest import mock
 
@@ -47,6 +49,15 @@ class LostMessages(NodeTest):
             cursor = self.shop.execute("INSERT INTO t VALUES (1)")
             self.assertEqual((cursor.lastrowid, cursor.rowcount), (rowid, 1))
         self.assert_numbers(1, 1)
+
+    def test_a_write_before_a_renaming_has_an_unknown_outcome(self):
+        """Past bug: the retry created an empty database, and reported that the write had failed."""
+        rename = [os.environ["QUIRE_BIN"], "database", "rename", self.database, f"{self.database}2"]
+        rename += ["--server", ",".join(self.nodes.addresses)]
+        self.shop.isolation_level = None
+        self.proxy.lose_answer(b"INSERT", then=lambda: subprocess.run(rename, capture_output=True))
+        with self.assertRaisesRegex(quire.OutcomeUnknown, "there is no database"):
+            self.shop.execute("INSERT INTO t VALUES (1)")
 
     def test_a_repeated_write_gets_its_first_rows(self):
         self.shop.isolation_level = None

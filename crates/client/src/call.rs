@@ -319,7 +319,9 @@ impl Inner {
         let mut lent = slot.lend(connection);
         let faulty = |fault: Fault| classify_fault(Effect::Read, &fault);
         let connection = lent.get().map_err(faulty)?;
-        let answer = connection.prepare_for(database, level, self.options.create, deadline).await;
+        // If the database was renamed after an earlier attempt, a new one would not know the id.
+        let create = self.options.create && !call.once.is_some_and(RequestId::may_be_executed);
+        let answer = connection.prepare_for(database, level, create, deadline).await;
         let failure = match answer.map_err(faulty)? {
             None if !connection.supports_version(call.version_min) => {
                 let what = match call.version_min {

@@ -391,10 +391,13 @@ impl Connection {
         create: bool,
         deadline: Instant,
     ) -> Result<Option<Response>, Fault> {
-        self.create = create;
+        let is_changed = self.database.is_none() && self.create != create;
+        if is_changed {
+            self.create = create;
+        }
         // Send Hello even if the call needs no extension. Without Hello, the server would cut each
         // text value in a row at its first NUL.
-        if self.extension == Extension::NotAsked {
+        if self.extension == Extension::NotAsked || is_changed {
             self.extension = match self.request(&self.hello(), deadline).await? {
                 Response::HelloOk { version, .. } => Extension::Present(version),
                 Response::Failure { code: code::PARSE, .. } => Extension::Absent,

@@ -3,6 +3,7 @@
 
 use super::*;
 use crate::request_id::Sending;
+use crate::wire::request::HELLO_NO_CREATE;
 use crate::wire::{EXTENSION_VERSION_ONCE, Request};
 
 const INSERT: &str = "INSERT INTO t VALUES(1)";
@@ -130,6 +131,20 @@ async fn an_attempt_that_sends_nothing_tells_nothing_of_those_before_it() {
     let reported = client.database("db").execute_once(&id, INSERT, vec![]).await;
     assert!(matches!(reported, Err(DriverError::OutcomeUnknown { .. })), "{reported:?}");
     assert_eq!(fake.sql(), [INSERT]);
+}
+
+/// Past bug: an answer was lost, and the database was renamed. The retry created an empty database,
+/// and reported that the write had failed.
+#[tokio::test]
+async fn a_retry_creates_no_database_and_stays_in_doubt() {
+    let fake = knowing().await;
+    let client = client(&[&fake]);
+    fake.next(kind::EXEC_SQL, Reply::Close);
+    fake.fail_next(kind::EXEC_SQL, code::CANTOPEN, "the database db was renamed");
+    let reported = client.database("db").execute_once(&client.request_id(), INSERT, vec![]).await;
+    assert!(matches!(reported, Err(DriverError::OutcomeUnknown { .. })), "{reported:?}");
+    let hello = fake.log().into_iter().rfind(|request| matches!(request, Request::Hello { .. }));
+    assert!(matches!(hello, Some(Request::Hello { flags: HELLO_NO_CREATE, .. })));
 }
 
 /// Past bug: a prepared DROP TABLE with an id lost its answer. The client prepared it again, and
