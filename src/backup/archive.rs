@@ -6,14 +6,14 @@
 
 use std::time::{Duration, SystemTime};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use bytes::Bytes;
 use futures::Stream;
 
 use quire_base::DatabaseName;
 
 use super::format::Header;
-use super::place::Place;
+use super::place::{Place, blocking};
 
 const SUFFIX: &str = ".db.zst";
 
@@ -80,6 +80,14 @@ pub async fn add(
 
 /// Writes, reads and removes a small file, to find out if backups would work.
 pub(super) async fn probe(archive: &Place, name: &str) -> Result<()> {
+    if let Place::Local(path) = archive.clone() {
+        // There, the directory of a database's backups could take the name of a node's file.
+        let is_inside = move || {
+            let mut above = path.ancestors();
+            Ok(above.any(|dir| dir.join("node.toml").is_file() && dir.join("log").is_dir()))
+        };
+        ensure!(!blocking(is_inside).await?, "{archive} is in the data directory of a node");
+    }
     let file = archive.join(name);
     let mut upload = file.create().await?;
     upload.write(name.into()).await?;

@@ -122,6 +122,7 @@ async fn a_schedule_with_an_unusable_destination_is_refused() -> Result<()> {
     for (database, destination, words) in [
         ("planned", format!("{file}/backups"), "cannot use the destination"),
         ("planned", "relative/path".to_owned(), "must be an absolute path"),
+        ("planned", format!("{}/log", cluster.dir(1).display()), "in the data directory"),
         ("plannde", cluster.scratch("usable"), "plannde"),
     ] {
         let add = ["backup", "schedule", "add", "--every", "1h", "--keep", "1"];
