@@ -274,7 +274,7 @@ func TestCreateFalseCreatesNoDatabase(t *testing.T) {
 	creating.SetMaxIdleConns(0)
 	mustExec(t, creating, "INSERT INTO t VALUES (1)")
 	manage("database", "drop", "named")
-	// Only the first connection of a sql.DB creates the database.
+	// After its first statement, a sql.DB does not create the database.
 	expectRefusal(creating, "there is no database named")
 	expectRefusal(conn, "was dropped")
 	expectRefusal(db, "there is no database named")

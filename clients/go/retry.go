@@ -76,6 +76,9 @@ func (c *conn) sendUntilAnswered(ctx context.Context, r request) ([]*frame, erro
 		if err == nil {
 			sent = true
 			if frames, err = c.exchange(ctx, r); err == nil {
+				// The database exists, and a later socket must not bring it back after a drop.
+				// Open alone does not show that: it also succeeds on a node that does not lead.
+				c.connector.helloFlags.Store(helloNoCreate)
 				return frames, nil
 			}
 		}
@@ -137,10 +140,7 @@ func (c *conn) openDatabase(s *socket) (err error) {
 		}
 	}
 	open := newFrame(requestOpen).putText(c.connector.database).putWord(0).putText("").finish()
-	if _, err = s.call(open, answerDatabase); err == nil {
-		// A later socket must not bring back a database that was dropped or renamed.
-		c.connector.helloFlags.Store(helloNoCreate)
-	}
+	_, err = s.call(open, answerDatabase)
 	for _, pragma := range c.pragmas {
 		if err == nil {
 			_, err = s.call(encodeExec(pragma), answerResult)

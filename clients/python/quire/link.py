@@ -82,6 +82,7 @@ class Link:
         self._received = bytearray()
         # Set while the link has an open database.
         self._cluster: Cluster | None = None
+        self._is_open = False
 
     def close(self) -> None:
         self._socket.close()
@@ -109,8 +110,7 @@ class Link:
                 members = [(nodes.read_u64(), nodes.read_text()) for _ in range(nodes.read_u64())]
                 cluster.set_members([address for _, address in members])
         self.call(wire.encode_open(database))
-        # A later link must not bring back a database that was dropped or renamed.
-        cluster.create = False
+        self._is_open = True
 
     def call(self, request: bytes, id_frame: bytes = b"", counts: bool = False) -> wire.Answer:
         """Sends a request and returns its answer. `counts` also asks for rowid and row count."""
@@ -130,6 +130,10 @@ class Link:
             raise answer
         if isinstance(counters, sqlite3.Error):
             raise LinkLost(f"{self.address}: {counters}", maybe_executed=True)
+        if self._is_open:
+            # The database exists, and a later link must not bring it back after a drop. Open
+            # alone does not show that: it also succeeds on a node that does not lead.
+            self._cluster.create = False
         answer.rowid, answer.changes = counters.rowid, counters.changes
         return answer
 
