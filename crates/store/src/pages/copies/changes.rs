@@ -1,5 +1,5 @@
-//! Tests of changes of the catalog: drop, rename and replace, with power cuts and disk errors. The
-//! leader of a `Script` makes no checkpoint and has no fault, so it serves as the reference.
+//! Tests of changes of the catalog: drop, rename and replace, with power cuts and disk errors. Each
+//! test compares a member with the leader. The leader's disk never fails, so its state is correct.
 
 use std::collections::BTreeSet;
 
