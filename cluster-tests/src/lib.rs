@@ -772,7 +772,8 @@ fn find_program() -> Result<PathBuf> {
     let profile = if profile == "debug" { "dev" } else { profile };
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let built = Command::new(cargo)
-        .args(["build", "--quiet", "--workspace", "--bin", "quire", "--profile", profile])
+        .args(["build", "--quiet", "--workspace", "--all-features", "--bin", "quire"])
+        .args(["--profile", profile])
         .arg("--target-dir")
         .arg(target)
         .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))

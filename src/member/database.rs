@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::ThreadId;
 use std::time::Duration;
 
+use futures::future::{BoxFuture, FutureExt as _, Shared};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -73,7 +74,11 @@ pub struct Database {
     slow: Shapes,
     /// Memory account of the connections that no client uses.
     idle: Arc<Account>,
+    /// The version that watchers wait for, its epoch, and the one wait that they share.
+    watched: Mutex<Option<((u64, u64), NextVersion)>>,
 }
+
+type NextVersion = Shared<BoxFuture<'static, ()>>;
 
 #[derive(Default)]
 struct Pool {
@@ -155,6 +160,7 @@ impl Database {
             idle: idle.clone(),
             quick: Shapes::new(),
             slow: Shapes::new(),
+            watched: Mutex::default(),
         })
     }
 
@@ -198,6 +204,20 @@ impl Database {
             None => return None,
         };
         Some(format!("the database {} was {what}", self.name))
+    }
+
+    /// Returns a future that ends when the next version is applied, or at the next rewind. Callers
+    /// share one wait, so those that give up leave nothing in the store.
+    pub fn next_version(&self) -> NextVersion {
+        let mut watched = self.watched.lock();
+        let next = (self.store.applied().version + 1, self.store.epoch());
+        match &*watched {
+            Some((awaited, wait)) if *awaited == next => wait.clone(),
+            _ => {
+                let wait = self.store.wait_applied(next.0, next.1).resolved().map(drop);
+                watched.insert((next, wait.boxed().shared())).1.clone()
+            }
+        }
     }
 
     pub fn slot(&self) -> &WriteSlot {

@@ -65,7 +65,7 @@ pub struct Description {
     pub leads: bool,
     /// True if the member would accept a handover of leadership.
     pub may_lead: bool,
-    /// True if the member admits clients.
+    /// True if the member admits clients, and is not giving up its vote.
     pub lets_in: bool,
     /// True if the member's build can apply changes of the catalog.
     pub changes_catalog: bool,
@@ -149,7 +149,8 @@ impl Member {
         Description {
             leads: self.leading_term().is_ok(),
             may_lead: self.may_lead(),
-            lets_in: self.admits_clients(),
+            // A successor with a shut gate must not hand leadership back to a leaving member.
+            lets_in: self.admits_clients() && self.leaving.try_read().is_ok(),
             changes_catalog: true,
             failure_domain: self.options.failure_domain,
             weight: self.weight.load(Ordering::Relaxed),
@@ -383,6 +384,7 @@ impl Member {
         if voters.filter(|voter| voter.id != self.id).count() == 0 {
             return Err(ChangeFailure::LastVoter(self.id));
         }
+        let _leaving = self.leaving.write().await;
         self.transfer_to(0).await?;
         self.ask_leader(word, role, CHANGE_MAX).await
     }

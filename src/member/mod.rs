@@ -116,6 +116,8 @@ pub struct Member {
     apply: Worker,
     /// Set while this node hands leadership over. The slots stay closed.
     paused: AtomicBool,
+    /// Locked for writing while this leader has its successor remove it or change its role.
+    leaving: tokio::sync::RwLock<()>,
     /// Set while writes are refused because disks are full.
     short_of_room: AtomicBool,
     /// Set after [`Member::stop`] was called.

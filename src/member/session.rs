@@ -196,7 +196,7 @@ impl Session {
     /// Returns true if the caller may retry `sql` after a failure that executed nothing. That is
     /// the case if `sql` is one statement, and the session has no transaction or own connection.
     pub fn may_repeat(&self, sql: &str) -> bool {
-        self.own.is_none() && self.believed.is_none() && only_statement(sql).is_ok()
+        self.is_plain() && only_statement(sql).is_ok()
     }
 
     /// Returns true if the connection's state was lost. The client has to open the database again.

@@ -68,6 +68,7 @@ impl Member {
             requests: Arc::default(),
             leads_since_ms: AtomicU64::new(0),
             paused: AtomicBool::new(false),
+            leaving: tokio::sync::RwLock::default(),
             short_of_room: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             reads: Rounds::default(),

@@ -8,6 +8,7 @@
 mod batch;
 mod end;
 mod stores;
+mod watch;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -111,13 +112,11 @@ pub(crate) struct Client {
     /// then closes the connection.
     refused: bool,
     legacy: bool,
-    /// Set when the client has sent Hello, so it knows Quire's extensions of the protocol.
-    said_hello: bool,
+    /// Version of Quire's extensions that Hello agreed on. 0 if the client has sent no Hello.
+    version: u64,
     follower_reads: bool,
     /// True when Open creates a missing database.
     creates: bool,
-    /// Set when the client accepts texts that contain a NUL.
-    takes_nul: bool,
     /// True if this node named itself in its last answer to a Leader request on this connection.
     named_itself: bool,
     level: Freshness,
@@ -166,10 +165,9 @@ impl Client {
             place,
             refused: false,
             legacy: handshake == Handshake::Legacy,
-            said_hello: false,
+            version: 0,
             follower_reads: false,
             creates: true,
-            takes_nul: false,
             named_itself: false,
             level: Freshness::default(),
             sending: None,
@@ -203,7 +201,7 @@ impl Client {
     /// hold the write slot. The gateway may read such a request with `MSG_PEEK`, which saves a TCP
     /// packet. `peek.rs` explains why that is safe only for reads.
     pub(crate) fn is_dqlite_read(&self, request: &Request) -> bool {
-        let Some(open) = self.open.as_ref().filter(|_| !self.said_hello) else { return false };
+        let Some(open) = self.open.as_ref().filter(|_| self.version == 0) else { return false };
         let only_reads = match request {
             Request::Query { statement, .. } => {
                 open.statements.get(*statement).is_some_and(|sql| sql::is_read_only(sql))
@@ -304,7 +302,6 @@ impl Client {
                 Response::Empty
             }
             Request::Hello { version, flags } => {
-                self.said_hello = true;
                 self.follower_reads = flags & HELLO_FOLLOWER_READS != 0;
                 self.creates = flags & HELLO_NO_CREATE == 0;
                 if flags & HELLO_NO_TIME_LIMIT != 0
@@ -313,9 +310,8 @@ impl Client {
                 {
                     self.record.note_exempt();
                 }
-                let version = version.clamp(1, wire::EXTENSION_VERSION);
-                self.takes_nul = version >= wire::EXTENSION_VERSION_NUL;
-                Response::HelloOk { version, node: self.member.id() }
+                self.version = version.clamp(1, wire::EXTENSION_VERSION);
+                Response::HelloOk { version: self.version, node: self.member.id() }
             }
             Request::ReadLevel { level, max_staleness_ms } => {
                 self.read_level(level, max_staleness_ms)
@@ -335,6 +331,9 @@ impl Client {
             Request::Batch { database, statements } => {
                 // Without the box, the future of every other request would be larger.
                 return Box::pin(self.batch(database, &statements, cancel, out)).await;
+            }
+            Request::Watch { database, seen } => {
+                Box::pin(self.watch(database, seen, cancel)).await?
             }
             Request::Schema => admin::tell_schema(self.schema.clone()).await?,
             Request::Sessions => {
@@ -582,7 +581,12 @@ impl Client {
         let Some(open) = &mut self.open else {
             return Err(Refusal::new(code::NOTFOUND, code::NO_DATABASE));
         };
-        let (described, bytes) = open.session.describe(sql).await?;
+        let is_plain = open.session.is_plain();
+        let mut described = open.session.describe(sql).await;
+        if is_plain && open.session.met_replacement(&described) {
+            described = Box::pin(open.session.describe(sql)).await;
+        }
+        let (described, bytes) = described?;
         let rest = sql.get(bytes..).unwrap_or_default();
         if !tail && !sql::is_blank(rest) {
             return Err(Failure::NonemptyTail.into());
@@ -672,13 +676,20 @@ impl Client {
         out: &mut BytesMut,
     ) -> Result<Served, Refusal> {
         let _decoded = self.hold_decoded(params.len() * size_of::<Value>())?;
-        let values = values(params)?;
-        self.record.begin(sql);
-        let sink = RowsSink::new(self.takes_nul, &self.account);
-        let open = self.opened(request)?;
-        let answer = open.session.query(sql, values, cancel, sink).await;
-        open.waited = open.session.waited();
-        self.rows(answer, cancel, out).map(Served::Written)
+        let mut may_repeat = true;
+        loop {
+            let values = values(params)?;
+            self.record.begin(sql);
+            let sink = RowsSink::new(self.version >= wire::EXTENSION_VERSION_NUL, &self.account);
+            let open = self.opened(request)?;
+            may_repeat &= open.session.is_plain();
+            let answer = open.session.query(sql, values, cancel, sink).await;
+            open.waited = open.session.waited();
+            // A client of one member would not retry after "not leader", so the node does.
+            if !(std::mem::take(&mut may_repeat) && open.session.met_replacement(&answer)) {
+                return self.rows(answer, cancel, out).map(Served::Written);
+            }
+        }
     }
 
     fn rows(

@@ -529,7 +529,7 @@ fn batch(
 ) -> Result<Vec<Vec<String>>, SqlError> {
     let statements = statements.iter().map(|(sql, params, changes)| {
         let params = params.iter().map(|value| Value::Integer(*value)).collect();
-        BatchStatement { sql: (*sql).to_owned(), params, changes: *changes }
+        BatchStatement { sql: (*sql).to_owned(), params, changes: *changes, may_return: false }
     });
     let mut rows = Collected::default();
     let statements: Vec<BatchStatement> = statements.collect();

@@ -23,7 +23,7 @@ const COMMAND_BYTES_MAX: u64 = 64 << 20;
 /// An operator imports a large file twice. The first command is killed half-way, and must leave
 /// nothing behind. The second command loses its leader half-way, and must finish.
 pub async fn import(size: Size) -> Result<()> {
-    let mut drill = Drill::start_with(Options::new(3).set("timeouts.import", "10s")).await?;
+    let mut drill = Drill::start_with(Options::new(3).set("timeouts.import", "20s")).await?;
     let (file, bytes) = (drill.cluster.scratch("big.db"), size.pick(200, 2000) * 1_000_000);
     let digest = generate(Path::new(&file), bytes)?;
     let client = drill.cluster.client()?;
@@ -31,10 +31,8 @@ pub async fn import(size: Size) -> Result<()> {
     // If this import replaced the shop, the writers' rows would be lost.
     let mut killed = Importer::start(&drill.cluster, &["--replace", "shop", &file])?;
     killed.watch(&drill.cluster, Some(bytes / 2)).await?;
+    let abandoned = import_files(&drill.cluster)?;
     killed.child.kill().await?;
-    drill.cluster.checkpoint("shop").await?;
-    let mut abandoned = all_files(&drill.cluster)?;
-    abandoned.retain(|name| !name.starts_with("shop."));
     ensure!(!abandoned.is_empty(), "the unfinished import has no files");
     ensure!(client.databases().await? == ["shop"], "the unfinished import is visible");
 
@@ -63,7 +61,7 @@ pub async fn import(size: Size) -> Result<()> {
     ensure!(client.digest("big", false).await?.value() == digest, "big differs from the file");
 
     wait_for("the files of the killed import to be removed", async || {
-        let files = all_files(&drill.cluster)?;
+        let files = import_files(&drill.cluster)?;
         Ok((!files.iter().any(|name| abandoned.contains(name))).then_some(()))
     })
     .await?;
@@ -87,9 +85,10 @@ fn generate(path: &Path, bytes: u64) -> Result<u128> {
     Ok(digest)
 }
 
-/// Returns the names of the database files of all members.
-fn all_files(cluster: &Cluster) -> Result<Vec<String>> {
-    Ok(cluster.all().map(|id| cluster.database_files(id)).collect::<Result<Vec<_>>>()?.concat())
+/// Returns the names of all members' database files, except those of the shop.
+fn import_files(cluster: &Cluster) -> Result<Vec<String>> {
+    let all = cluster.all().map(|id| cluster.database_files(id)).collect::<Result<Vec<_>>>()?;
+    Ok(all.concat().into_iter().filter(|name| !name.starts_with("shop.")).collect())
 }
 
 /// A running `quire import`, with the most anonymous memory that was seen while it ran.
@@ -102,12 +101,15 @@ struct Importer {
 impl Importer {
     fn start(cluster: &Cluster, arguments: &[&str]) -> Result<Importer> {
         let mut command = Command::new(program()?);
-        command.args(["import", "--server", &cluster.servers()]).args(arguments);
+        command
+            .args(["import", "--server", &cluster.servers(), "--timeout", "120s"])
+            .args(arguments);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         Ok(Importer { child: command.kill_on_drop(true).spawn()?, command_bytes: 0, node_bytes: 0 })
     }
 
-    /// Measures memory until the command has read `read_bytes`. With `None`, waits for its end.
+    /// Measures memory until the command has read `read_bytes`, and the nodes' own checkpoints have
+    /// made files for it. With `None`, waits for the command's end.
     async fn watch(&mut self, cluster: &Cluster, read_bytes: Option<u64>) -> Result<()> {
         let (pid, begun) = (self.child.id().context("the import has ended")?, Instant::now());
         let mut ticks = tokio::time::interval(Duration::from_millis(10));
@@ -119,7 +121,9 @@ impl Importer {
             // A process that is just ending has no numbers.
             let number = |file, field| process_number(pid, file, field).unwrap_or(0);
             self.command_bytes = self.command_bytes.max(number("status", "RssAnon") << 10);
-            if read_bytes.is_some_and(|bytes| number("io", "rchar") >= bytes) {
+            if read_bytes.is_some_and(|bytes| number("io", "rchar") >= bytes)
+                && !import_files(cluster)?.is_empty()
+            {
                 return Ok(());
             }
             ticks.tick().await;

@@ -143,6 +143,9 @@ async fn unusual_files_are_imported() -> Result<()> {
 
 /// An operator replaces a database several times, while clients read it on every member. No read
 /// fails. Each read sees the old or the new database, and never an older one again.
+///
+/// Past bug: a read that began at the moment of a replacement got "not leader". A client of one
+/// member does not retry that.
 #[tokio::test(flavor = "multi_thread")]
 async fn readers_see_the_old_or_the_new_database() -> Result<()> {
     let cluster = CLUSTER.get().await?;

@@ -35,3 +35,4 @@ mod start;
 mod up;
 mod upgrade;
 mod voters;
+mod watch;

@@ -433,6 +433,9 @@ pub const SESSION_END_MAX: Duration = Duration::from_secs(5);
 /// Requests that a client may send ahead of their answers.
 pub const REQUESTS_AHEAD_MAX: usize = 64;
 
+/// Longest wait of the request Watch. The regular answers tell a client that the node still runs.
+pub const WATCH_WAIT_MAX: Duration = Duration::from_secs(2);
+
 /// Size up to which a temporary file of SQLite stays in memory.
 pub const TEMP_HEAP_BYTES_MAX: usize = 256 << 10;
 

@@ -8,9 +8,9 @@ use super::error::DriverError;
 use super::op::Op;
 use super::params::{IntoParams, encode};
 use super::request_id::RequestId;
-use super::rows::ExecResult;
+use super::rows::{ExecResult, Rows};
 use super::sql;
-use crate::wire::{self, EXTENSION_VERSION_BATCH, Request};
+use crate::wire::{self, EXTENSION_VERSION_BATCH, EXTENSION_VERSION_WATCH, Request};
 
 /// A statement of a [`Database::batch`]: its text and its parameters.
 #[derive(Clone, Debug, PartialEq)]
@@ -28,13 +28,26 @@ impl<S: AsRef<str>, P: IntoParams> From<(S, P)> for BatchStatement {
 impl BatchStatement {
     /// Sets the number of rows that the statement must change. With any other number, the whole
     /// batch fails with code 1102 and is rolled back. A server without Quire's Batch request, such
-    /// as dqlite, does not support this check.
+    /// as dqlite, does not support this check. For a query, the rows that it returns count.
     pub fn must_change(mut self, rows: u64) -> BatchStatement {
         if let Ok(statement) = &mut self.0 {
             statement.changes = Some(rows);
         }
         self
     }
+}
+
+/// Result of one statement of a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BatchResult {
+    /// Number of rows that the statement changed. For a query, the number that it returned.
+    pub rows: u64,
+    /// First value of the first returned row, if that value is an integer.
+    pub value: Option<i64>,
+}
+
+pub(super) fn results(answer: &Rows) -> Result<Vec<BatchResult>, DriverError> {
+    answer.map(|row| Ok(BatchResult { rows: row.get(1)?, value: row.get(2)? }))
 }
 
 /// Refuses a text unless it is one complete statement with `given` parameters. Also refuses a
@@ -125,6 +138,23 @@ impl Database {
         statements: impl IntoIterator<Item = impl Into<BatchStatement>>,
     ) -> Result<ExecResult, DriverError> {
         self.run_batch(Some(id), statements).await
+    }
+
+    /// Runs a [`Database::batch_once`], and returns the result of each statement. Queries among
+    /// them can check conditions ([`BatchStatement::must_change`]) and read numbers.
+    pub async fn batch_results_once(
+        &self,
+        id: &RequestId,
+        statements: impl IntoIterator<Item = impl Into<BatchStatement>>,
+    ) -> Result<Vec<BatchResult>, DriverError> {
+        let statements = check_all(statements)?;
+        if statements.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut call = self.call(Effect::Write, false).with_id(Some(id));
+        call.version_min = EXTENSION_VERSION_WATCH;
+        let op = Op::BatchRows(Request::Batch { database: 0, statements });
+        results(&self.client().inner.collect(call, &op).await?)
     }
 
     async fn run_batch(

@@ -23,7 +23,7 @@ use super::options::{Options, ReadFrom};
 use super::pool::{Lent, Pool, Wanted};
 use super::request_id::{RequestId, Sending};
 use super::rows::{Collector, Rows};
-use crate::wire::{EXTENSION_VERSION_ONCE, Response, Text};
+use crate::wire::{EXTENSION_VERSION_ONCE, EXTENSION_VERSION_WATCH, Response, Text};
 use quire_base::Freshness;
 
 /// State that the clones of a client share.
@@ -326,6 +326,7 @@ impl Inner {
             None if !connection.supports_version(call.version_min) => {
                 let what = match call.version_min {
                     EXTENSION_VERSION_ONCE => "request ids",
+                    EXTENSION_VERSION_WATCH => "watches and batches with queries (Quire 0.11)",
                     _ => "batches with a request id or a number of rows",
                 };
                 let text = format!("{address} does not know {what}; nothing was sent");

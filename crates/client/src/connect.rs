@@ -33,6 +33,11 @@ impl Database {
     ///
     /// [`DriverError::Invalid`]: the text is malformed, or has an unknown key.
     pub fn connect(text: &str) -> Result<Database, DriverError> {
+        Database::connect_with(text, Options::default())
+    }
+
+    /// Like [`Database::connect`]. Settings that the text does not name come from `options`.
+    pub fn connect_with(text: &str, mut options: Options) -> Result<Database, DriverError> {
         let wrong = |why: String| DriverError::Invalid(why);
         let form = || wrong("write quire://host:port,host:port/database?key=value".to_owned());
         let rest = text.strip_prefix("quire://").ok_or_else(form)?;
@@ -42,7 +47,7 @@ impl Database {
         if name.is_empty() {
             return Err(form());
         }
-        let (mut options, mut level) = (Options::default(), None);
+        let mut level = None;
         for setting in settings.split('&').filter(|setting| !setting.is_empty()) {
             let (key, value) = setting.split_once('=').unwrap_or((setting, ""));
             let known = match key {

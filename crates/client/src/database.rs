@@ -27,8 +27,8 @@ use super::options::ReadFrom;
 use super::rows::{ExecResult, RowStream, Rows, Source};
 use super::sql;
 use super::statements::statement_methods;
-use crate::wire::{Params, Response};
-use quire_base::{Freshness, ReadLevel};
+use crate::wire::{DatabaseVersion, EXTENSION_VERSION_WATCH, Params, Request, Response};
+use quire_base::{Freshness, ReadLevel, limits};
 
 /// A handle on a database of a cluster. Cheap to clone.
 ///
@@ -119,7 +119,8 @@ impl Database {
         &self.client
     }
 
-    pub(super) fn call_timeout(&self) -> Duration {
+    /// Returns the time limit of each call.
+    pub fn call_timeout(&self) -> Duration {
         self.timeout
     }
 
@@ -180,6 +181,25 @@ impl Database {
         }
         let op = Op::Query(sql.into(), params);
         Ok((self.call(shape.effect, false), op))
+    }
+
+    /// Waits until the database has another version than `seen`, and returns that version. Uses
+    /// one connection, and runs no SQL. Start with the default version, read what you need, and
+    /// call again with the result: then no commit is missed.
+    ///
+    /// The wait has no time limit while a leader answers.
+    pub async fn changed(&self, seen: DatabaseVersion) -> Result<DatabaseVersion, DriverError> {
+        let op = Op::Plain(Request::Watch { database: 0, seen });
+        loop {
+            let mut call = self.call(Effect::Read, false);
+            (call.from, call.version_min) = (ReadFrom::Leader, EXTENSION_VERSION_WATCH);
+            call.deadline += limits::WATCH_WAIT_MAX;
+            match self.client.inner.run(call, &op).await? {
+                (_lent, Response::WatchOk(version)) if version == seen => {}
+                (_lent, Response::WatchOk(version)) => return Ok(version),
+                _ => return Err(unexpected("no version")),
+            }
+        }
     }
 
     /// Prepares one statement.

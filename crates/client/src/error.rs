@@ -222,6 +222,13 @@ impl DriverError {
         matches!(self, DriverError::Sqlite { code: 1555 | 2067 | 2579, .. })
     }
 
+    /// Returns the index of the statement that made a batch fail. The first statement has index 0.
+    pub fn batch_statement(&self) -> Option<usize> {
+        let DriverError::Sqlite { message, .. } = self else { return None };
+        let (number, _) = message.strip_prefix("statement ")?.split_once(" of the batch: ")?;
+        number.parse::<usize>().ok()?.checked_sub(1)
+    }
+
     /// Returns true when it is unknown if the statement was executed.
     pub fn is_outcome_unknown(&self) -> bool {
         matches!(self, DriverError::OutcomeUnknown { .. })

@@ -40,7 +40,8 @@ impl LastWrites {
         let (mut numbers, here) = (self.0.lock(), connection.number());
         let mut admit = |text: Option<&str>| numbers.admit(text.unwrap_or_default(), here);
         match op {
-            Op::Batch(Request::Batch { statements, .. }) => {
+            Op::Batch(Request::Batch { statements, .. })
+            | Op::BatchRows(Request::Batch { statements, .. }) => {
                 statements.iter().try_for_each(|item| admit(item.sql.as_str()))
             }
             _ => admit(op.sql()),

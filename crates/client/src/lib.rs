@@ -108,7 +108,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 pub use address::{Dial, PlainDial, Stream};
-pub use batch::BatchStatement;
+pub use batch::{BatchResult, BatchStatement};
 pub use catalog::Import;
 pub use closure::TransactionOptions;
 pub use database::{Database, Statement};
@@ -135,7 +135,7 @@ pub use transaction::{Begin, Savepoint, Transaction};
 pub use typed::Row;
 
 pub use crate::wire::response::{Digest, Status};
-pub use crate::wire::{ImportTarget, Schedule, ScheduleStatus};
+pub use crate::wire::{DatabaseVersion, ImportTarget, Schedule, ScheduleStatus};
 pub use crate::wire::{NodeInfo, SchemaNode, SchemaStatus, SessionInfo, Sessions, Text, Value};
 pub use quire_base::ReadLevel;
 

@@ -36,13 +36,16 @@ pub(super) enum Op {
     Prepare(Arc<str>),
     ExecPrepared(Arc<str>, Params),
     QueryPrepared(Arc<str>, Params),
+    /// A batch. The answer is the result of its last statement.
     Batch(Request),
+    /// A batch. The answer has a row for each statement.
+    BatchRows(Request),
 }
 
 impl Op {
     pub(super) fn sql(&self) -> Option<&str> {
         match self {
-            Op::Plain(_) | Op::Batch(_) => None,
+            Op::Plain(_) | Op::Batch(_) | Op::BatchRows(_) => None,
             Op::Exec(sql, _) | Op::Query(sql, _) => sql.as_str(),
             Op::Prepare(sql) | Op::ExecPrepared(sql, _) | Op::QueryPrepared(sql, _) => Some(sql),
         }
@@ -76,7 +79,9 @@ impl Op {
             return Err(DriverError::Invalid("a statement cannot hold a NUL".to_owned()));
         }
         let (sql, params) = match self {
-            Op::Plain(request) | Op::Batch(request) => (request.encoded_bytes_max(), 0),
+            Op::Plain(request) | Op::Batch(request) | Op::BatchRows(request) => {
+                (request.encoded_bytes_max(), 0)
+            }
             Op::Exec(sql, params) | Op::Query(sql, params) => {
                 (len_u64(sql.as_bytes().len()), params.encoded_bytes_max())
             }
@@ -109,6 +114,7 @@ impl Op {
         let request = match self {
             Op::Plain(request) => return connection.request(request, deadline).await,
             Op::Batch(batch) => return perform_batch(batch, connection, once, deadline).await,
+            Op::BatchRows(batch) => batch.clone(),
             Op::ExecPrepared(sql, params) if as_text => {
                 Request::ExecSql { database, sql: (&**sql).into(), params: params.clone() }
             }
@@ -208,7 +214,7 @@ fn last_row(body: &[u8]) -> Result<Response, WireError> {
     let mut rows = RowsDecoder::new(body)?;
     let (mut last, mut row) = ((0, 0), Vec::new());
     while let Step::Row = rows.next_row(&mut row)? {
-        if let [ValueRef::Integer(rowid), ValueRef::Integer(changes)] = row[..] {
+        if let [ValueRef::Integer(rowid), ValueRef::Integer(changes), ..] = row[..] {
             last = (rowid, changes.unsigned_abs());
         }
     }

@@ -24,7 +24,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::attempt::{AttemptError, Effect, Fault, classify_failure, classify_fault, unexpected};
-use super::batch;
+use super::batch::{self, BatchResult};
 use super::database::{Database, Shape};
 use super::error::{Attempt, DriverError};
 use super::op::Op;
@@ -341,17 +341,31 @@ impl Session {
         &mut self,
         statements: Vec<wire::BatchItem>,
     ) -> Result<ExecResult, DriverError> {
-        let op = batch::op(statements);
-        self.admit(&op)?;
+        let response = self.send_batch(&batch::op(statements), EXTENSION_VERSION_BATCH).await?;
+        ExecResult::from_response(&response)
+    }
+
+    pub(super) async fn batch_results(
+        &mut self,
+        statements: Vec<wire::BatchItem>,
+    ) -> Result<Vec<BatchResult>, DriverError> {
+        let op = Op::BatchRows(Request::Batch { database: 0, statements });
+        let first = self.send_batch(&op, wire::EXTENSION_VERSION_WATCH).await?;
+        let timeout = self.database.call_timeout();
+        let Some(lent) = &mut self.open else { return Err(unexpected("no connection")) };
+        let rows = RowStream::new(Source::Pinned(lent), &first, Effect::Read, timeout)?;
+        batch::results(&rows.collect(usize::MAX).await?)
+    }
+
+    async fn send_batch(&mut self, op: &Op, version_min: u64) -> Result<Response, DriverError> {
+        self.admit(op)?;
         let Some(mut lent) = self.open.take() else { return Err(unexpected("no connection")) };
-        if lent.get().is_ok_and(|connection| !connection.supports_version(EXTENSION_VERSION_BATCH))
-        {
+        if lent.get().is_ok_and(|connection| !connection.supports_version(version_min)) {
             self.open = Some(lent);
             let text = "the server does not know batches within a transaction; nothing was sent";
             return Err(DriverError::Invalid(text.to_owned()));
         }
-        let response = self.within(lent, "", &op).await?;
-        ExecResult::from_response(&response)
+        self.within(lent, "", op).await
     }
 
     pub(super) async fn exempt(&mut self) -> Result<(), DriverError> {

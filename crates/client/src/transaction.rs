@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::batch::{BatchStatement, check_all};
+use super::batch::{BatchResult, BatchStatement, check_all};
 use super::database::Database;
 use super::error::DriverError;
 use super::once::BeginOnce;
@@ -187,6 +187,21 @@ impl Transaction {
             return Ok(ExecResult::default());
         }
         let result = self.session.batch(statements).await;
+        self.noted(result)
+    }
+
+    /// Runs a [`Transaction::batch`], and returns the result of each statement.
+    pub async fn batch_results(
+        &mut self,
+        statements: impl IntoIterator<Item = impl Into<BatchStatement>>,
+    ) -> Result<Vec<BatchResult>, DriverError> {
+        let statements = check_all(statements)?;
+        self.undo_dropped().await?;
+        self.alive()?;
+        if statements.is_empty() {
+            return Ok(Vec::new());
+        }
+        let result = self.session.batch_results(statements).await;
         self.noted(result)
     }
 

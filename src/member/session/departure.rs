@@ -5,9 +5,12 @@
 //!
 //! *Invariant*: a transaction never continues in another database. A session creates no database.
 
+use std::sync::Arc;
+
 use rusqlite::ffi;
 
 use super::super::Failure;
+use super::super::database::Database;
 use super::Session;
 use super::debts::Debts;
 
@@ -30,6 +33,29 @@ impl Session {
         }
         // The name may have got a database since `leave_old_epoch` looked.
         if self.state_lost { Err(Failure::NotLeader) } else { Ok(()) }
+    }
+
+    /// Returns the database that has the session's name now. Fails within a transaction, because a
+    /// wait for changes could hold the write slot.
+    pub fn watched(&mut self) -> Result<Arc<Database>, Failure> {
+        if !self.is_plain() {
+            let text = "a watch needs a connection without a transaction, settings or temporary \
+                        tables";
+            return Err(Failure::Refused(text.to_owned()));
+        }
+        self.follow_replacement(&Debts::default())?;
+        Ok(self.database.clone())
+    }
+
+    /// Returns true if the session has neither a transaction nor a connection of its own.
+    pub fn is_plain(&self) -> bool {
+        self.own.is_none() && self.believed.is_none()
+    }
+
+    /// Returns true if a statement failed only because its store was replaced while it began.
+    /// Nothing was executed. A [plain](Session::is_plain) session can repeat the statement.
+    pub fn met_replacement<T>(&self, result: &Result<T, Failure>) -> bool {
+        matches!(result, Err(Failure::NotLeader)) && self.database.is_outdated() && !self.state_lost
     }
 
     /// Names the true reason if `failure` came from a drop, a replacement or a renaming.

@@ -6,7 +6,7 @@ use bytes::BytesMut;
 use super::{Client, Refusal, Served, text, values};
 use crate::server::sink::RowsSink;
 use crate::sqlite::{self, Cancel};
-use quire_client::wire::{BatchItem, Value};
+use quire_client::wire::{BatchItem, EXTENSION_VERSION_WATCH, Value};
 
 /// Returns the memory that a statement of a batch needs in addition to the request's frame.
 fn decoded_bytes(item: &BatchItem) -> usize {
@@ -26,9 +26,10 @@ impl Client {
         let request = self.request.take();
         self.check_open(database)?;
         let _decoded = self.hold_decoded(statements.iter().map(decoded_bytes).sum())?;
+        let may_return = self.version >= EXTENSION_VERSION_WATCH;
         let statements = statements.iter().map(|BatchItem { sql, changes, params }| {
             let (sql, params) = (text(sql)?.to_owned(), values(params)?);
-            Ok(sqlite::BatchStatement { sql, params, changes: *changes })
+            Ok(sqlite::BatchStatement { sql, params, changes: *changes, may_return })
         });
         let statements = statements.collect::<Result<Vec<_>, Refusal>>()?;
         // `quire sessions` shows only the first statement of a batch.

@@ -12,10 +12,12 @@ use super::{
     ValueRef, Verb, note_blocking,
 };
 
-/// Columns of the answer, which has a row for each statement.
-const COLUMNS: [Column<'static>; 2] = [
+/// Columns of the answer, which has a row for each statement. The last one exists only in a batch
+/// that may have queries.
+const COLUMNS: [Column<'static>; 3] = [
     Column { name: "last_insert_rowid", declared: None },
     Column { name: "changes", declared: None },
+    Column { name: "value", declared: None },
 ];
 
 #[derive(Clone, Debug, PartialEq)]
@@ -23,21 +25,33 @@ pub struct BatchStatement {
     pub sql: String,
     /// Parameters. Missing ones are NULL.
     pub params: Vec<Value>,
-    /// Number of rows that the statement must change. `None`: any number.
+    /// Number of rows that the statement must change, or that a query must return. `None`: any.
     pub changes: Option<u64>,
+    /// True if the statement may return rows. Clients of earlier versions expect an error.
+    pub may_return: bool,
 }
 
-/// Sink for the statements of a batch. It refuses rows, because these statements must return none.
-struct BatchSink;
+/// Sink for one statement of a batch. It keeps only the first value, if that is an integer.
+struct BatchSink {
+    may_return: bool,
+    first: Option<ValueRef<'static>>,
+}
 
 impl RowSink for BatchSink {
     fn columns(&mut self, _: Columns<'_>) -> Result<(), SqlError> {
         Ok(())
     }
 
-    fn row(&mut self, _: &[ValueRef<'_>]) -> Result<(), SqlError> {
-        let text = "it returns rows, which a batch cannot return: run it alone";
-        Err(SqlError::new(ffi::SQLITE_ERROR, text))
+    fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
+        if !self.may_return {
+            let text = "it returns rows, which a batch cannot return: run it alone";
+            return Err(SqlError::new(ffi::SQLITE_ERROR, text));
+        }
+        self.first.get_or_insert(match values.first().map(|value| value.stored()) {
+            Some(ValueRef::Integer(integer)) => ValueRef::Integer(integer),
+            _ => ValueRef::Null,
+        });
+        Ok(())
     }
 }
 
@@ -115,7 +129,8 @@ impl Connection {
         running: &mut Option<usize>,
         sink: &mut dyn RowSink,
     ) -> Result<Ran, SqlError> {
-        sink.columns(Columns::listed(&COLUMNS))?;
+        let columns = if batch.iter().any(|statement| statement.may_return) { 3 } else { 2 };
+        sink.columns(Columns::listed(&COLUMNS[..columns]))?;
         let mut all = Ran { wrote: true, ..Ran::default() };
         let mut number = 0;
         // Consecutive statements with the same SQL text are prepared only once.
@@ -124,40 +139,49 @@ impl Connection {
             *running = Some(number + 1);
             self.with_prepared(sql, |prepared| {
                 let counts = Verb::of(sql).counts_changes() && !prepared.is_readonly();
-                for BatchStatement { params, changes, .. } in same {
+                for BatchStatement { params, changes, may_return, .. } in same {
                     number += 1;
                     *running = Some(number);
-                    let ran = self.step(sql, prepared, params, Surplus::Refused, &mut BatchSink)?;
-                    let changed = if counts { ran.changes } else { 0 };
-                    check(changed, *changes, self.guard.keeps_connection())?;
+                    let mut rows = BatchSink { may_return: *may_return, first: None };
+                    let ran = self.step(sql, prepared, params, Surplus::Refused, &mut rows)?;
+                    let changed = if counts { ran.changes } else { ran.rows };
+                    let verb = if ran.wrote { "changed" } else { "returned" };
+                    check(verb, changed, *changes, self.guard.keeps_connection())?;
                     all.last_insert_rowid = self.raw.last_insert_rowid();
                     all.total_changes += ran.total_changes;
                     if counts {
                         all.changes = changed;
                     }
                     let changed = i64::try_from(changed).unwrap_or(i64::MAX);
-                    sink.row(&[
+                    let row = [
                         ValueRef::Integer(all.last_insert_rowid),
                         ValueRef::Integer(changed),
-                    ])?;
+                        rows.first.unwrap_or(ValueRef::Null),
+                    ];
+                    sink.row(&row[..columns])?;
                     all.rows += 1;
                 }
                 Ok(())
             })?;
         }
         *running = None;
-        all.columns = COLUMNS.len();
+        all.columns = columns;
         Ok(all)
     }
 }
 
 /// Fails if a statement changed an unexpected number of rows, or changed a setting or a temporary
 /// table of the connection (`keeps_connection`).
-fn check(changed: u64, expected: Option<u64>, keeps_connection: bool) -> Result<(), SqlError> {
+fn check(
+    verb: &str,
+    changed: u64,
+    expected: Option<u64>,
+    keeps_connection: bool,
+) -> Result<(), SqlError> {
     if let Some(expected) = expected
         && expected != changed
     {
-        let text = format!("it changed {changed} rows, not {expected}; nothing was kept");
+        let text = format!("it {verb} {changed} rows, not {expected}; nothing was kept");
         return Err(SqlError::new(code::WRONG_ROW_COUNT as i32, &text));
     }
     if keeps_connection {

@@ -113,6 +113,8 @@ async fn replaced_at_its_address(fleet: &mut Fleet, build: &Path) -> Result<()> 
 
 /// Two voters have full disks, so no node can write. Upgraded nodes wait for space, and then
 /// continue. At the end the leader, which has the old build, is removed.
+///
+/// Past bug: the successor's gate was shut, so it handed leadership back, and the removal failed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_is_waited_for_and_the_old_leader_is_removed() -> Result<()> {
     let dir = tempfile::tempdir()?;

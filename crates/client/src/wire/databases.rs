@@ -9,6 +9,26 @@ use super::error::WireError;
 use super::field::{Fields, len_u64, put_blob, put_text};
 use crate::value::Text;
 
+/// A committed state of a database. The default differs from every real state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DatabaseVersion {
+    /// Id of the database in its cluster. An import or a restore gives a name another id.
+    pub database: u64,
+    /// Number of committed transactions.
+    pub version: u64,
+}
+
+impl DatabaseVersion {
+    pub(super) fn put(self, out: &mut BytesMut) {
+        out.put_u64_le(self.database);
+        out.put_u64_le(self.version);
+    }
+
+    pub(super) fn read(reader: &mut Fields<'_>) -> Result<DatabaseVersion, WireError> {
+        Ok(DatabaseVersion { database: reader.u64("an id")?, version: reader.u64("a version")? })
+    }
+}
+
 /// Flag of an import: the import may replace a database with its name.
 const REPLACE: u64 = 1;
 /// Flag of an import: the node does not check pages and schema.

@@ -46,7 +46,8 @@ pub mod value;
 
 pub use crate::value::{Text, Value, ValueRef};
 pub use databases::{
-    CatalogAction, ImportAction, ImportTarget, Schedule, ScheduleAction, ScheduleStatus,
+    CatalogAction, DatabaseVersion, ImportAction, ImportTarget, Schedule, ScheduleAction,
+    ScheduleStatus,
 };
 pub use error::{Answer, WireError};
 pub use files::{FilesDecoder, FilesPiece};
@@ -99,7 +100,7 @@ impl Handshake {
 
 /// Extension version of this build: the version of Quire's own requests (types from 128 on). The
 /// client announces it in the request Hello.
-pub const EXTENSION_VERSION: u64 = 4;
+pub const EXTENSION_VERSION: u64 = 5;
 
 /// First extension version in which a server knows the requests RequestId and Outcome. With them, a
 /// repeated write is executed only once.
@@ -110,3 +111,6 @@ pub const EXTENSION_VERSION_NUL: u64 = 3;
 
 /// First extension version in which a server knows the request Batch.
 pub const EXTENSION_VERSION_BATCH: u64 = 4;
+
+/// First extension version in which a server knows the request Watch, and a Batch may have queries.
+pub const EXTENSION_VERSION_WATCH: u64 = 5;

@@ -11,7 +11,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::databases::{CatalogAction, ImportAction, ScheduleAction};
+use super::databases::{CatalogAction, DatabaseVersion, ImportAction, ScheduleAction};
 use super::error::WireError;
 use super::field::{Fields, len_u64, put_blob, put_text};
 use super::frame::{self, Frame};
@@ -94,8 +94,10 @@ pub mod kind {
     pub const BACKUP: u8 = 143;
     /// Type of [`super::Request::Schedule`].
     pub const SCHEDULE: u8 = 144;
+    /// Type of [`super::Request::Watch`].
+    pub const WATCH: u8 = 145;
     /// Highest type of our own requests.
-    pub const LAST: u8 = SCHEDULE;
+    pub const LAST: u8 = WATCH;
 }
 
 /// Flag of Hello: the connection may use Open and Query on a node that does not lead.
@@ -117,7 +119,7 @@ pub const DIGEST_DEEP: u64 = 1;
 pub struct BatchItem {
     /// SQL text.
     pub sql: Text,
-    /// Number of rows that the statement must change; `None` allows any number.
+    /// Number of rows that the statement must change, or a query must return. `None` allows any number.
     pub changes: Option<u64>,
     /// Parameters of the statement.
     pub params: Params,
@@ -344,6 +346,13 @@ pub enum Request {
     },
     /// Lists, adds or removes schedules of backups.
     Schedule(ScheduleAction),
+    /// Waits until the open database changes, but at most 2 s. Answered by WatchOk.
+    Watch {
+        /// Database id from Db.
+        database: u64,
+        /// Version that the client knows. With any other applied version, the answer comes at once.
+        seen: DatabaseVersion,
+    },
 }
 
 impl Request {
@@ -386,6 +395,7 @@ impl Request {
             Request::Import(_) => kind::IMPORT,
             Request::Backup { .. } => kind::BACKUP,
             Request::Schedule(_) => kind::SCHEDULE,
+            Request::Watch { .. } => kind::WATCH,
         }
     }
 
@@ -514,6 +524,10 @@ impl Request {
             kind::IMPORT => Request::Import(ImportAction::read(&frame.body, reader)?),
             kind::BACKUP => Request::Backup { name: text(reader, "a database name")? },
             kind::SCHEDULE => Request::Schedule(ScheduleAction::read(reader)?),
+            kind::WATCH => Request::Watch {
+                database: reader.u64("a database id")?,
+                seen: DatabaseVersion::read(reader)?,
+            },
             kind => return Err(WireError::UnknownRequest(kind)),
         })
     }
@@ -582,6 +596,10 @@ impl Request {
             Request::Catalog(action) => action.put(out),
             Request::Import(action) => action.put(out),
             Request::Schedule(action) => action.put(out),
+            Request::Watch { database, seen } => {
+                out.put_u64_le(*database);
+                seen.put(out);
+            }
             Request::Replace { old: a, new: b }
             | Request::Hello { version: a, flags: b }
             | Request::ReadLevel { level: a, max_staleness_ms: b } => {

@@ -8,7 +8,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::databases::{ScheduleStatus, put_schedules, read_schedules};
+use super::databases::{DatabaseVersion, ScheduleStatus, put_schedules, read_schedules};
 use super::error::{Answer, WireError};
 use super::field::{Fields, len_u64, padding, put_blob, put_text};
 use super::files::put_file_head;
@@ -61,6 +61,8 @@ pub mod kind {
     pub const IMPORT_OK: u8 = 142;
     /// Type of [`super::Response::SchedulesOk`].
     pub const SCHEDULES_OK: u8 = 144;
+    /// Type of [`super::Response::WatchOk`].
+    pub const WATCH_OK: u8 = 145;
 }
 
 /// Value of [`Digest::state`]: the member's copy of the database is healthy.
@@ -291,6 +293,8 @@ pub enum Response {
         /// Number of pages that the cluster has committed.
         pages: u32,
     },
+    /// Answer to Watch: the applied version.
+    WatchOk(DatabaseVersion),
     /// Answer to the request for the schedules of backups.
     SchedulesOk(Vec<ScheduleStatus>),
 }
@@ -333,6 +337,7 @@ impl Response {
             Response::AlreadyExecuted { .. } => kind::ALREADY_EXECUTED,
             Response::ImportOk { .. } => kind::IMPORT_OK,
             Response::SchedulesOk(_) => kind::SCHEDULES_OK,
+            Response::WatchOk(_) => kind::WATCH_OK,
         }
     }
 
@@ -405,6 +410,7 @@ impl Response {
                 pages: reader.u32("a count of pages")?,
             },
             kind::SCHEDULES_OK => Response::SchedulesOk(read_schedules(reader)?),
+            kind::WATCH_OK => Response::WatchOk(DatabaseVersion::read(reader)?),
             kind => return Err(WireError::UnknownResponse(kind)),
         })
     }
@@ -458,6 +464,7 @@ impl Response {
                 out.put_u64_le(u64::from(*pages));
             }
             Response::SchedulesOk(schedules) => put_schedules(out, schedules),
+            Response::WatchOk(version) => version.put(out),
             Response::StatusOk(status) => put_status(out, status),
             Response::SchemaOk(status) => schema::put(out, status),
             Response::SessionsOk(reply) => sessions::encode_sessions(out, reply),

@@ -485,6 +485,7 @@ fn database_request() -> impl Strategy<Value = Request> {
         import.prop_map(Request::Import),
         text().prop_map(|name| Request::Backup { name }),
         schedule.prop_map(Request::Schedule),
+        (any::<u64>(), version()).prop_map(|(database, seen)| Request::Watch { database, seen }),
     ]
 }
 
@@ -505,6 +506,10 @@ fn schedule_status() -> impl Strategy<Value = ScheduleStatus> {
     (schedule(), any::<[u64; 2]>(), text()).prop_map(|(schedule, [succeeded_ms, member], error)| {
         ScheduleStatus { schedule, succeeded_ms, member, error }
     })
+}
+
+fn version() -> impl Strategy<Value = DatabaseVersion> {
+    any::<(u64, u64)>().prop_map(|(database, version)| DatabaseVersion { database, version })
 }
 
 fn batch_statement() -> impl Strategy<Value = BatchItem> {
@@ -653,6 +658,7 @@ fn response() -> impl Strategy<Value = (Response, Dialect)> {
         }),
         (number(), any::<u32>()).prop_map(|(id, pages)| Response::ImportOk { id, pages }),
         prop::collection::vec(schedule_status(), 0..4).prop_map(Response::SchedulesOk),
+        version().prop_map(Response::WatchOk),
     ];
     let old = Dialect { legacy: true, roles: false };
     prop_oneof![

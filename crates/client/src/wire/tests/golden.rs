@@ -85,6 +85,10 @@ fn database_requests() -> Vec<(&'static str, Request)> {
         ("> Import, finish without a digest", import(finish(None))),
         ("> Import, cancel", import(ImportAction::Cancel(258))),
         ("> Backup", Request::Backup { name: name() }),
+        (
+            "> Watch",
+            Request::Watch { database: 1, seen: DatabaseVersion { database: 2, version: 3 } },
+        ),
         ("> Schedule, list", Request::Schedule(ScheduleAction::List)),
         ("> Schedule, add", Request::Schedule(ScheduleAction::Add(schedule()))),
         ("> Schedule, remove", Request::Schedule(remove)),
@@ -284,6 +288,7 @@ fn responses() -> Vec<(&'static str, Response, Dialect)> {
         ("< SessionsOk", Response::SessionsOk(sessions()), now),
         ("< SessionEnded", Response::SessionEnded { what: sessions::ENDED_TRANSACTION }, now),
         ("< ImportOk", Response::ImportOk { id: 258, pages: 3 }, now),
+        ("< WatchOk", Response::WatchOk(DatabaseVersion { database: 2, version: 3 }), now),
         ("< SchedulesOk", Response::SchedulesOk(schedules()), now),
     ]
 }

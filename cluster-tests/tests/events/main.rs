@@ -1,0 +1,11 @@
+//! Tests of `quire-events` on all its engines: an SQLite file, a cluster of processes, an embedded
+//! node, and real servers of PostgreSQL and MariaDB.
+
+mod base;
+mod conductor;
+mod crashes;
+mod engines;
+mod gate;
+mod paused;
+mod providers;
+mod servers;

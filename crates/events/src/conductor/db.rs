@@ -1,0 +1,141 @@
+//! The conductor's log without plug-ins: transactions, and notifications of new events.
+//!
+//! *Invariant*: a closure may run several times, but only one of its transactions is committed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::future::BoxFuture;
+
+use super::error::Error;
+use super::tx::{Reader as _, Tables, TxReadOnly, TxRw};
+use crate::db::{Begun, Database, DbError, Fate, Retries, WriteId};
+use crate::log::LogTable;
+
+/// Time after which a transaction is not begun again.
+const RETRY_FOR: Duration = Duration::from_secs(30);
+
+/// A conductor's log in a database. Cheap to clone.
+#[derive(Clone)]
+pub struct Db(pub(super) Tables);
+
+impl Db {
+    /// Opens the log `system`, and creates it if it is missing.
+    pub async fn open(db: Arc<dyn Database>) -> Result<Db, Error> {
+        Db::open_named(db, "system").await
+    }
+
+    /// Opens the log of one of several systems in a database.
+    pub async fn open_named(db: Arc<dyn Database>, name: &str) -> Result<Db, Error> {
+        Ok(Db(Tables { log: LogTable::open(&*db, "conductor", name).await?, db }))
+    }
+
+    /// Runs `work` on one state of the database. After a lost connection, `work` runs again.
+    pub async fn tx_read_only<'a, T, E: From<Error>>(
+        &'a self,
+        mut work: impl for<'t> FnMut(&'t mut TxReadOnly<'a>) -> BoxFuture<'t, Result<T, E>>,
+    ) -> Result<T, E> {
+        let mut retries = Retries::new(RETRY_FOR);
+        loop {
+            let mut tx = TxReadOnly::new(&self.0);
+            let result = work(&mut tx).await;
+            match tx.end().await.filter(is_temporary) {
+                Some(failure) => retries.after(failure).await.map_err(Error::from)?,
+                None => return result,
+            }
+        }
+    }
+
+    /// Runs `work` in a transaction. It is committed if `work` succeeds, and rolled back after an
+    /// error or a panic. If it is lost with its connection or its leader, `work` runs again.
+    ///
+    /// ```no_run
+    /// # use quire_events::conductor::{Db, Error, Event, Reader as _, Writer as _};
+    /// # async fn example(db: Db) -> Result<u64, Error> {
+    /// db.tx_rw(|tx| {
+    ///     Box::pin(async move {
+    ///         let version = tx.read_system_version().await?;
+    ///         tx.append_event(version, Event::new("Started", "{}")).await
+    ///     })
+    /// })
+    /// .await
+    /// # }
+    /// ```
+    pub async fn tx_rw<'a, T, E: From<Error>>(
+        &'a self,
+        mut work: impl for<'t> FnMut(&'t mut TxRw<'a>) -> BoxFuture<'t, Result<T, E>>,
+    ) -> Result<T, E> {
+        let (id, mut retries) = (WriteId::random(), Retries::new(RETRY_FOR));
+        loop {
+            let mut tx = TxRw::new(&self.0, id);
+            let failure = match work(&mut tx).await {
+                Ok(value) => match tx.commit().await {
+                    Ok(()) => return Ok(value),
+                    Err(DbError::OutcomeUnknown(_)) if self.was_committed(&id).await? => {
+                        return Ok(value);
+                    }
+                    Err(DbError::OutcomeUnknown(cause)) => DbError::Lost(cause),
+                    Err(failure) => failure,
+                },
+                Err(error) => tx.rollback().await.filter(is_temporary).ok_or(error)?,
+            };
+            retries.after(failure).await.map_err(Error::from)?;
+        }
+    }
+
+    async fn was_committed(&self, id: &WriteId) -> Result<bool, Error> {
+        match self.0.db.begin_once(id).await {
+            Ok(Begun::Before(_)) => Ok(true),
+            Ok(Begun::Open(tx)) => {
+                tx.rollback().await;
+                Ok(false)
+            }
+            Err(unknown @ DbError::OutcomeUnknown(_)) => Err(unknown.into()),
+            Err(error) => Err(DbError::OutcomeUnknown(error.to_string()).into()),
+        }
+    }
+}
+
+fn is_temporary(error: &DbError) -> bool {
+    error.fate() != Fate::Reject
+}
+
+/// Reports new events.
+#[async_trait]
+pub trait Listener: Send + Sync {
+    /// Calls `on_ready` once, and then `on_inserted` with the version of each later event. Returns
+    /// only after an error. To stop it, drop the future.
+    async fn listen_event_inserted(
+        &self,
+        on_ready: &mut (dyn FnMut() + Send),
+        on_inserted: &mut (dyn FnMut(u64) -> Result<(), Error> + Send),
+    ) -> Error;
+}
+
+#[async_trait]
+impl Listener for Db {
+    async fn listen_event_inserted(
+        &self,
+        on_ready: &mut (dyn FnMut() + Send),
+        on_inserted: &mut (dyn FnMut(u64) -> Result<(), Error> + Send),
+    ) -> Error {
+        let (watch, mut reported) = (self.0.db.watch(&self.0.log.topic()), None);
+        loop {
+            let seen = watch.version();
+            let version = match (&self.0).read_system_version().await {
+                Ok(version) => version,
+                Err(error) => return error,
+            };
+            match reported.replace(version) {
+                None => on_ready(),
+                Some(last) => {
+                    if let Err(error) = (last + 1..=version).try_for_each(&mut *on_inserted) {
+                        return error;
+                    }
+                }
+            }
+            watch.changed(seen).await;
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! The conductor's parts, and its start.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use tokio::sync::Mutex;
+
+use super::codec::Codec;
+use super::db::Db;
+use super::error::Error;
+use super::plugins::{Reactor, StatefulProcessor, StatelessProcessor};
+use super::tx::{Reader as _, Writer as _};
+use crate::backoff::{Backoff, Pacer};
+use crate::lease::LeaseOptions;
+
+/// The plug-ins of a conductor. Every instance of a system must have the same processors.
+#[derive(Clone, Default)]
+pub struct Plugins {
+    /// They judge an event first, one after the other.
+    pub stateless: Vec<Arc<dyn StatelessProcessor>>,
+    /// They judge an event next, all at the same time.
+    pub stateful: Vec<Arc<dyn StatefulProcessor>>,
+    /// They run in a sync, one after the other.
+    pub reactors: Vec<Arc<dyn Reactor>>,
+    /// Settings of the lease that an instance holds while it runs a reactor.
+    pub reactor_lease: LeaseOptions,
+}
+
+/// A plug-in with the count of its failures.
+pub(super) struct Paced<P: ?Sized> {
+    pub(super) plugin: Arc<P>,
+    pacer: parking_lot::Mutex<Pacer>,
+}
+
+impl<P: ?Sized> Paced<P> {
+    fn new(backoff: Backoff, plugin: Arc<P>) -> Paced<P> {
+        Paced { plugin, pacer: Pacer::new(backoff).into() }
+    }
+
+    /// Waits before an attempt, if the last one has failed.
+    pub(super) async fn pause(&self) {
+        let pause = self.pacer.lock().next_pause();
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
+    }
+
+    pub(super) fn note_success(&self) {
+        self.pacer.lock().reset();
+    }
+}
+
+/// One instance of a system. Any number of instances may share a log.
+pub struct Conductor {
+    pub(super) db: Db,
+    pub(super) codec: Codec,
+    pub(super) stateless: Vec<Arc<dyn StatelessProcessor>>,
+    pub(super) stateful: Vec<Paced<dyn StatefulProcessor>>,
+    pub(super) reactors: Vec<Paced<dyn Reactor>>,
+    pub(super) reactor_lease: LeaseOptions,
+    /// Held while an append or a sync calls the processors. Reactors do not block appends.
+    pub(super) processing: Mutex<()>,
+    pub(super) syncing: Mutex<()>,
+    pub(super) listening: Mutex<()>,
+    cached: AtomicU64,
+}
+
+impl Conductor {
+    /// Makes a conductor, and gives new reactors the version 0. They will get all earlier events.
+    pub async fn new(db: Db, codec: Codec, plugins: Plugins) -> Result<Conductor, Error> {
+        let Plugins { stateless, stateful, reactors, reactor_lease } = plugins;
+        let mut ids = BTreeSet::new();
+        if let Some(id) = reactors.iter().map(|it| it.projection_id()).find(|id| !ids.insert(*id)) {
+            return Err(Error::ProjectionIdCollision(id));
+        }
+        let ids = &ids;
+        db.tx_rw(|tx| {
+            Box::pin(async move {
+                for id in ids {
+                    tx.init_projection_version(*id).await?;
+                }
+                Ok::<_, Error>(())
+            })
+        })
+        .await?;
+        Ok(Conductor {
+            db,
+            codec,
+            stateless,
+            stateful: stateful.into_iter().map(|it| Paced::new(it.backoff(), it)).collect(),
+            reactors: reactors.into_iter().map(|it| Paced::new(it.backoff(), it)).collect(),
+            reactor_lease,
+            processing: Mutex::default(),
+            syncing: Mutex::default(),
+            listening: Mutex::default(),
+            cached: AtomicU64::new(0),
+        })
+    }
+
+    /// Returns the log.
+    pub fn db(&self) -> &Db {
+        &self.db
+    }
+
+    /// Reads the log's version.
+    pub async fn version(&self) -> Result<u64, Error> {
+        let version = (&self.db.0).read_system_version().await?;
+        self.note_committed(version);
+        Ok(version)
+    }
+
+    /// Returns the highest committed version that this instance has seen.
+    pub fn version_cached(&self) -> u64 {
+        self.cached.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn note_committed(&self, version: u64) {
+        self.cached.fetch_max(version, Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,103 @@
+//! The trait that every engine implements.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use quire_base::ReadLevel;
+use tokio::time::Instant;
+
+use super::dialect::Dialect;
+use super::error::DbError;
+use super::statement::{Batch, Done, Statement};
+use super::tx::{Access, Tx};
+use super::value::Row;
+use super::watch::Watch;
+
+/// A database with its pool of connections. Calls retry by themselves until their time limit.
+#[async_trait]
+pub trait Database: Send + Sync + 'static {
+    /// Returns the engine's SQL dialect.
+    fn dialect(&self) -> Dialect;
+
+    /// Runs a query. Only a cluster has read levels: the other engines always read the newest data.
+    async fn read(&self, level: ReadLevel, query: Statement) -> Result<Vec<Row>, DbError>;
+
+    /// Runs a batch as one transaction, once per id. Returns the result of each statement.
+    async fn write(&self, id: &WriteId, batch: Batch) -> Result<Vec<Done>, DbError>;
+
+    /// Begins a transaction without an id.
+    async fn begin(&self, access: Access) -> Result<Tx, DbError>;
+
+    /// Begins a transaction that may write, unless one with this id was committed before.
+    async fn begin_once(&self, id: &WriteId) -> Result<Begun, DbError>;
+
+    /// Watches for commits that name `topic`.
+    fn watch(&self, topic: &str) -> Watch;
+
+    /// Returns the state of the schema gate. A database without a gate is always ready.
+    fn status(&self) -> Status {
+        Status::Ready
+    }
+}
+
+impl dyn Database {
+    /// Runs a query on the newest data, and returns its first row.
+    pub async fn read_one(&self, query: Statement) -> Result<Option<Row>, DbError> {
+        Ok(self.read(ReadLevel::Linearizable, query).await?.into_iter().next())
+    }
+}
+
+/// Result of [`Database::begin_once`].
+pub enum Begun {
+    /// The transaction has begun. No earlier one with this id was committed.
+    Open(Tx),
+    /// A transaction with this id was committed before, with this outcome.
+    Before(Vec<u8>),
+}
+
+/// State of a database's schema gate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Status {
+    /// The database can be used.
+    Ready,
+    /// This many nodes have not been upgraded yet.
+    Waiting(usize),
+    /// The gate is closed for this reason.
+    Closed(String),
+}
+
+/// Identifies one write over all its attempts. Engines remember an id for up to an hour.
+#[derive(Clone, Copy, Debug)]
+pub struct WriteId {
+    bytes: [u8; 16],
+    made: Instant,
+    age_when_made: Duration,
+}
+
+impl WriteId {
+    /// Makes a new id of 16 random bytes.
+    pub fn random() -> WriteId {
+        WriteId::given(random_bytes(), Duration::ZERO)
+    }
+
+    /// Makes an id from the caller's bytes. `age` is the longest possible time since its first use.
+    pub fn given(bytes: [u8; 16], age: Duration) -> WriteId {
+        WriteId { bytes, made: Instant::now(), age_when_made: age }
+    }
+
+    /// Returns the bytes of the id.
+    pub fn bytes(&self) -> [u8; 16] {
+        self.bytes
+    }
+
+    /// Returns the longest possible time since the id's first use.
+    pub fn age(&self) -> Duration {
+        self.age_when_made.saturating_add(self.made.elapsed())
+    }
+}
+
+fn random_bytes() -> [u8; 16] {
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes).expect("the operating system has no random numbers");
+    bytes
+}

@@ -1,0 +1,150 @@
+//! The pool of connections of SQLite, PostgreSQL and MariaDB.
+//!
+//! *Invariant*: only [`Lent::give_back`] returns a connection. Any other end closes it, so a call
+//! that is given up cannot leave a transaction or an unread answer in the pool.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
+
+use super::dialect::Dialect;
+use super::error::DbError;
+use super::options::PoolOptions;
+use super::statement::{Done, Statement};
+use super::value::Row;
+use super::watch::Signals;
+
+/// Time for which a connection beyond `idle_max` stays. Without it, a busy pool would close a
+/// connection just before the next caller needs one.
+const SURPLUS_KEPT: Duration = Duration::from_secs(1);
+
+/// The part of an engine that makes connections.
+#[async_trait]
+pub(super) trait Connector: Send + Sync + 'static {
+    fn dialect(&self) -> Dialect;
+
+    async fn connect(&self) -> Result<Box<dyn Connection>, DbError>;
+
+    /// Has the commits of other processes reported to `signals`. Returns false if that is not
+    /// possible, so that watches must poll.
+    fn listen(&self, _signals: &Arc<Signals>) -> bool {
+        false
+    }
+}
+
+#[async_trait]
+pub(super) trait Connection: Send {
+    /// Runs statements without parameters or rows, such as COMMIT.
+    async fn command(&mut self, sql: &'static str) -> Result<(), DbError>;
+
+    /// Runs statements, and returns the error of the first one that fails or is unmet.
+    async fn run(&mut self, statements: Vec<Statement>) -> Result<Vec<Done>, DbError>;
+
+    async fn read(&mut self, query: Statement) -> Result<Vec<Row>, DbError>;
+}
+
+/// Checks the result of the statement at `index`. A duplicate gets that index.
+pub(super) fn judge(
+    index: usize,
+    expect: Option<u64>,
+    result: Result<Done, DbError>,
+) -> Result<Done, DbError> {
+    match result {
+        Ok(done) if expect.is_some_and(|rows| rows != done.rows) => {
+            Err(DbError::Unmet { statement: index })
+        }
+        Err(DbError::Duplicate { .. }) => Err(DbError::Duplicate { statement: index }),
+        other => other,
+    }
+}
+
+pub(super) struct Pool {
+    pub(super) connector: Box<dyn Connector>,
+    pub(super) options: PoolOptions,
+    permits: Arc<Semaphore>,
+    /// Unused connections, in the order of their return.
+    idle: Mutex<Vec<Idle>>,
+    /// Permit of the task that closes surplus connections.
+    closer: Arc<Semaphore>,
+}
+
+struct Idle {
+    connection: Box<dyn Connection>,
+    opened: Instant,
+    returned: Instant,
+}
+
+pub(super) struct Lent {
+    pub(super) connection: Box<dyn Connection>,
+    opened: Instant,
+    pool: Arc<Pool>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Pool {
+    pub(super) fn new(connector: Box<dyn Connector>, options: PoolOptions) -> Arc<Pool> {
+        let options = options.or_default();
+        let permits = Arc::new(Semaphore::new(options.open_max.min(Semaphore::MAX_PERMITS)));
+        let closer = Arc::new(Semaphore::new(1));
+        Arc::new(Pool { connector, options, permits, idle: Mutex::default(), closer })
+    }
+
+    pub(super) async fn lend(self: &Arc<Pool>) -> Result<Lent, DbError> {
+        let permit = self.permits.clone().acquire_owned().await;
+        let permit = permit.map_err(|closed| DbError::Refused(closed.to_string()))?;
+        self.close_old();
+        let idle = self.idle.lock().pop();
+        let (connection, opened) = match idle {
+            Some(idle) => (idle.connection, idle.opened),
+            None => (self.connector.connect().await?, Instant::now()),
+        };
+        Ok(Lent { connection, opened, pool: self.clone(), _permit: permit })
+    }
+
+    /// Closes all unused connections. After one connection has broken, the others probably have.
+    pub(super) fn close_idle(&self) {
+        drop(std::mem::take(&mut *self.idle.lock()));
+    }
+
+    /// Starts a task that closes the connections beyond `idle_max`, also if no further call comes.
+    fn close_surplus_later(self: &Arc<Pool>) {
+        let Ok(only_task) = self.closer.clone().try_acquire_owned() else { return };
+        let pool = Arc::downgrade(self);
+        tokio::spawn(async move {
+            loop {
+                tokio::time::sleep(SURPLUS_KEPT).await;
+                let Some(pool) = pool.upgrade() else { return };
+                pool.close_old();
+                let idle = pool.idle.lock();
+                if idle.len() <= pool.options.idle_max {
+                    return drop(only_task);
+                }
+            }
+        });
+    }
+
+    fn close_old(&self) {
+        let mut idle = self.idle.lock();
+        let surplus = idle.len().saturating_sub(self.options.idle_max);
+        let mut old: Vec<Idle> =
+            idle.extract_if(..surplus, |it| it.returned.elapsed() >= SURPLUS_KEPT).collect();
+        old.extend(idle.extract_if(.., |it| it.opened.elapsed() >= self.options.lifetime_max));
+        // Closing may take a moment, so the lock is released first.
+        drop(idle);
+    }
+}
+
+impl Lent {
+    pub(super) fn give_back(self) {
+        let Lent { connection, opened, pool, _permit } = self;
+        let mut idle = pool.idle.lock();
+        idle.push(Idle { connection, opened, returned: Instant::now() });
+        if idle.len() > pool.options.idle_max {
+            pool.close_surplus_later();
+        }
+    }
+}

@@ -1,0 +1,272 @@
+//! The SQL for one log, as parts from which the libraries build their batches and reads.
+//!
+//! *Invariant*: a page of events costs the same anywhere in the log, because it begins at a number.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+use super::error::Error;
+use super::event::{Filter, NewEvent, Source};
+use crate::clock::to_micros;
+use crate::db::{Database, DbError, Dialect, Row, Statement, WriteId};
+use crate::limits::{self, NAME_BYTES_MAX, PAGE_BYTES_MAX, PAGE_EVENTS_MAX, PAYLOAD_BYTES_MAX};
+use crate::schema;
+
+/// Highest number that SQL can compare.
+const POSITION_MAX: u64 = i64::MAX.cast_unsigned();
+
+/// Events of a cursor's first page. A server sends all of them, also if they are very large.
+const FIRST_PAGE_EVENTS: usize = 64;
+
+/// A log's rows in the tables.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogTable {
+    dialect: Dialect,
+    id: i64,
+    pub(super) name: String,
+    pub(super) payload_bytes_max: usize,
+}
+
+impl LogTable {
+    /// Finds or creates a log. `kind` keeps the names of the libraries apart.
+    pub(crate) async fn open(db: &dyn Database, kind: &str, name: &str) -> Result<LogTable, Error> {
+        limits::check_name("the log's name", name, NAME_BYTES_MAX).map_err(Error::Invalid)?;
+        schema::check(db).await?;
+        let (dialect, named) = (db.dialect(), |sql| Statement::new(sql).bind(kind).bind(name));
+        let find = named("SELECT id FROM ev_log WHERE kind = ?1 AND name = ?2".to_owned());
+        let mut row = db.read_one(find.clone()).await?;
+        if row.is_none() {
+            let create =
+                dialect.unless_present("INSERT INTO ev_log(kind, name) VALUES(?1, ?2)", "id");
+            db.write(&WriteId::random(), named(create).into()).await?;
+            row = db.read_one(find).await?;
+        }
+        let id = row.ok_or_else(|| Error::Gone(name.to_owned()))?.take(0)?;
+        Ok(LogTable { dialect, id, name: name.to_owned(), payload_bytes_max: PAYLOAD_BYTES_MAX })
+    }
+
+    /// Returns the log's id in `ev_log` and `ev_event`.
+    pub fn id(&self) -> i64 {
+        self.id
+    }
+
+    /// Returns the topic that each append must name.
+    pub fn topic(&self) -> String {
+        format!("log:{}", self.id)
+    }
+
+    pub(crate) fn dialect(&self) -> Dialect {
+        self.dialect
+    }
+
+    /// Makes a statement for the log's row. After a restore, its id may belong to another log.
+    fn of_row(&self, sql: &'static str) -> Statement {
+        Statement::new(sql).bind(self.id).bind(&self.name)
+    }
+
+    /// Returns a query for the head.
+    pub fn select_head(&self) -> Statement {
+        self.of_row("SELECT head FROM ev_log WHERE id = ?1 AND name = ?2")
+    }
+
+    /// Decodes the result of [`LogTable::select_head`].
+    pub fn head_from_row(&self, row: Option<Row>) -> Result<u64, Error> {
+        Ok(row.ok_or_else(|| Error::Gone(self.name.clone()))?.take(0)?)
+    }
+
+    /// Returns a statement that locks the log and raises its head by `count`. The same transaction
+    /// must insert that many events.
+    pub fn raise_head(&self, count: u64) -> Statement {
+        let sql = "UPDATE ev_log SET head = head + ?3 WHERE id = ?1 AND name = ?2";
+        self.of_row(sql).bind(count).expect(1)
+    }
+
+    /// Returns a statement that is unmet unless the head is `head`.
+    pub(crate) fn check_head(&self, head: u64) -> Statement {
+        let sql = "SELECT 1 FROM ev_log WHERE id = ?1 AND name = ?2 AND head = ?3";
+        self.of_row(sql).bind(head).expect(1)
+    }
+
+    /// Returns the statements that insert an event. `later` events follow it up to the head.
+    pub fn insert(&self, event: NewEvent, later: u64) -> Vec<Statement> {
+        const INSERT: &str = "INSERT INTO ev_event(log_id, seq, event_id, type, source_type, \
+            source_id, source_no, created_at, media_type, tags, meta, payload) VALUES(?1, \
+            (SELECT head FROM ev_log WHERE id = ?1) - ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12)";
+        let tags = self.insert_tags(&event, later);
+        let (kind, id, version) = match event.source {
+            Some(Source { kind, id, version }) => (Some(kind), Some(id), version),
+            None => (None, None, None),
+        };
+        let insert = Statement::new(INSERT).bind(self.id).bind(later).bind(event.id);
+        let insert = insert.bind(event.kind).bind(kind).bind(id).bind(version);
+        let insert = insert.bind(to_micros(event.created_at)).bind(event.media_type);
+        let insert = insert.bind(serde_json::Value::from(event.tags).to_string());
+        [insert.bind(event.meta).bind(event.payload)].into_iter().chain(tags).collect()
+    }
+
+    fn insert_tags(&self, event: &NewEvent, later: u64) -> Option<Statement> {
+        let tags = BTreeSet::from_iter(&event.tags);
+        tags.first()?;
+        let mut insert = Statement::new("").bind(self.id).bind(later).bind(&event.kind);
+        let row = |tag| {
+            let tag = insert.name_parameter(tag);
+            format!("(?1, {tag}, ?3, (SELECT head FROM ev_log WHERE id = ?1) - ?2)")
+        };
+        let rows = tags.into_iter().map(row).collect::<Vec<_>>().join(", ");
+        insert.sql = format!("INSERT INTO ev_tag(log_id, tag, type, seq) VALUES {rows}").into();
+        Some(insert)
+    }
+
+    /// Returns a statement that is unmet if the source has reached this version.
+    pub(super) fn check_version(&self, source: &Source) -> Statement {
+        let hint = self.dialect.index_hint("ev_event_source");
+        let sql = format!(
+            "SELECT 1 FROM (SELECT source_no FROM ev_event{hint} WHERE log_id = ?1 AND \
+             source_type = ?2 AND source_id = ?3 AND source_no IS NOT NULL ORDER BY seq DESC \
+             LIMIT 1) newest WHERE source_no >= ?4"
+        );
+        let check = Statement::new(sql).bind(self.id).bind(&source.kind).bind(&source.id);
+        check.bind(source.version).expect(0)
+    }
+
+    /// Returns a statement that is unmet if an event after a position matches `filter`.
+    pub(super) fn check_none(&self, filter: &Filter, after: u64) -> Statement {
+        let mut check = self.numbers(filter, after.saturating_add(1), POSITION_MAX, false);
+        check.sql.to_mut().push_str(" LIMIT 1");
+        check.expect(0)
+    }
+
+    /// Returns a query for the position of the event with this id.
+    pub fn select_position(&self, id: &str) -> Statement {
+        let sql = "SELECT seq FROM ev_event WHERE log_id = ?1 AND event_id = ?2";
+        Statement::new(sql).bind(self.id).bind(id)
+    }
+
+    /// Returns a query for the next page of a window. The first of `columns` must be `seq`.
+    pub fn select(&self, columns: &str, filter: &Filter, window: &Window) -> Statement {
+        let mut query = self.numbers(filter, window.first, window.last, true);
+        let order = if window.is_backward { "ORDER BY seq DESC" } else { "ORDER BY seq" };
+        let (numbers, limit) = (&query.sql, window.limit);
+        let page = format!("{numbers} {order} LIMIT {limit}");
+        // The numbers come from an index alone. Only then are the rows of the page read.
+        let rest = match self.dialect {
+            _ if *filter == Filter::default() => {
+                format!("log_id = ?1 AND seq BETWEEN ?2 AND ?3 {order} LIMIT {limit}")
+            }
+            Dialect::Sqlite if is_few_types(filter) => merge_types(query.params.len() - 3, window),
+            // An array is computed once, also if the table has no statistics yet.
+            Dialect::Postgres => format!("log_id = ?1 AND seq = ANY(ARRAY({page})) {order}"),
+            _ => format!("log_id = ?1 AND seq IN (SELECT seq FROM ({page}) p) {order}"),
+        };
+        query.sql = format!("SELECT {columns} FROM ev_event WHERE {rest}").into();
+        Statement { bytes_max: PAGE_BYTES_MAX, ..query }
+    }
+
+    /// Returns a query for the numbers of the events from `first` to `last` that match `filter`.
+    fn numbers(&self, filter: &Filter, first: u64, last: u64, is_ordered: bool) -> Statement {
+        let (first, last) = (first.min(POSITION_MAX), last.min(POSITION_MAX));
+        let mut query = Statement::new("").bind(self.id).bind(first).bind(last);
+        let (table, index) = match filter {
+            _ if !filter.tags.is_empty() => ("ev_tag", is_ordered.then_some("ev_tag_seq")),
+            Filter { source: Some(_), .. } => ("ev_event", Some("ev_event_source")),
+            _ => ("ev_event", (!filter.types.is_empty()).then_some("ev_event_type")),
+        };
+        let hint = index.map(|index| self.dialect.index_hint(index)).unwrap_or_default();
+        let mut terms = vec!["log_id = ?1 AND seq BETWEEN ?2 AND ?3".to_owned()];
+        // OFFSET keeps PostgreSQL from making a join that reads the whole table for each row.
+        let end = if self.dialect == Dialect::Postgres { " OFFSET 0" } else { "" };
+        let also = |table, term: &str| {
+            format!(
+                "EXISTS (SELECT 1 FROM {table} WHERE log_id = ?1 AND seq = n.seq AND {term}{end})"
+            )
+        };
+        if !filter.types.is_empty() {
+            let distinct = BTreeSet::from_iter(&filter.types).into_iter();
+            let types: Vec<_> = distinct.map(|it| query.name_parameter(it)).collect();
+            terms.push(format!("type IN ({})", types.join(", ")));
+        }
+        for (index, tag) in filter.tags.iter().enumerate() {
+            let term = format!("tag = {}", query.name_parameter(tag));
+            terms.push(if index == 0 { term } else { also("ev_tag", &term) });
+        }
+        if let Some((kind, id)) = &filter.source {
+            let (kind, id) = (query.name_parameter(kind), query.name_parameter(id));
+            let term = format!("source_type = {kind} AND source_id = {id}");
+            terms.push(if filter.tags.is_empty() { term } else { also("ev_event", &term) });
+        }
+        query.sql = format!("SELECT seq FROM {table} n{hint} WHERE {}", terms.join(" AND ")).into();
+        query
+    }
+}
+
+/// Returns true if the filter has only types, and few enough for [`merge_types`].
+fn is_few_types(filter: &Filter) -> bool {
+    filter.types.len() <= 32 && filter.tags.is_empty() && filter.source.is_none()
+}
+
+/// Returns SQLite's condition for a page of the types `?4` and so on. SQLite merges the ranges of
+/// their index entries, which takes half the time of sorting them. The row ids of a log's events
+/// have the order of their numbers, because no event is ever deleted.
+fn merge_types(count: usize, window: &Window) -> String {
+    let of_type = |number| {
+        format!(
+            "SELECT seq, rowid AS id FROM ev_event INDEXED BY ev_event_type \
+             WHERE log_id = ?1 AND seq BETWEEN ?2 AND ?3 AND type = ?{number}"
+        )
+    };
+    let all = (4..4 + count).map(of_type).collect::<Vec<_>>().join(" UNION ALL ");
+    let (order, limit) = (if window.is_backward { "DESC" } else { "ASC" }, window.limit);
+    format!(
+        "rowid IN (SELECT id FROM ({all} ORDER BY seq {order} LIMIT {limit})) ORDER BY rowid {order}"
+    )
+}
+
+/// The positions that a reader has still to read, and the size of its next page.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Window {
+    first: u64,
+    last: u64,
+    is_backward: bool,
+    limit: usize,
+}
+
+impl Window {
+    /// Makes a window that is read from its first position on, or backward from its last.
+    pub fn new(positions: RangeInclusive<u64>, is_backward: bool) -> Window {
+        let (first, last) = ((*positions.start()).max(1), *positions.end());
+        Window { first, last, is_backward, limit: FIRST_PAGE_EVENTS }
+    }
+
+    /// Returns true when nothing is left to read.
+    pub fn is_empty(&self) -> bool {
+        self.first > self.last
+    }
+
+    /// Limits the next page to `events`.
+    pub fn limit(&mut self, events: usize) {
+        self.limit = self.limit.min(events);
+    }
+
+    /// Passes on the result of a read. After an error, the next page is small: its size may have
+    /// caused a timeout.
+    pub(crate) fn note<T>(&mut self, read: Result<T, DbError>) -> Result<T, DbError> {
+        read.inspect_err(|_| self.limit(1))
+    }
+
+    /// Moves past a page that [`LogTable::select`] has returned.
+    pub fn advance(&mut self, page: &[Row]) -> Result<(), DbError> {
+        let is_cut = page.iter().map(Row::bytes).sum::<usize>() >= PAGE_BYTES_MAX;
+        let Some(row) = page.last().filter(|_| is_cut || page.len() == self.limit) else {
+            (self.first, self.last) = (1, 0);
+            return Ok(());
+        };
+        let reached = row.first_integer().and_then(|seq| u64::try_from(seq).ok());
+        let reached = reached.ok_or(DbError::Refused("an event has no number".to_owned()))?;
+        match self.is_backward {
+            true => self.last = reached.saturating_sub(1),
+            false => self.first = reached + 1,
+        }
+        self.limit = if is_cut { page.len() } else { (self.limit * 4).min(PAGE_EVENTS_MAX) };
+        Ok(())
+    }
+}

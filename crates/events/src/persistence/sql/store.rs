@@ -1,0 +1,216 @@
+//! The data store on a database. It runs the statements of its driver.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use tokio::sync::RwLock;
+
+use super::plan::Planner;
+use crate::db::{self, Database, DbError, Done, ReadLevel, WriteId};
+use crate::lease::Lease;
+use crate::log::{Filter, Window};
+use crate::payload::Packet;
+use crate::persistence::batch::Batch;
+use crate::persistence::data::{
+    AggregateMetaData, BatchResult, Event, ProcessInstance, QueueMessage,
+};
+use crate::persistence::error::Error;
+use crate::persistence::operation::Operation;
+use crate::persistence::store::{
+    AggregateRepository, DataStore, EventRepository, EventResult, OffsetRepository, Persister,
+    ProcessRepository, QueueRepository,
+};
+
+pub(super) struct Store {
+    pub(super) db: Arc<dyn Database>,
+    pub(super) sql: Arc<Planner>,
+    /// `None` after the store was closed. A running batch holds the lock for reading.
+    pub(super) lease: RwLock<Option<Lease>>,
+}
+
+#[async_trait]
+impl DataStore for Store {
+    async fn close(&self) -> Result<(), Error> {
+        let lease = self.lease.write().await.take().ok_or(Error::DataStoreClosed)?;
+        let loss = lease.loss();
+        let released = lease.release().await;
+        loss.map_or(released.map_err(Error::Db), |loss| Err(loss.into()))
+    }
+}
+
+#[async_trait]
+impl Persister for Store {
+    async fn persist(&self, batch: Batch) -> Result<BatchResult, Error> {
+        batch.must_validate();
+        let lease = self.lease.read().await;
+        let lease = lease.as_ref().ok_or(Error::DataStoreClosed)?;
+        if let Some(loss) = lease.loss() {
+            return Err(loss.into());
+        }
+        batch.validate(&self.sql.app)?;
+        if batch.0.is_empty() {
+            return Ok(BatchResult::default());
+        }
+        self.write(lease, &batch.0).await
+    }
+}
+
+impl Store {
+    async fn write(&self, lease: &Lease, operations: &[Operation]) -> Result<BatchResult, Error> {
+        let Planner { driver, dialect, log, .. } = &*self.sql;
+        let ids: Vec<&String> = operations.iter().filter_map(event_id).collect();
+        let mut batch = db::Batch::from(lease.fence().check(*dialect));
+        let mut later = ids.len() as u64;
+        if later > 0 {
+            // The log is locked before any other row. Two batches with events then cannot deadlock.
+            batch.statements.push(driver.update_next_offset(log, later));
+            batch.statements.push(driver.select_next_event_offset(log));
+        }
+        let mut causes = vec![None; batch.statements.len()];
+        for operation in operations {
+            later -= u64::from(event_id(operation).is_some());
+            batch.statements.extend(self.sql.plan(operation, later)?);
+            causes.resize(batch.statements.len(), Some(operation));
+        }
+        let done = self.db.write(&WriteId::random(), batch).await.map_err(|error| {
+            match error.statement().map(|index| (index, causes.get(index).copied().flatten())) {
+                Some((0, _)) => lease.note_fenced().into(),
+                Some((_, Some(operation))) => Error::caused_by(operation),
+                _ => Error::Db(error),
+            }
+        })?;
+        let next = if ids.is_empty() { 0 } else { Done::number(&done, 2)? };
+        let offsets = ids.into_iter().cloned().rev().zip((0..next).rev());
+        Ok(BatchResult { event_offsets: offsets.collect() })
+    }
+
+    /// Returns the matching events from the offset `from` on.
+    async fn events(&self, filter: Filter, from: u64) -> Result<Box<dyn EventResult>, Error> {
+        filter.check().map_err(Error::Invalid)?;
+        // An empty list of types selects nothing here, unlike in a log.
+        let end = if filter == Filter::default() { 0 } else { self.next_event_offset().await? };
+        let window = Window::new(from.saturating_add(1)..=end, false);
+        let (db, sql) = (self.db.clone(), self.sql.clone());
+        Ok(Box::new(Events { db, sql, filter, window, page: VecDeque::new() }))
+    }
+
+    /// Returns the first value of a query's first row.
+    async fn number(&self, query: db::Statement) -> Result<Option<u64>, DbError> {
+        self.db.read_one(query).await?.map(|mut row| row.take(0)).transpose()
+    }
+}
+
+fn event_id(operation: &Operation) -> Option<&String> {
+    match operation {
+        Operation::SaveEvent(it) => Some(&it.envelope.message_id),
+        _ => None,
+    }
+}
+
+#[async_trait]
+impl AggregateRepository for Store {
+    async fn load_aggregate_meta_data(
+        &self,
+        handler_key: &str,
+        instance_id: &str,
+    ) -> Result<AggregateMetaData, Error> {
+        let (handler_key, instance_id) = (handler_key.to_owned(), instance_id.to_owned());
+        let new = AggregateMetaData { handler_key, instance_id, ..AggregateMetaData::default() };
+        let query = self.sql.driver.select_aggregate_meta_data(&self.sql.app, &new);
+        let Some(mut row) = self.db.read_one(query).await? else { return Ok(new) };
+        Ok(AggregateMetaData { revision: row.take(0)?, last_event_id: row.take(1)?, ..new })
+    }
+}
+
+#[async_trait]
+impl ProcessRepository for Store {
+    async fn load_process_instance(
+        &self,
+        handler_key: &str,
+        instance_id: &str,
+    ) -> Result<ProcessInstance, Error> {
+        let (handler_key, instance_id) = (handler_key.to_owned(), instance_id.to_owned());
+        let new = ProcessInstance { handler_key, instance_id, ..ProcessInstance::default() };
+        let query = self.sql.driver.select_process_instance(&self.sql.app, &new);
+        let Some(mut row) = self.db.read_one(query).await? else { return Ok(new) };
+        let packet = Packet { media_type: row.take(1)?, data: row.take(2)? };
+        Ok(ProcessInstance { revision: row.take(0)?, packet, ..new })
+    }
+}
+
+#[async_trait]
+impl OffsetRepository for Store {
+    async fn load_offset(&self, application_key: &str) -> Result<u64, Error> {
+        let query = self.sql.driver.load_offset(&self.sql.app, application_key);
+        Ok(self.number(query).await?.unwrap_or(0))
+    }
+}
+
+#[async_trait]
+impl QueueRepository for Store {
+    async fn load_queue_messages(&self, count: usize) -> Result<Vec<QueueMessage>, Error> {
+        let query = self.sql.driver.select_queue_messages(&self.sql.app, count);
+        let rows = self.db.read(ReadLevel::Linearizable, query).await?;
+        rows.into_iter().map(|row| self.sql.driver.scan_queue_message(row)).collect()
+    }
+}
+
+#[async_trait]
+impl EventRepository for Store {
+    async fn next_event_offset(&self) -> Result<u64, Error> {
+        let Planner { driver, log, .. } = &*self.sql;
+        Ok(log.head_from_row(self.db.read_one(driver.select_next_event_offset(log)).await?)?)
+    }
+
+    async fn load_events_by_type(
+        &self,
+        portable_names: &[&str],
+        from: u64,
+    ) -> Result<Box<dyn EventResult>, Error> {
+        self.events(Filter::types(portable_names.iter().copied()), from).await
+    }
+
+    async fn load_events_by_source(
+        &self,
+        handler_key: &str,
+        instance_id: &str,
+        barrier: Option<&str>,
+    ) -> Result<Box<dyn EventResult>, Error> {
+        let mut from = 0;
+        if let Some(id) = barrier {
+            let query = self.sql.driver.select_offset_by_message_id(&self.sql.log, id);
+            from = self.number(query).await?.ok_or_else(|| Error::UnknownMessage(id.to_owned()))?;
+        }
+        self.events(Filter::source(handler_key, instance_id), from).await
+    }
+}
+
+struct Events {
+    db: Arc<dyn Database>,
+    sql: Arc<Planner>,
+    filter: Filter,
+    window: Window,
+    page: VecDeque<db::Row>,
+}
+
+#[async_trait]
+impl EventResult for Events {
+    async fn next(&mut self) -> Result<Option<Event>, Error> {
+        let Planner { driver, log, .. } = &*self.sql;
+        if self.page.is_empty() && !self.window.is_empty() {
+            let query = driver.select_events(log, &self.filter, &self.window);
+            let rows = self.window.note(self.db.read(ReadLevel::Linearizable, query).await)?;
+            self.window.advance(&rows)?;
+            self.page = rows.into();
+        }
+        // A row that cannot be decoded stays, so that a caller cannot skip it by accident.
+        let event = self.page.front().map(|row| driver.scan_event(row.clone())).transpose()?;
+        self.page.pop_front();
+        Ok(event)
+    }
+
+    fn close(&mut self) {
+        (self.window, self.page) = (Window::new(0..=0, false), VecDeque::new());
+    }
+}

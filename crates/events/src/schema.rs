@@ -1,0 +1,131 @@
+//! The crate's tables. Their names begin with `ev_`. An application with Quire's schema gate adds
+//! `module()` to its updates. Any other application calls [`create_schema`] at its start.
+//!
+//! Updates are numbered, and only add. The last statement of each notes its number in `ev_schema`,
+//! with the oldest version of the crate's schema that can still use the tables.
+//!
+//! *Invariant*: an update can be repeated after any of its statements, because MariaDB commits each
+//! statement that changes a table's definition.
+
+use std::time::Duration;
+
+use crate::db::{Access, Database, DbError, Dialect, ReadLevel, Retries, Statement, Status};
+
+/// Number of updates that this build knows.
+const VERSION: u64 = 1;
+
+/// Time after which a change of the schema is not tried again.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// All tables. `ev_schema` is dropped first, so that a half-dropped schema counts as missing.
+const TABLES: [&str; 10] = [
+    "ev_schema",
+    "ev_log",
+    "ev_event",
+    "ev_tag",
+    "ev_lease",
+    "ev_checkpoint",
+    "ev_key",
+    "ev_request",
+    "ev_instance",
+    "ev_queue",
+];
+
+/// Returns the updates in order. An empty line separates two statements.
+fn updates(dialect: Dialect) -> [&'static str; VERSION as usize] {
+    match dialect {
+        Dialect::Sqlite => [include_str!("schema/sqlite.sql")],
+        Dialect::Postgres => [include_str!("schema/postgres.sql")],
+        Dialect::MariaDb => [include_str!("schema/mysql.sql")],
+    }
+}
+
+/// Returns the tables as the module `events` of a schema gate.
+#[cfg(feature = "gate")]
+pub fn module() -> quire_schema::Module {
+    let mut module = quire_schema::Module::new("events");
+    for (number, update) in (1..).zip(updates(Dialect::Sqlite)) {
+        module.add(quire_schema::Update::sql(&format!("{number:04}_events.sql"), update));
+    }
+    module
+}
+
+/// Creates the tables, or updates them. Any number of processes may call this at the same time.
+pub async fn create_schema(db: &dyn Database) -> Result<(), DbError> {
+    let updates = updates(db.dialect());
+    let missing = updates.iter().skip(usize::try_from(version(db).await?).unwrap_or(usize::MAX));
+    let statements = missing.flat_map(|update| {
+        let update = update.replace("\r\n", "\n");
+        update.split("\n\n").map(|sql| Statement::new(sql.to_owned())).collect::<Vec<_>>()
+    });
+    change(db, statements.collect()).await
+}
+
+/// Drops all tables of this crate, with their data. Does nothing if they are missing.
+pub async fn drop_schema(db: &dyn Database) -> Result<(), DbError> {
+    let drop = |table| Statement::new(format!("DROP TABLE IF EXISTS {table}"));
+    let mut statements = Vec::from(TABLES.map(drop));
+    if db.dialect() == Dialect::Postgres {
+        statements.push(Statement::new("DROP FUNCTION IF EXISTS ev_keep"));
+    }
+    change(db, statements).await
+}
+
+/// Checks that the gate is open, and that this build can use the tables.
+pub async fn check(db: &dyn Database) -> Result<(), DbError> {
+    match db.status() {
+        Status::Ready => {}
+        Status::Waiting(behind) => {
+            return Err(DbError::Busy(format!("{behind} nodes have not been upgraded yet")));
+        }
+        Status::Closed(why) => return Err(DbError::Busy(why)),
+    }
+    if version(db).await? < VERSION {
+        let text = "the tables for events are missing or old: call create_schema, or add \
+                    schema::module() to the schema gate";
+        return Err(DbError::Refused(text.to_owned()));
+    }
+    Ok(())
+}
+
+/// Returns the number of applied updates. Fails if this build is too old for them.
+async fn version(db: &dyn Database) -> Result<u64, DbError> {
+    let exists = match db.dialect() {
+        Dialect::Sqlite => "SELECT 1 FROM sqlite_schema WHERE name = 'ev_schema'",
+        Dialect::Postgres => "SELECT 1 WHERE to_regclass('ev_schema') IS NOT NULL",
+        Dialect::MariaDb => {
+            "SELECT 1 FROM information_schema.tables \
+             WHERE table_schema = DATABASE() AND table_name = 'ev_schema'"
+        }
+    };
+    if db.read(ReadLevel::Linearizable, Statement::new(exists)).await?.is_empty() {
+        return Ok(0);
+    }
+    let newest = "SELECT version, readable_from FROM ev_schema ORDER BY version DESC LIMIT 1";
+    let Some(mut row) = db.read_one(Statement::new(newest)).await? else { return Ok(0) };
+    let (version, readable_from): (u64, u64) = (row.take(0)?, row.take(1)?);
+    if readable_from > VERSION {
+        return Err(DbError::Refused(format!(
+            "the tables for events have version {version}, and this program knows only version \
+             {VERSION}: upgrade the program"
+        )));
+    }
+    Ok(version)
+}
+
+/// Runs statements that are safe to repeat, in one transaction if the engine allows that.
+async fn change(db: &dyn Database, mut statements: Vec<Statement>) -> Result<(), DbError> {
+    if statements.is_empty() {
+        return Ok(());
+    }
+    if db.dialect() == Dialect::Postgres {
+        // Two CREATE TABLE IF NOT EXISTS at the same time would fail. The number spells "ev_s".
+        statements.insert(0, Statement::new("SELECT pg_advisory_xact_lock(1702256499)"));
+    }
+    let attempt = || async {
+        let mut tx = db.begin(Access::Write).await?;
+        tx.run(statements.clone()).await?;
+        tx.commit(Vec::new()).await
+    };
+    Retries::new(CHANGE_TIMEOUT).run(attempt).await
+}
