@@ -25,12 +25,16 @@ pub(crate) struct ClusterArgs {
     /// Time limit of each request
     #[arg(long, global = true, value_name = "TIME", default_value = "30s")]
     #[arg(value_parser = parse_timeout)]
-    timeout: Duration,
+    pub(crate) timeout: Duration,
 }
 
 impl ClusterArgs {
     pub(crate) fn client(&self) -> Result<Client> {
-        Ok(self.server.client(Options { call_timeout: self.timeout, ..Options::default() })?)
+        self.client_with(Options::default())
+    }
+
+    pub(crate) fn client_with(&self, options: Options) -> Result<Client> {
+        Ok(self.server.client(Options { call_timeout: self.timeout, ..options })?)
     }
 }
 

@@ -24,6 +24,7 @@ mod local;
 mod logging;
 mod ports;
 mod process;
+mod projections;
 mod recover;
 mod restore;
 mod salvage;
@@ -61,6 +62,8 @@ enum Action {
     Sql(shell::SqlArgs),
     /// List, create, rename and drop databases
     Database(database::DatabaseArgs),
+    /// List, retry, reset and rebuild the projections of an application
+    Projections(projections::ProjectionsArgs),
     /// Make a database from an SQLite file or a dump
     Import(import::ImportArgs),
     /// Make, list, verify and schedule backups
@@ -104,6 +107,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
         Action::Serve(args) => serve::run(&args, log)?,
         Action::Up(args) => up::run(&args, log)?,
         Action::Database(args) => database::run(&args, log)?,
+        Action::Projections(args) => projections::run(&args, log)?,
         Action::Import(args) => import::run(&args, log)?,
         Action::Backup(args) => backup::run(&args, log)?,
         Action::Restore(args) => restore::run(&args, log)?,

@@ -26,22 +26,22 @@ use crate::paused::envelope;
 const WRITERS: usize = 64;
 const FOLLOWERS: usize = 8;
 
-fn setting(name: &str, default: u32) -> u32 {
+pub fn setting(name: &str, default: u32) -> u32 {
     std::env::var(name).ok().and_then(|value| value.parse().ok()).unwrap_or(default)
 }
 
 /// True until there were enough crashes.
 #[derive(Clone, Default)]
-struct Running(Arc<AtomicBool>);
+pub struct Running(Arc<AtomicBool>);
 
 impl Running {
-    fn get(&self) -> bool {
+    pub fn get(&self) -> bool {
         !self.0.load(Ordering::Relaxed)
     }
 }
 
 /// Runs `work`, and crashes the engine until `work` has ended.
-async fn under_crashes<F>(engine: &str, work: impl FnOnce(TestDb, Running) -> F) -> Result<()>
+pub async fn under_crashes<F>(engine: &str, work: impl FnOnce(TestDb, Running) -> F) -> Result<()>
 where
     F: Future<Output = Result<()>> + Send + 'static,
 {

@@ -2,10 +2,14 @@
 //! node, and real servers of PostgreSQL and MariaDB.
 
 mod base;
+mod commands;
+mod competition;
 mod conductor;
 mod crashes;
 mod engines;
 mod gate;
 mod paused;
+mod projectors;
 mod providers;
 mod servers;
+mod streams;

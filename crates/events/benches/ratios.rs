@@ -1,6 +1,7 @@
 //! Measures the crate against plain SQL on a cluster, in alternating rounds. Prints the medians.
 //!
-//! `cargo bench -p quire-events -- quire://127.0.0.1:9001/bench` needs a database that is empty.
+//! `cargo bench -p quire-events -- quire://127.0.0.1:9001/bench PART...` needs an empty database.
+//! The parts are `appends`, `loads`, `queues`, `catch-up` and `delay`.
 
 #[path = "../examples/common/mod.rs"]
 mod common;
@@ -13,7 +14,13 @@ use futures::future::{BoxFuture, try_join_all};
 use quire_events::db::{Cluster, Database};
 use quire_events::log::{Filter, Log, NewEvent};
 use quire_events::persistence::{DataStore, Operation, Provider as _, QueueMessage, SqlProvider};
-use quire_events::{BoxError, schema};
+use quire_events::projections::{
+    AggregateId, AggregateProjector, CancellationToken, Effects, EventStore as _, Message,
+    Projection, ProjectorOptions, Query, Registry, SqlEventStore, StreamListener, StreamProjector,
+    random_uuid,
+};
+use quire_events::{BoxError, async_trait, schema};
+use tokio::sync::watch;
 
 type Result<T> = std::result::Result<T, BoxError>;
 type Step = Arc<dyn Fn(usize) -> BoxFuture<'static, Result<()>> + Send + Sync>;
@@ -65,7 +72,7 @@ async fn compare(tasks: usize, steps: &[(&str, Step)]) -> Result<()> {
     for ((name, _), own) in steps.iter().zip(&rates) {
         let (low, ratio, high) = spread(own.iter().zip(&rates[0]).map(|(a, b)| a / b).collect());
         let rate = spread(own.clone()).1;
-        println!("{name:<52} {rate:>9.1}/s  {ratio:.2} ({low:.2} to {high:.2})");
+        println!("{name:<52} {rate:>9.2}/s  {ratio:.2} ({low:.2} to {high:.2})");
     }
     println!();
     Ok(())
@@ -178,6 +185,116 @@ async fn loads(plain: &quire_client::Database, db: &Arc<dyn Database>) -> Result
     compare(1, &[rows, ("Log::read_after, by type", by_log)]).await
 }
 
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Deposited {
+    account: String,
+    cents: u64,
+}
+
+/// Counts events, and reports the time of each call.
+struct Count(String, &'static str, watch::Sender<Instant>);
+
+#[async_trait]
+impl Query for Count {
+    type State = u64;
+
+    fn handled(&self) -> &[&str] {
+        &["Deposited"]
+    }
+
+    async fn handle(&self, count: &mut u64, _: &Message, _: &mut Effects) -> Result<()> {
+        *count += 1;
+        if !self.2.is_closed() {
+            self.2.send_replace(Instant::now());
+        }
+        Ok(())
+    }
+}
+
+impl Projection for Count {
+    fn name(&self) -> &str {
+        &self.0
+    }
+
+    fn from_stream(&self) -> &str {
+        self.1
+    }
+}
+
+fn deposit(id: AggregateId, version: u64) -> Message {
+    let deposited = Deposited { account: id.to_string(), cents: 1250 };
+    Message::new(deposited).with_aggregate("account", id, version)
+}
+
+async fn catch_up(plain: &quire_client::Database, store: &SqlEventStore) -> Result<()> {
+    const EVENTS: u64 = 1_000_000;
+    store.create("large").await?;
+    for _ in 0..EVENTS / 500 {
+        let id = AggregateId::random();
+        store.append_to("large", &Vec::from_iter((1..=500).map(|it| deposit(id, it)))).await?;
+    }
+    let select = step(plain.clone(), async |plain, _| {
+        let sql = "SELECT * FROM ev_event WHERE log_id = \
+                   (SELECT id FROM ev_log WHERE name = 'large') ORDER BY seq";
+        let mut rows = plain.query_stream(sql, ()).await?;
+        while rows.next_batch().await?.is_some() {}
+        Ok(())
+    });
+    let project = step(store.clone(), async |store, _| {
+        let count = Count(random_uuid().to_string(), "large", watch::Sender::new(Instant::now()));
+        let projector = StreamProjector::new(store, count, ProjectorOptions::default())?;
+        projector.run(&CancellationToken::new()).await?;
+        assert_eq!(projector.state().await?, (EVENTS, EVENTS));
+        Ok(())
+    });
+    compare(1, &[("plain SELECT of 1,000,000 events", select), ("catch-up", project)]).await
+}
+
+/// Appends 500 events, 20 a second. Prints how long after each answer the handler was called.
+async fn delay(client: &quire_client::Database, store: &SqlEventStore) -> Result<()> {
+    for name in ["stream", "aggregate"] {
+        store.create(name).await?;
+        let (sender, mut handled) = watch::channel(Instant::now());
+        // The projector has its own connections, as in another process.
+        let own = SqlEventStore::new(Arc::new(Cluster::new(client.clone())), registry()?);
+        let (count, options) = (Count(name.to_owned(), name, sender), ProjectorOptions::default());
+        let (listener, stop) =
+            (StreamListener::watching(own.clone(), name)?, CancellationToken::new());
+        let project = async {
+            if name == "stream" {
+                return StreamProjector::new(own, count, options)?
+                    .run_and_listen(&listener, &stop)
+                    .await;
+            }
+            AggregateProjector::new(own, "account", count, options)?
+                .run_and_listen(&listener, &stop)
+                .await
+        };
+        let write = async {
+            let (mut delays, id, _stop) =
+                (Vec::new(), AggregateId::random(), stop.clone().drop_guard());
+            for version in 1..=500 {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+                store.append_to(name, &[deposit(id, version)]).await?;
+                let committed = Instant::now();
+                handled.changed().await?;
+                delays.push(handled.borrow_and_update().saturating_duration_since(committed));
+            }
+            delays.sort();
+            println!("{name} projector: median {:.1?}, p99 {:.1?}", delays[250], delays[494]);
+            Ok::<_, BoxError>(())
+        };
+        let (projected, written) = tokio::join!(project, write);
+        projected?;
+        written?;
+    }
+    Ok(())
+}
+
+fn registry() -> Result<Registry> {
+    Ok(Registry::default().register::<Deposited>("Deposited")?)
+}
+
 #[tokio::main]
 async fn main() -> Result<()> {
     let url = std::env::args().find(|argument| argument.starts_with("quire://"));
@@ -186,15 +303,19 @@ async fn main() -> Result<()> {
     let plain = quire_client::Database::connect_with(&url, options)?;
     let db: Arc<dyn Database> = Arc::new(Cluster::new(plain.clone()));
     schema::create_schema(&*db).await?;
-    let is_wanted = |part: &str| !std::env::args().any(|it| it == format!("--no-{part}"));
-    if is_wanted("appends") {
-        appends(&plain, &db).await?;
-    }
-    if is_wanted("loads") {
-        loads(&plain, &db).await?;
-    }
-    if is_wanted("queues") {
-        queues(&db).await?;
+    let store = SqlEventStore::new(db.clone(), registry()?);
+    for part in std::env::args().skip(1) {
+        match part.as_str() {
+            "appends" => appends(&plain, &db).await?,
+            "loads" => loads(&plain, &db).await?,
+            "queues" => queues(&db).await?,
+            "catch-up" => catch_up(&plain, &store).await?,
+            "delay" => delay(&quire_client::Database::connect(&url)?, &store).await?,
+            // Cargo adds this argument.
+            "--bench" => {}
+            other if other == url => {}
+            _ => return Err("the parts are appends, loads, queues, catch-up and delay".into()),
+        }
     }
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     status.lines().filter(|line| line.starts_with("VmHWM")).for_each(|line| println!("{line}"));

@@ -1,4 +1,4 @@
-//! The state of an event-driven application: an event log, leases and checkpoints, and two
+//! The state of an event-driven application: an event log, leases and checkpoints, and three
 //! libraries on them. They run on a Quire cluster, an SQLite file, PostgreSQL and MariaDB.
 //! `docs/events.md` says when to use which.
 //!
@@ -31,6 +31,7 @@
 //! | `erasure` | encrypts with a key for each person, and erases keys | changes the log |
 //! | [`persistence`] | data stores with seven operations and a queue | runs handlers |
 //! | `conductor` | runs processors and reactors | shares its log with other writers |
+//! | `projections` | event stores, aggregates, and read models | skips a failing event |
 //!
 //! *Invariant*: every write is one transaction that contains its own conditions, and has an id. So
 //! a retry never writes twice, and never conflicts with its own first attempt.
@@ -50,6 +51,8 @@ pub mod limits;
 pub mod log;
 pub mod payload;
 pub mod persistence;
+#[cfg(feature = "projections")]
+pub mod projections;
 pub mod schema;
 pub mod snapshot;
 
@@ -63,3 +66,8 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/events.md")]
 struct EventsDocument;
+
+/// Compiles the Rust code of docs/projections.md as a doctest.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/projections.md")]
+struct ProjectionsDocument;

@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use crate::db::{Access, Database, DbError, Dialect, ReadLevel, Retries, Statement, Status};
+use crate::db::{Access, Database, DbError, Dialect, Retries, Statement, Status};
 
 /// Number of updates that this build knows.
 const VERSION: u64 = 1;
@@ -18,7 +18,7 @@ const VERSION: u64 = 1;
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// All tables. `ev_schema` is dropped first, so that a half-dropped schema counts as missing.
-const TABLES: [&str; 10] = [
+const TABLES: [&str; 11] = [
     "ev_schema",
     "ev_log",
     "ev_event",
@@ -29,6 +29,7 @@ const TABLES: [&str; 10] = [
     "ev_request",
     "ev_instance",
     "ev_queue",
+    "ev_projection",
 ];
 
 /// Returns the updates in order. An empty line separates two statements.
@@ -54,14 +55,45 @@ pub fn module() -> quire_schema::Module {
 pub async fn create_schema(db: &dyn Database) -> Result<(), DbError> {
     let updates = updates(db.dialect());
     let missing = updates.iter().skip(usize::try_from(version(db).await?).unwrap_or(usize::MAX));
-    let statements = missing.flat_map(|update| {
-        let update = update.replace("\r\n", "\n");
-        update.split("\n\n").map(|sql| Statement::new(sql.to_owned())).collect::<Vec<_>>()
-    });
-    change(db, statements.collect()).await
+    change(db, missing.flat_map(|update| statements(update)).map(Statement::new).collect()).await
 }
 
-/// Drops all tables of this crate, with their data. Does nothing if they are missing.
+fn statements(update: &str) -> Vec<String> {
+    update.replace("\r\n", "\n").split("\n\n").map(str::to_owned).collect()
+}
+
+/// Returns the statements that create a table like `ev_event`. They fail if it exists.
+#[cfg(feature = "projections")]
+pub(crate) fn event_table(dialect: Dialect, table: &str) -> Vec<String> {
+    let all = updates(dialect).into_iter().flat_map(statements);
+    let rename = |sql: String| {
+        let parts: Vec<_> =
+            sql.split("ev_event_").map(|it| it.replace("ev_event", table)).collect();
+        parts.join(&index_name(table, "")).replace("TABLE IF NOT EXISTS", "TABLE")
+    };
+    all.filter(|sql| sql.contains("ev_event")).map(rename).collect()
+}
+
+/// Returns the name of an index or a trigger of a table of events.
+pub(crate) fn index_name(table: &str, what: &str) -> String {
+    format!("ev_{}_{what}", table.trim_start_matches("ev_"))
+}
+
+/// Returns true if a table or a view has this name.
+pub(crate) async fn has_table(db: &dyn Database, name: &str) -> Result<bool, DbError> {
+    let exists = match db.dialect() {
+        Dialect::Sqlite => "SELECT 1 FROM sqlite_schema WHERE name = ?1 COLLATE NOCASE",
+        Dialect::Postgres => "SELECT 1 WHERE to_regclass(?1::text) IS NOT NULL",
+        Dialect::MariaDb => {
+            "SELECT 1 FROM information_schema.tables \
+             WHERE table_schema = DATABASE() AND table_name = ?1"
+        }
+    };
+    Ok(db.read_one(Statement::new(exists).bind(name)).await?.is_some())
+}
+
+/// Drops all tables of this crate, with their data. Does nothing if they are missing. Drop the tables
+/// and views of event streams first.
 pub async fn drop_schema(db: &dyn Database) -> Result<(), DbError> {
     let drop = |table| Statement::new(format!("DROP TABLE IF EXISTS {table}"));
     let mut statements = Vec::from(TABLES.map(drop));
@@ -90,15 +122,7 @@ pub async fn check(db: &dyn Database) -> Result<(), DbError> {
 
 /// Returns the number of applied updates. Fails if this build is too old for them.
 async fn version(db: &dyn Database) -> Result<u64, DbError> {
-    let exists = match db.dialect() {
-        Dialect::Sqlite => "SELECT 1 FROM sqlite_schema WHERE name = 'ev_schema'",
-        Dialect::Postgres => "SELECT 1 WHERE to_regclass('ev_schema') IS NOT NULL",
-        Dialect::MariaDb => {
-            "SELECT 1 FROM information_schema.tables \
-             WHERE table_schema = DATABASE() AND table_name = 'ev_schema'"
-        }
-    };
-    if db.read(ReadLevel::Linearizable, Statement::new(exists)).await?.is_empty() {
+    if !has_table(db, "ev_schema").await? {
         return Ok(0);
     }
     let newest = "SELECT version, readable_from FROM ev_schema ORDER BY version DESC LIMIT 1";

@@ -6,7 +6,6 @@
 use std::any::Any;
 
 use futures::future::join_all;
-use serde::Serialize;
 
 use super::codec::Message;
 use super::error::Error;
@@ -23,12 +22,12 @@ const ATTEMPTS_MAX: u32 = 64;
 impl Conductor {
     /// Appends an event of a registered type, and returns its version. Reactors get it in the next
     /// sync. Fails with [`Error::OutOfSync`] if another instance has appended meanwhile.
-    pub async fn append<T: Serialize + Any>(&self, event: &T) -> Result<u64, Error> {
+    pub async fn append<T: Any>(&self, event: &T) -> Result<u64, Error> {
         self.append_encoded(self.codec.encode(event)?).await
     }
 
     /// Like [`Conductor::append`], but tries again after [`Error::OutOfSync`], up to 64 times.
-    pub async fn sync_append<T: Serialize + Any>(&self, event: &T) -> Result<u64, Error> {
+    pub async fn sync_append<T: Any>(&self, event: &T) -> Result<u64, Error> {
         let event = self.codec.encode(event)?;
         for failures in 1..ATTEMPTS_MAX {
             match self.append_encoded(event.clone()).await {

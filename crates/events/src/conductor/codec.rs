@@ -2,8 +2,7 @@
 //!
 //! *Invariant*: a payload has only the event's own fields. So they may have any names.
 
-use std::any::{Any, TypeId, type_name};
-use std::collections::BTreeMap;
+use std::any::{Any, type_name};
 use std::time::SystemTime;
 
 use serde::Serialize;
@@ -11,10 +10,7 @@ use serde::de::DeserializeOwned;
 
 use super::error::Error;
 use super::tx::Event;
-use crate::payload::{self, Upcasters};
-
-type Payload = Box<dyn Any + Send + Sync>;
-type Decode = fn(&Upcasters, &Event) -> Result<Payload, payload::Error>;
+use crate::payload::{self, Packet, Payload, Registry, Upcasters};
 
 /// A decoded event.
 #[derive(Debug)]
@@ -33,7 +29,7 @@ pub struct Message {
 impl Message {
     /// Returns the content if it has the type `T`.
     pub fn get<T: Any>(&self) -> Option<&T> {
-        self.payload.downcast_ref()
+        self.payload.get()
     }
 }
 
@@ -41,9 +37,7 @@ impl Message {
 #[derive(Default)]
 pub struct Codec {
     revision_vcs: String,
-    upcasters: Upcasters,
-    names: BTreeMap<TypeId, String>,
-    decoders: BTreeMap<String, Decode>,
+    registry: Registry,
 }
 
 impl Codec {
@@ -58,41 +52,40 @@ impl Codec {
     ///
     /// The name is empty or has spaces at an end, or the name or the type is registered.
     #[must_use]
-    pub fn register<T: DeserializeOwned + Any + Send + Sync>(mut self, name: &str) -> Codec {
+    pub fn register<T: Serialize + DeserializeOwned + Any + Send + Sync>(
+        self,
+        name: &str,
+    ) -> Codec {
         assert!(!name.is_empty(), "empty event name");
         assert!(name == name.trim(), "event name {name:?} has leading or trailing spaces");
-        let decode: Decode = |upcasters, Event { type_name, media_type, payload, .. }| {
-            Ok(Box::new(upcasters.decode::<T>(type_name, media_type, payload.as_bytes())?))
-        };
-        let is_new_name = self.decoders.insert(name.to_owned(), decode).is_none();
-        assert!(is_new_name, "event {name:?} already registered");
-        let is_new_type = self.names.insert(TypeId::of::<T>(), name.to_owned()).is_none();
-        assert!(is_new_type, "type {} already registered", type_name::<T>());
-        self
+        assert!(!self.registry.has(name), "event {name:?} already registered");
+        match self.registry.register::<T>(name) {
+            Ok(registry) => Codec { registry, ..self },
+            Err(payload::Error::AlreadyRegistered(_)) => {
+                panic!("type {} already registered", type_name::<T>())
+            }
+            Err(error) => panic!("{error}"),
+        }
     }
 
     /// Sets the upcasters, which turn old versions of events into the registered types.
     #[must_use]
     pub fn upcasters(self, upcasters: Upcasters) -> Codec {
-        Codec { upcasters, ..self }
+        Codec { registry: self.registry.upcasters(upcasters), ..self }
     }
 
     /// Encodes a value of a registered type as an event of this moment.
-    pub fn encode<T: Serialize + Any>(&self, value: &T) -> Result<Event, Error> {
-        let name = self.names.get(&TypeId::of::<T>());
-        let name = name.ok_or_else(|| Error::NotRegistered(type_name::<T>().to_owned()))?;
-        let payload::Packet { media_type, data } = self.upcasters.encode(name, value)?;
+    pub fn encode<T: Any>(&self, value: &T) -> Result<Event, Error> {
+        let (name, Packet { media_type, data }) =
+            self.registry.encode_any(value, type_name::<T>())?;
         let event = Event::new(name, String::from_utf8_lossy(&data));
         Ok(Event { media_type, revision_vcs: self.revision_vcs.clone(), ..event })
     }
 
     /// Decodes an event of a registered type.
     pub fn decode(&self, event: Event) -> Result<Message, Error> {
-        let Some(decode) = self.decoders.get(&event.type_name) else {
-            return Err(Error::NotRegistered(event.type_name));
-        };
-        let payload = decode(&self.upcasters, &event)?;
-        let Event { version, type_name, time, revision_vcs, .. } = event;
+        let Event { version, type_name, payload, media_type, time, revision_vcs } = event;
+        let payload = self.registry.decode(&type_name, &media_type, payload.as_bytes())?;
         Ok(Message { version, type_name, time, revision_vcs, payload })
     }
 }

@@ -3,18 +3,15 @@
 //! *Invariant*: a closure may run several times, but only one of its transactions is committed.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 
 use super::error::Error;
 use super::tx::{Reader as _, Tables, TxReadOnly, TxRw};
-use crate::db::{Begun, Database, DbError, Fate, Retries, WriteId};
+use crate::db::transaction::{RETRY_FOR, resolve};
+use crate::db::{Database, DbError, Fate, Retries, WriteId};
 use crate::log::LogTable;
-
-/// Time after which a transaction is not begun again.
-const RETRY_FOR: Duration = Duration::from_secs(30);
 
 /// A conductor's log in a database. Cheap to clone.
 #[derive(Clone)]
@@ -70,29 +67,14 @@ impl Db {
         loop {
             let mut tx = TxRw::new(&self.0, id);
             let failure = match work(&mut tx).await {
-                Ok(value) => match tx.commit().await {
-                    Ok(()) => return Ok(value),
-                    Err(DbError::OutcomeUnknown(_)) if self.was_committed(&id).await? => {
-                        return Ok(value);
-                    }
-                    Err(DbError::OutcomeUnknown(cause)) => DbError::Lost(cause),
-                    Err(failure) => failure,
-                },
+                Ok(value) => {
+                    let failure = resolve(&*self.0.db, &id, tx.commit().await).await;
+                    let Some(failure) = failure.map_err(Error::from)? else { return Ok(value) };
+                    failure
+                }
                 Err(error) => tx.rollback().await.filter(is_temporary).ok_or(error)?,
             };
             retries.after(failure).await.map_err(Error::from)?;
-        }
-    }
-
-    async fn was_committed(&self, id: &WriteId) -> Result<bool, Error> {
-        match self.0.db.begin_once(id).await {
-            Ok(Begun::Before(_)) => Ok(true),
-            Ok(Begun::Open(tx)) => {
-                tx.rollback().await;
-                Ok(false)
-            }
-            Err(unknown @ DbError::OutcomeUnknown(_)) => Err(unknown.into()),
-            Err(error) => Err(DbError::OutcomeUnknown(error.to_string()).into()),
         }
     }
 }

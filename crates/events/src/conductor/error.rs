@@ -44,7 +44,7 @@ pub enum Error {
     NotRegistered(String),
     /// A payload cannot be encoded or decoded.
     #[error(transparent)]
-    Payload(#[from] payload::Error),
+    Payload(payload::Error),
     /// The log or the database failed, or an event is too large.
     #[error(transparent)]
     Log(log::Error),
@@ -72,5 +72,15 @@ impl From<log::Error> for Error {
 impl From<DbError> for Error {
     fn from(error: DbError) -> Error {
         Error::Log(error.into())
+    }
+}
+
+impl From<payload::Error> for Error {
+    fn from(error: payload::Error) -> Error {
+        match error {
+            payload::Error::NotRegistered(rust_type) => Error::NotRegistered(rust_type.to_owned()),
+            payload::Error::UnknownName(name) => Error::NotRegistered(name),
+            other => Error::Payload(other),
+        }
     }
 }

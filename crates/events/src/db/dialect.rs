@@ -31,6 +31,11 @@ impl Dialect {
         }
     }
 
+    /// Returns the end of a SELECT that keeps its rows unchanged until the commit.
+    pub fn share_lock(self) -> &'static str {
+        if self == Dialect::Postgres { " FOR SHARE" } else { self.key_lock() }
+    }
+
     /// Returns the words after a table that choose its index. Only SQLite needs them.
     pub(crate) fn index_hint(self, index: &str) -> String {
         if self == Dialect::Sqlite { format!(" INDEXED BY {index}") } else { String::new() }

@@ -29,6 +29,7 @@ mod retry;
 #[cfg(feature = "sqlite")]
 mod sqlite;
 mod statement;
+pub(crate) mod transaction;
 mod tx;
 mod url;
 mod value;
@@ -49,6 +50,7 @@ pub use retry::Retries;
 #[cfg(feature = "sqlite")]
 pub use sqlite::sqlite;
 pub use statement::{Batch, Done, Statement};
+pub use transaction::transaction;
 pub use tx::{Access, EngineTx, Tx};
 pub use url::connect;
 pub use value::{FromValue, Row, Value};

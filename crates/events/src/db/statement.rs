@@ -43,7 +43,7 @@ impl Statement {
     }
 
     /// Adds a parameter and returns its name, for a text that is still being built.
-    pub(crate) fn name_parameter(&mut self, value: impl Into<Value>) -> String {
+    pub fn name_parameter(&mut self, value: impl Into<Value>) -> String {
         self.params.push(value.into());
         format!("?{}", self.params.len())
     }

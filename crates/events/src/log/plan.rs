@@ -82,7 +82,7 @@ impl Plan {
             if let Some(source) = event.source.as_ref().filter(|source| source.version.is_some()) {
                 self.add(
                     batch,
-                    log.check_version(source),
+                    log.check_version("ev_event", source),
                     Some(Error::VersionTaken(source.clone())),
                 );
             }

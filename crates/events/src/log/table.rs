@@ -23,7 +23,7 @@ const FIRST_PAGE_EVENTS: usize = 64;
 pub struct LogTable {
     dialect: Dialect,
     id: i64,
-    pub(super) name: String,
+    pub(crate) name: String,
     pub(super) payload_bytes_max: usize,
 }
 
@@ -32,17 +32,24 @@ impl LogTable {
     pub(crate) async fn open(db: &dyn Database, kind: &str, name: &str) -> Result<LogTable, Error> {
         limits::check_name("the log's name", name, NAME_BYTES_MAX).map_err(Error::Invalid)?;
         schema::check(db).await?;
-        let (dialect, named) = (db.dialect(), |sql| Statement::new(sql).bind(kind).bind(name));
-        let find = named("SELECT id FROM ev_log WHERE kind = ?1 AND name = ?2".to_owned());
-        let mut row = db.read_one(find.clone()).await?;
-        if row.is_none() {
-            let create =
-                dialect.unless_present("INSERT INTO ev_log(kind, name) VALUES(?1, ?2)", "id");
-            db.write(&WriteId::random(), named(create).into()).await?;
-            row = db.read_one(find).await?;
+        if let Some(log) = LogTable::find(db, kind, name).await? {
+            return Ok(log);
         }
-        let id = row.ok_or_else(|| Error::Gone(name.to_owned()))?.take(0)?;
-        Ok(LogTable { dialect, id, name: name.to_owned(), payload_bytes_max: PAYLOAD_BYTES_MAX })
+        let create =
+            db.dialect().unless_present("INSERT INTO ev_log(kind, name) VALUES(?1, ?2)", "id");
+        db.write(&WriteId::random(), Statement::new(create).bind(kind).bind(name).into()).await?;
+        LogTable::find(db, kind, name).await?.ok_or_else(|| Error::Gone(name.to_owned()))
+    }
+
+    pub(crate) async fn find(
+        db: &dyn Database,
+        kind: &str,
+        name: &str,
+    ) -> Result<Option<LogTable>, DbError> {
+        let find = Statement::new("SELECT id FROM ev_log WHERE kind = ?1 AND name = ?2");
+        let Some(mut row) = db.read_one(find.bind(kind).bind(name)).await? else { return Ok(None) };
+        let (dialect, id, name) = (db.dialect(), row.take(0)?, name.to_owned());
+        Ok(Some(LogTable { dialect, id, name, payload_bytes_max: PAYLOAD_BYTES_MAX }))
     }
 
     /// Returns the log's id in `ev_log` and `ev_event`.
@@ -118,10 +125,10 @@ impl LogTable {
     }
 
     /// Returns a statement that is unmet if the source has reached this version.
-    pub(super) fn check_version(&self, source: &Source) -> Statement {
-        let hint = self.dialect.index_hint("ev_event_source");
+    pub(crate) fn check_version(&self, table: &str, source: &Source) -> Statement {
+        let hint = self.dialect.index_hint(&schema::index_name(table, "source"));
         let sql = format!(
-            "SELECT 1 FROM (SELECT source_no FROM ev_event{hint} WHERE log_id = ?1 AND \
+            "SELECT 1 FROM (SELECT source_no FROM {table}{hint} WHERE log_id = ?1 AND \
              source_type = ?2 AND source_id = ?3 AND source_no IS NOT NULL ORDER BY seq DESC \
              LIMIT 1) newest WHERE source_no >= ?4"
         );
@@ -240,6 +247,15 @@ impl Window {
     /// Returns true when nothing is left to read.
     pub fn is_empty(&self) -> bool {
         self.first > self.last
+    }
+
+    /// Returns the end of a query for the next page: a condition, the order and the limit. Adds its
+    /// parameters to `query`.
+    pub fn sql(&self, query: &mut Statement) -> String {
+        let [first, last] =
+            [self.first, self.last].map(|it| query.name_parameter(it.min(POSITION_MAX)));
+        let order = if self.is_backward { "DESC" } else { "ASC" };
+        format!("seq BETWEEN {first} AND {last} ORDER BY seq {order} LIMIT {}", self.limit)
     }
 
     /// Limits the next page to `events`.

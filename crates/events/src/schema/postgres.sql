@@ -33,8 +33,15 @@ CREATE TABLE IF NOT EXISTS ev_lease(
   expires_at BIGINT NOT NULL DEFAULT 0, UNIQUE(name, fence));
 
 CREATE TABLE IF NOT EXISTS ev_checkpoint(
-  name TEXT NOT NULL, part TEXT NOT NULL, position BIGINT NOT NULL DEFAULT 0, state BYTEA,
-  PRIMARY KEY(name, part));
+  name TEXT NOT NULL, part TEXT COLLATE "C" NOT NULL, position BIGINT NOT NULL DEFAULT 0,
+  scanned_to BIGINT NOT NULL DEFAULT 0, locked BIGINT NOT NULL DEFAULT 0, failed TEXT,
+  state BYTEA, PRIMARY KEY(name, part));
+
+CREATE TABLE IF NOT EXISTS ev_projection(
+  name TEXT PRIMARY KEY, log_id BIGINT NOT NULL, events TEXT NOT NULL,
+  aggregate_type TEXT, can_rebuild BIGINT NOT NULL DEFAULT 0,
+  generation BIGINT NOT NULL DEFAULT 1, building BIGINT NOT NULL DEFAULT 0,
+  oldest BIGINT NOT NULL DEFAULT 1);
 
 CREATE TABLE IF NOT EXISTS ev_key(subject TEXT PRIMARY KEY, secret BYTEA NOT NULL);
 

@@ -1,0 +1,49 @@
+//! Tests of projectors. A name such as `TestRun` is that of a test of hellofresh/goengine.
+
+mod bank;
+mod errors;
+mod listeners;
+mod locks;
+mod operators;
+mod parts;
+mod runs;
+
+use self::errors::*;
+use self::listeners::*;
+use self::locks::*;
+use self::operators::*;
+use self::runs::*;
+use crate::engines::on_engines;
+
+on_engines!(sqlite, cluster, postgres, mariadb:
+    a_stream_projector_runs,
+    an_aggregate_projector_runs,
+    projectors_run_and_listen,
+    a_restart_finds_events_appended_while_down,
+    a_catch_up_fills_the_queue_with_its_own_type,
+    a_loader_can_be_replaced,
+    bad_arguments_are_named,
+    an_unknown_payload_is_not_skipped,
+    a_damaged_checkpoint_is_reported,
+    errors_and_panics_are_trapped,
+    the_callback_chooses_the_action,
+    the_retry_delay_is_honoured,
+    a_failure_ends_a_listening_stream_projector,
+    a_failed_aggregate_waits_for_the_operator,
+    a_refused_effect_blames_only_its_event,
+    a_projector_outlasts_a_failing_database,
+    a_projection_is_created_once,
+    each_situation_has_its_lock_result,
+    out_of_sync_aggregates_are_found,
+    two_projectors_compete,
+    a_crash_repeats_the_event_but_not_its_effect,
+    a_stale_owner_is_fenced,
+    listeners_report_events_and_recover,
+    a_listener_starts_during_an_outage,
+    idle_projectors_do_not_poll,
+    a_durable_queue_outlasts_a_crash,
+    the_list_shows_position_and_lag,
+    a_run_serves_resets_and_rebuilds,
+    a_listening_projector_rebuilds_side_by_side,
+    a_failing_generation_is_not_swapped_in,
+);

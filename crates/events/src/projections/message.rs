@@ -1,0 +1,198 @@
+//! Messages, the events of aggregates among them, and notifications of new ones.
+//!
+//! *Invariant*: a message has all three metadata keys of an aggregate, or none of them.
+
+use std::any::Any;
+use std::fmt;
+use std::str::FromStr;
+use std::time::SystemTime;
+
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
+use uuid::Uuid;
+
+use super::error::Error;
+use super::metadata::{Matcher, Metadata, Operator};
+use crate::db::WriteId;
+use crate::limits::{KEY_BYTES_MAX, check_name};
+use crate::payload::Payload;
+
+pub(super) const AGGREGATE_TYPE: &str = "_aggregate_type";
+pub(super) const AGGREGATE_ID: &str = "_aggregate_id";
+pub(super) const AGGREGATE_VERSION: &str = "_aggregate_version";
+
+/// Makes a UUID of version 4.
+pub fn random_uuid() -> Uuid {
+    uuid::Builder::from_random_bytes(WriteId::random().bytes()).into_uuid()
+}
+
+/// Id of an aggregate: a UUID. Its text is in lower case, with hyphens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct AggregateId(pub Uuid);
+
+impl AggregateId {
+    /// Makes a new id.
+    pub fn random() -> AggregateId {
+        AggregateId(random_uuid())
+    }
+}
+
+impl FromStr for AggregateId {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<AggregateId, Error> {
+        text.parse().map(AggregateId).map_err(|_| Error::InvalidAggregateId)
+    }
+}
+
+impl fmt::Display for AggregateId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// An event with its id, its time and its metadata. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Message {
+    /// Id of the message. A stream refuses a second message with the same id.
+    pub uuid: Uuid,
+    /// Time of the event. A database keeps microseconds.
+    pub created_at: SystemTime,
+    /// The content.
+    pub payload: Payload,
+    /// Data for matchers and for people.
+    pub metadata: Metadata,
+}
+
+impl Message {
+    /// Makes a message of this moment, with a new id.
+    pub fn new<T: Any + Send + Sync>(payload: T) -> Message {
+        let (payload, metadata) = (Payload::new(payload), Metadata::default());
+        Message { uuid: random_uuid(), created_at: SystemTime::now(), payload, metadata }
+    }
+
+    /// Returns a copy with one more value in its metadata.
+    #[must_use]
+    pub fn with_metadata(&self, key: impl Into<String>, value: impl Into<Value>) -> Message {
+        Message { metadata: self.metadata.with(key, value), ..self.clone() }
+    }
+
+    /// Returns a copy that is this version of an aggregate.
+    #[must_use]
+    pub fn with_aggregate(&self, kind: &str, id: AggregateId, version: u64) -> Message {
+        let metadata = self.metadata.with(AGGREGATE_TYPE, kind).with(AGGREGATE_ID, id.to_string());
+        Message { metadata: metadata.with(AGGREGATE_VERSION, version), ..self.clone() }
+    }
+
+    /// Returns the content if it has the type `T`.
+    pub fn get<T: Any>(&self) -> Option<&T> {
+        self.payload.get()
+    }
+
+    /// Checks the message for an append. Returns its aggregate, if it has one.
+    pub(super) fn check(&self) -> Result<Option<Changed<'_>>, Error> {
+        if self.uuid.is_nil() {
+            return Err(Error::Invalid("no or empty message UUID was provided".to_owned()));
+        }
+        let map = self.metadata.as_map();
+        if map.iter().any(|(key, value)| key.contains('\0') || !is_storable(value, 0)) {
+            let text = format!("metadata must have no NUL, and at most {DEPTH_MAX} levels");
+            return Err(Error::Invalid(text));
+        }
+        let has_any =
+            [AGGREGATE_TYPE, AGGREGATE_ID, AGGREGATE_VERSION].map(|it| map.contains_key(it));
+        has_any.contains(&true).then(|| Changed::of(self)).transpose()
+    }
+}
+
+/// Most levels of a metadata value. MariaDB reads no JSON with more than 32.
+const DEPTH_MAX: usize = 16;
+
+/// PostgreSQL cannot search in JSON that has a NUL anywhere.
+fn is_storable(value: &Value, depth: usize) -> bool {
+    let inner = |value| is_storable(value, depth + 1);
+    depth < DEPTH_MAX
+        && match value {
+            Value::String(text) => !text.contains('\0'),
+            Value::Array(values) => values.iter().all(inner),
+            Value::Object(map) => map.iter().all(|(key, it)| !key.contains('\0') && inner(it)),
+            _ => true,
+        }
+}
+
+/// A message as a change of an aggregate.
+#[derive(Clone, Copy, Debug)]
+pub struct Changed<'a> {
+    /// Type of the aggregate.
+    pub aggregate_type: &'a str,
+    /// Id of the aggregate.
+    pub aggregate_id: AggregateId,
+    /// Version of the aggregate after this change, from 1.
+    pub version: u64,
+    /// The message.
+    pub message: &'a Message,
+}
+
+impl<'a> Changed<'a> {
+    /// Reads the aggregate from a message's metadata.
+    pub fn of(message: &'a Message) -> Result<Changed<'a>, Error> {
+        let metadata = &message.metadata;
+        let id = field(metadata, AGGREGATE_ID, "string", Value::as_str)?;
+        let aggregate_id: AggregateId = id.parse()?;
+        // A store finds an aggregate by this text, so it must have one spelling.
+        if id != aggregate_id.0.hyphenated().encode_lower(&mut Uuid::encode_buffer()) {
+            return Err(Error::InvalidAggregateId);
+        }
+        let version = field(metadata, AGGREGATE_VERSION, "int64", Value::as_i64)?;
+        let version = u64::try_from(version).ok().filter(|version| *version > 0);
+        let zero = "a changed event must have a version number greater than zero";
+        let version = version.ok_or_else(|| Error::Invalid(zero.to_owned()))?;
+        let aggregate_type = field(metadata, AGGREGATE_TYPE, "string", Value::as_str)?;
+        check_name("the aggregate's type", aggregate_type, KEY_BYTES_MAX)
+            .map_err(Error::Invalid)?;
+        Ok(Changed { aggregate_type, aggregate_id, version, message })
+    }
+
+    pub(super) fn conflict(&self) -> Error {
+        Error::ConcurrencyConflict {
+            aggregate: self.aggregate_id.to_string(),
+            version: self.version,
+        }
+    }
+}
+
+fn field<'a, T>(
+    metadata: &'a Metadata,
+    key: &'static str,
+    kind: &'static str,
+    read: impl FnOnce(&'a Value) -> Option<T>,
+) -> Result<T, Error> {
+    match metadata.value(key) {
+        Value::Null => Err(Error::MissingMetadata(key)),
+        value => read(value).ok_or_else(|| Error::MistypedMetadata(key, value.clone(), kind)),
+    }
+}
+
+/// Selects the events of one aggregate.
+pub(super) fn aggregate_matcher(kind: &str, id: &str) -> Matcher {
+    let of_type = Matcher::default().with(AGGREGATE_TYPE, Operator::Equals, kind);
+    of_type.with(AGGREGATE_ID, Operator::Equals, id)
+}
+
+/// Says that a stream has an event. Where it is optional, `None` asks for a full catch-up.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ProjectionNotification {
+    /// Number of the event in its stream.
+    #[serde(deserialize_with = "null_as_default")]
+    pub no: u64,
+    /// Id of the event's aggregate. Empty if it has none.
+    #[serde(deserialize_with = "null_as_default")]
+    pub aggregate_id: String,
+}
+
+fn null_as_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    json: D,
+) -> Result<T, D::Error> {
+    Ok(Option::deserialize(json)?.unwrap_or_default())
+}

@@ -1,0 +1,200 @@
+//! The projector with a state for each aggregate. A failing aggregate does not stop the others.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
+
+use super::core::{Core, Outcome};
+use super::options::ProjectorOptions;
+use crate::projections::error::Error;
+use crate::projections::message::{AggregateId, ProjectionNotification};
+use crate::projections::notify::{
+    Listener, NotificationQueue, ProcessHandler, ProjectionNotificationProcessor, ProjectionTrigger,
+};
+use crate::projections::query::Projection;
+use crate::projections::registration::SCANNED_AT_ONCE;
+use crate::projections::store::SqlEventStore;
+
+/// Notifications for which the default queue has room.
+const QUEUE_BUFFER: usize = 32;
+
+/// Runs a projection for each aggregate of a type. The events of one aggregate come in order.
+pub struct AggregateProjector<P> {
+    core: Arc<Core<P>>,
+    processor: ProjectionNotificationProcessor,
+}
+
+/// One run.
+struct Run<P> {
+    core: Arc<Core<P>>,
+    stop: CancellationToken,
+    /// The first error of an aggregate that is neither temporary nor a handler's.
+    error: Mutex<Option<Error>>,
+    /// The error of a full catch-up. It stops the run.
+    fatal: Mutex<Option<Error>>,
+    /// Head of the stream at the last full catch-up.
+    reconciled: AtomicU64,
+}
+
+impl<P: Projection> AggregateProjector<P> {
+    /// Makes a projector. It uses the database only when it runs.
+    pub fn new(
+        store: SqlEventStore,
+        aggregate_type: &str,
+        projection: P,
+        options: ProjectorOptions,
+    ) -> Result<AggregateProjector<P>, Error> {
+        let core = Core::new(store, projection, Some(aggregate_type), options)?;
+        let ProjectorOptions { workers, queue, metrics, retry_delay, .. } = core.options.clone();
+        let queue =
+            queue.unwrap_or_else(|| Arc::new(NotificationQueue::new(QUEUE_BUFFER, retry_delay)));
+        Ok(AggregateProjector {
+            core,
+            processor: ProjectionNotificationProcessor::new(workers, queue, metrics)?,
+        })
+    }
+
+    /// Returns an aggregate's committed state, and the number of its last handled event.
+    pub async fn state(&self, id: AggregateId) -> Result<(P::State, u64), Error> {
+        self.core.state(&id.to_string()).await
+    }
+
+    /// Returns the number of events that are left, and reports it to the metrics. While the
+    /// projector listens, only this call does that.
+    pub async fn lag(&self) -> Result<u64, Error> {
+        self.core.lag().await
+    }
+
+    /// Brings all aggregates up to date, and finishes a rebuild. A second call waits for the first.
+    /// A failed aggregate is no error. Another error, such as an unknown payload, is returned after
+    /// all other aggregates are done.
+    pub async fn run(&self, stop: &CancellationToken) -> Result<(), Error> {
+        let Some(_running) = stop.run_until_cancelled(self.core.running.lock()).await else {
+            return Ok(());
+        };
+        self.core.storage.create_projection().await?;
+        self.core.tend(stop).await?;
+        let (run, handler) = self.begin(stop);
+        let mut workers = self.processor.start(handler);
+        workers.trigger()(None).await?;
+        let idle = run.stop.run_until_cancelled(workers.idle()).await;
+        run.stop.cancel();
+        workers.stop().await;
+        if idle.transpose()?.is_some() {
+            self.lag().await?;
+        }
+        run.fatal.lock().take().or(run.error.lock().take()).map_or(Ok(()), Err)
+    }
+
+    /// Catches up, and then follows the stream until `stop`. An aggregate's errors are logged.
+    pub async fn run_and_listen(
+        &self,
+        listener: &dyn Listener,
+        stop: &CancellationToken,
+    ) -> Result<(), Error> {
+        let Some(_running) = stop.run_until_cancelled(self.core.running.lock()).await else {
+            return Ok(());
+        };
+        self.core.register_patiently(stop).await?;
+        let (run, handler) = self.begin(stop);
+        let mut workers = self.processor.start(handler);
+        let (queue, core) = (workers.trigger(), self.core.clone());
+        let trigger: ProjectionTrigger = Arc::new(move |notification| {
+            core.note(notification.as_ref());
+            queue(notification)
+        });
+        let listen = async {
+            let ended = tokio::select! {
+                biased;
+                () = run.stop.cancelled() => run.fatal.lock().take().map_or(Ok(()), Err),
+                error = workers.failure() => Err(error),
+                ended = listener.listen(trigger) => ended,
+            };
+            run.stop.cancel();
+            workers.stop().await;
+            ended
+        };
+        tokio::join!(listen, self.core.tend_when_asked(&run.stop)).0
+    }
+
+    fn begin(&self, stop: &CancellationToken) -> (Arc<Run<P>>, ProcessHandler) {
+        let run = Arc::new(Run {
+            core: self.core.clone(),
+            stop: stop.child_token(),
+            error: Mutex::default(),
+            fatal: Mutex::default(),
+            reconciled: AtomicU64::new(u64::MAX),
+        });
+        (run.clone(), Arc::new(move |it, trigger| Box::pin(run.clone().process(it, trigger))))
+    }
+}
+
+impl<P: Projection> Run<P> {
+    async fn process(
+        self: Arc<Self>,
+        notification: Option<ProjectionNotification>,
+        trigger: ProjectionTrigger,
+    ) -> Result<(), Error> {
+        let Some(notification) = notification else { return self.catch_up(&trigger).await };
+        // A catch-up now and then moves the number from which later ones search.
+        let is_due = |last: u64| notification.no > last.saturating_add(SCANNED_AT_ONCE);
+        let due = |last| is_due(last).then_some(notification.no);
+        if self.reconciled.fetch_update(Ordering::SeqCst, Ordering::SeqCst, due).is_ok() {
+            trigger(None).await?;
+        }
+        let error = match self.core.attempt(None, Some(&notification), &self.stop).await {
+            Ok(Outcome::Retry | Outcome::Later) => {
+                // If the queue cannot take the notification, a catch-up finds the aggregate.
+                return if trigger(Some(notification)).await.is_ok() {
+                    Ok(())
+                } else {
+                    trigger(None).await
+                };
+            }
+            Ok(_) => return Ok(()),
+            Err(error) => error,
+        };
+        // The processor logs the text, and `run` returns the error itself.
+        let logged = Error::Invalid(format!("the projection {}: {error}", self.core.storage.name));
+        self.error.lock().get_or_insert(error);
+        Err(logged)
+    }
+
+    async fn catch_up(&self, trigger: &ProjectionTrigger) -> Result<(), Error> {
+        let Some(Err(error)) = self.stop.run_until_cancelled(self.reconcile(trigger)).await else {
+            return Ok(());
+        };
+        if error.is_temporary() {
+            self.core.pause(&self.stop).await;
+            return trigger(None).await;
+        }
+        if !self.stop.is_cancelled() {
+            *self.fatal.lock() = Some(error);
+            self.stop.cancel();
+        }
+        Err(Error::ProcessorStopped)
+    }
+
+    /// Queues a notification for each aggregate that is behind, and has not failed.
+    async fn reconcile(&self, queue: &ProjectionTrigger) -> Result<(), Error> {
+        let (projection, db) = (self.core.storage.registration().await?, &**self.core.storage.db());
+        projection.check_positions(db).await?;
+        self.reconciled.store(projection.head, Ordering::SeqCst);
+        let (active, mut settled, mut is_current) = (projection.active, None, true);
+        for range in projection.ranges(projection.settled(db, active).await?) {
+            for behind in projection.behind(db, active, range.clone()).await? {
+                is_current = false;
+                if !behind.has_failed {
+                    queue(Some(behind.notification)).await?;
+                }
+            }
+            settled = if is_current { Some(*range.end()) } else { settled };
+        }
+        match settled {
+            Some(no) => self.core.settle(&projection, active, no).await,
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,366 @@
+//! What both projectors share: one attempt for a notification, and the care of generations.
+//!
+//! *Invariant*: a new generation becomes active only after it has caught up without a failure.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use futures::{StreamExt as _, stream};
+use tokio::sync::{Mutex, Notify};
+use tokio_util::sync::CancellationToken;
+
+use super::batches::Job;
+use super::options::{
+    EventStreamLoader, ProjectionErrorAction, ProjectorOptions,
+    aggregate_projection_event_stream_loader, stream_projection_event_stream_loader,
+};
+use super::storage::{ProjectorStorage, ProjectorTransaction};
+use crate::backoff::Backoff;
+use crate::db::{DbError, Dialect, Statement, WriteId};
+use crate::projections::error::{Error, outlast};
+use crate::projections::message::ProjectionNotification;
+use crate::projections::notify::delay_or_default;
+use crate::projections::query::{
+    Effects, Projection, ProjectionStateSerialization, check_handlers,
+};
+use crate::projections::registration::Registration;
+use crate::projections::store::SqlEventStore;
+
+/// Most attempts for one notification.
+const ATTEMPTS_MAX: u32 = 32_767;
+
+/// Checkpoints of an outdated generation that one write deletes.
+const REMOVED_AT_ONCE: usize = 5000;
+
+/// Result of an attempt.
+pub(super) enum Outcome {
+    Done,
+    /// The callback has chosen to ignore a handler's error.
+    Ignored,
+    /// The callback has chosen to retry.
+    Retry,
+    /// Another projector has the lease, or the database cannot be reached.
+    Later,
+    /// The stream or the aggregate cannot go on. The failure is recorded.
+    Failed(Error),
+}
+
+pub(super) struct Core<P> {
+    projection: P,
+    pub(super) storage: ProjectorStorage,
+    pub(super) options: ProjectorOptions,
+    loader: EventStreamLoader,
+    /// Held during a run.
+    pub(super) running: Mutex<()>,
+    /// Says that an operator may have asked for a reset or a rebuild.
+    asked: Notify,
+    /// The active generation of the last attempt.
+    pub(super) attempted: AtomicU64,
+    /// Set when a rebuild has stopped at an ignored error.
+    is_interrupted: AtomicBool,
+}
+
+impl<P: Projection> Core<P> {
+    pub(super) fn new(
+        store: SqlEventStore,
+        projection: P,
+        aggregate_type: Option<&str>,
+        mut options: ProjectorOptions,
+    ) -> Result<Arc<Core<P>>, Error> {
+        let storage = ProjectorStorage::new(store.clone(), &projection, aggregate_type, &options)?;
+        check_handlers(&projection, &store.registry)?;
+        if options.events_per_commit == 0 {
+            return Err(Error::InvalidArgument("eventsPerCommit"));
+        }
+        options.retry_delay = delay_or_default(options.retry_delay);
+        let (store, stream) = (Arc::new(store), projection.from_stream());
+        let loader = options.loader.clone().unwrap_or_else(|| match aggregate_type {
+            Some(kind) => aggregate_projection_event_stream_loader(store, stream, kind),
+            None => stream_projection_event_stream_loader(store, stream),
+        });
+        let (running, asked) = (Mutex::default(), Notify::new());
+        Ok(Arc::new(Core {
+            projection,
+            storage,
+            options,
+            loader,
+            running,
+            asked,
+            attempted: 1.into(),
+            is_interrupted: false.into(),
+        }))
+    }
+
+    /// Registers the projection, and waits for the database if necessary. A stop ends the wait.
+    pub(super) async fn register_patiently(&self, stop: &CancellationToken) -> Result<(), Error> {
+        let register = outlast(|| self.storage.create_projection());
+        stop.run_until_cancelled(register).await.unwrap_or(Ok(()))
+    }
+
+    /// Returns the committed state of the active generation, and its position.
+    pub(super) async fn state(&self, aggregate_id: &str) -> Result<(P::State, u64), Error> {
+        let stored = self.storage.load_state(aggregate_id).await?;
+        let state = stored.state.as_deref().map(P::State::decode_state).transpose();
+        Ok((state.map_err(Error::State)?.unwrap_or_else(P::State::init), stored.position))
+    }
+
+    /// Reads the lag of the active generation, and reports it to the metrics.
+    pub(super) async fn lag(&self) -> Result<u64, Error> {
+        let projection = self.storage.registration().await?;
+        let lag = projection.lag(&**self.storage.db(), projection.active).await?;
+        self.options.metrics.lag(&projection.name, lag);
+        Ok(lag)
+    }
+
+    /// Makes one attempt, in the generation `building`, or else in the active one.
+    pub(super) async fn attempt(
+        &self,
+        building: Option<u64>,
+        notification: Option<&ProjectionNotification>,
+        stop: &CancellationToken,
+    ) -> Result<Outcome, Error> {
+        match self.try_attempt(building, notification, stop).await {
+            Err(Error::NoProjectionRequired) => Ok(Outcome::Done),
+            Err(error @ Error::ProjectionPreviouslyLocked) => Ok(Outcome::Failed(error)),
+            Err(error) if error.is_temporary() => {
+                tracing::debug!(%error, projection = self.storage.name, "a projector tries again");
+                Ok(Outcome::Later)
+            }
+            outcome => outcome,
+        }
+    }
+
+    async fn try_attempt(
+        &self,
+        building: Option<u64>,
+        notification: Option<&ProjectionNotification>,
+        stop: &CancellationToken,
+    ) -> Result<Outcome, Error> {
+        if stop.is_cancelled() {
+            return Ok(Outcome::Ignored);
+        }
+        let current = self.storage.registration().await?;
+        if building.is_some_and(|it| it != current.building) {
+            return Ok(Outcome::Ignored);
+        }
+        let generation = building.unwrap_or_else(|| {
+            self.attempted.store(current.active, Ordering::SeqCst);
+            current.active
+        });
+        let mut tx = self.storage.acquire_in(generation, current, notification).await?;
+        let Core { projection, loader, options, storage, .. } = self;
+        let job = Job {
+            projection,
+            registry: &storage.store.registry,
+            loader,
+            options,
+            notification,
+            stop,
+        };
+        let outcome = match job.run(&mut tx).await {
+            Ok(()) => Ok(Outcome::Done),
+            Err(error) if error.is_temporary() => Err(error),
+            Err(error) => self.resolve(&mut tx, error, notification).await,
+        };
+        if building.is_some() && matches!(outcome, Ok(Outcome::Ignored)) {
+            self.is_interrupted.store(true, Ordering::SeqCst);
+        }
+        if let Err(error) = tx.close().await {
+            tracing::warn!(%error, projection = storage.name, "a projection's lock was not released");
+        }
+        outcome
+    }
+
+    /// Decides what follows an error that another attempt would meet again.
+    async fn resolve(
+        &self,
+        tx: &mut ProjectorTransaction<'_>,
+        error: Error,
+        notification: Option<&ProjectionNotification>,
+    ) -> Result<Outcome, Error> {
+        // An unknown payload is no failure of the projection: a newer program may handle it.
+        let Error::ProjectionHandler(cause) = &error else { return Err(error) };
+        match (self.options.on_error)(cause, notification) {
+            ProjectionErrorAction::Retry => Ok(Outcome::Retry),
+            ProjectionErrorAction::IgnoreError => Ok(Outcome::Ignored),
+            ProjectionErrorAction::Fail => {
+                tracing::error!(%cause, projection = self.storage.name, ?notification,
+                    "a handler has failed: fix it, and run `quire projections retry`");
+                tx.persist_failure(&cause.to_string()).await?;
+                Ok(Outcome::Failed(error))
+            }
+        }
+    }
+
+    /// Repeats attempts until one asks for no retry. Waiting for a lease has no limit.
+    pub(super) async fn repeat(
+        &self,
+        building: Option<u64>,
+        notification: Option<&ProjectionNotification>,
+        stop: &CancellationToken,
+    ) -> Result<Outcome, Error> {
+        let (mut retries, mut waits) = (0, 0_u32);
+        while retries < ATTEMPTS_MAX {
+            let pause = match self.attempt(building, notification, stop).await? {
+                Outcome::Retry => {
+                    retries += 1;
+                    self.options.retry_delay
+                }
+                Outcome::Later => {
+                    waits = waits.saturating_add(1);
+                    Backoff::SHORT.pause(waits)
+                }
+                outcome => return Ok(outcome),
+            };
+            stop.run_until_cancelled(tokio::time::sleep(pause)).await;
+        }
+        Err(Error::TooManyRetries)
+    }
+
+    /// Notes a listener's notification. It may be an operator's request, or continue a rebuild.
+    pub(super) fn note(&self, notification: Option<&ProjectionNotification>) {
+        self.options.metrics.received_notification(notification.is_some());
+        if self.is_interrupted.swap(false, Ordering::SeqCst) || notification.is_none() {
+            self.asked.notify_one();
+        }
+    }
+
+    /// Waits before a retry. Returns false after a stop.
+    pub(super) async fn pause(&self, stop: &CancellationToken) -> bool {
+        stop.run_until_cancelled(tokio::time::sleep(self.options.retry_delay)).await.is_some()
+    }
+
+    /// Tends the generations whenever an operator may have asked for something, until the stop.
+    pub(super) async fn tend_when_asked(&self, stop: &CancellationToken) {
+        while stop.run_until_cancelled(self.asked.notified()).await.is_some() {
+            match self.tend(stop).await {
+                Err(error) if error.is_temporary() && self.pause(stop).await => {
+                    self.asked.notify_one()
+                }
+                Err(error) if !error.is_temporary() => {
+                    tracing::error!(%error, projection = self.storage.name, "a rebuild has stopped");
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Finishes a rebuild, and removes outdated generations.
+    pub(super) async fn tend(&self, stop: &CancellationToken) -> Result<(), Error> {
+        let before = self.storage.registration().await?;
+        let is_built = before.building != 0 && self.build(before.building, stop).await?;
+        if is_built {
+            let swap = before.set_generations(before.building, 0);
+            ignore_unmet(0, before.request(&**self.storage.db(), swap).await)?;
+        }
+        let now = if is_built { self.storage.registration().await? } else { before };
+        for generation in now.oldest..now.active {
+            if let Err(error) = self.remove(&now, generation).await {
+                tracing::warn!(%error, projection = now.name, generation,
+                    "the rows of an old generation stay until the projector's next start");
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Brings a new generation up to date. Returns false if it was stopped or has failed.
+    async fn build(&self, generation: u64, stop: &CancellationToken) -> Result<bool, Error> {
+        // The second round handles the events that were appended during the first.
+        for _ in 0..2 {
+            let projection = self.storage.registration().await?;
+            let is_complete = match projection.aggregate_type {
+                None => matches!(self.repeat(Some(generation), None, stop).await?, Outcome::Done),
+                Some(_) => self.build_aggregates(&projection, generation, stop).await?,
+            };
+            if !is_complete || stop.is_cancelled() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    async fn build_aggregates(
+        &self,
+        projection: &Registration,
+        generation: u64,
+        stop: &CancellationToken,
+    ) -> Result<bool, Error> {
+        let (db, mut is_complete) = (&**self.storage.db(), true);
+        for range in projection.ranges(projection.settled(db, generation).await?) {
+            let behind = projection.behind(db, generation, range.clone()).await?;
+            let mut attempts = Vec::new();
+            for aggregate in &behind {
+                attempts.push(Box::pin(self.repeat(
+                    Some(generation),
+                    Some(&aggregate.notification),
+                    stop,
+                )));
+            }
+            // All attempts end before an error is returned, so that none keeps its lease.
+            let outcomes: Vec<_> =
+                stream::iter(attempts).buffer_unordered(self.options.workers).collect().await;
+            for outcome in outcomes {
+                is_complete &= matches!(outcome?, Outcome::Done);
+            }
+            if stop.is_cancelled() {
+                return Ok(false);
+            }
+            if is_complete {
+                self.settle(projection, generation, *range.end()).await?;
+            }
+        }
+        Ok(is_complete)
+    }
+
+    /// Notes that all aggregates have looked at their events up to `no`. Later searches begin there.
+    pub(super) async fn settle(
+        &self,
+        of: &Registration,
+        generation: u64,
+        no: u64,
+    ) -> Result<(), Error> {
+        let (db, checkpoint) = (self.storage.db(), of.checkpoint(generation, ""));
+        let sql = "UPDATE ev_checkpoint SET scanned_to = ?3 WHERE name = ?1 AND part = ?2 AND scanned_to < ?3";
+        let (wanted, update) =
+            (of.check_wanted(db.dialect(), generation), checkpoint.bind(sql.into()).bind(no));
+        let batch = vec![wanted, checkpoint.create(db.dialect()), update];
+        ignore_unmet(0, db.write(&WriteId::random(), batch.into()).await)
+    }
+
+    /// Deletes the rows of an outdated generation.
+    async fn remove(&self, of: &Registration, generation: u64) -> Result<(), Error> {
+        let (db, some) =
+            (self.storage.db(), format!("name = ?1 AND part >= ?2 LIMIT {REMOVED_AT_ONCE}"));
+        let delete = of.checkpoint(generation, "").bind(match db.dialect() {
+            Dialect::MariaDb => format!("DELETE FROM ev_checkpoint WHERE {some}"),
+            _ => format!(
+                "DELETE FROM ev_checkpoint WHERE name = ?1 AND part IN \
+                 (SELECT part FROM ev_checkpoint WHERE {some})"
+            ),
+        });
+        while db
+            .write(&WriteId::random(), delete.clone().into())
+            .await?
+            .iter()
+            .any(|it| it.rows > 0)
+        {}
+        let mut effects = Effects::new(generation);
+        self.projection.remove_generation(&mut effects);
+        // This statement comes last, because the active generation's commits wait for its row.
+        let (claim, last) = (
+            "UPDATE ev_projection SET oldest = oldest + 1 WHERE name = ?1 AND oldest = ?2",
+            effects.statements.len(),
+        );
+        effects.push(Statement::new(claim).bind(&of.name).bind(generation).expect(1));
+        ignore_unmet(last, db.write(&WriteId::random(), effects.statements.into()).await)
+    }
+}
+
+/// Ignores that the statement at `index` is unmet: another projector or an operator was faster.
+fn ignore_unmet<T>(index: usize, written: Result<T, DbError>) -> Result<(), Error> {
+    match written {
+        Err(error) if error != (DbError::Unmet { statement: index }) => Err(error.into()),
+        _ => Ok(()),
+    }
+}

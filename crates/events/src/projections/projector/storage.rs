@@ -1,0 +1,372 @@
+//! The lease and the checkpoint of a projection. Aggregates share 64 leases, by a hash of their ids.
+//!
+//! *Invariant*: every write to a checkpoint checks the lease's fence, the generation, and the
+//! position that the writer has read.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::{Mutex, MutexGuard};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::options::ProjectorOptions;
+use crate::checkpoint::Checkpoint;
+use crate::db::{Database, DbError, Statement, WriteId};
+use crate::lease::Lease;
+use crate::limits::{KEY_BYTES_MAX, NAME_BYTES_MAX, check_name};
+use crate::projections::error::Error;
+use crate::projections::message::ProjectionNotification;
+use crate::projections::query::Projection;
+use crate::projections::registration::Registration;
+use crate::projections::store::SqlEventStore;
+
+/// Number of leases of an aggregate projection. All processes must use the same.
+const LEASES: usize = 64;
+
+/// Longest wait for another worker of this process.
+const TURN_WAIT_MAX: Duration = Duration::from_millis(50);
+
+/// Characters of an error's text that are stored.
+const FAILURE_CHARS_MAX: usize = 1000;
+
+const DIED: &str = "a projector ended while it had the lock field set: check its effects";
+
+/// Stored progress of a stream or an aggregate.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProjectionRawState {
+    /// Number of the last handled event.
+    pub position: u64,
+    /// Number of the last event that was handled or skipped.
+    pub scanned_to: u64,
+    /// The encoded state. `None` before the first handled event.
+    pub state: Option<Bytes>,
+}
+
+/// The stored state of one projection.
+pub struct ProjectorStorage {
+    pub(super) store: SqlEventStore,
+    pub(super) name: String,
+    stream: String,
+    aggregate_type: Option<String>,
+    can_rebuild: bool,
+    options: ProjectorOptions,
+    /// The workers of this process wait for each other here, instead of failing at the lease. A
+    /// rebuild has its own half, because it has its own leases.
+    turns: [[Mutex<()>; LEASES]; 2],
+}
+
+/// The right to move one checkpoint. After a drop without `close`, its lease must expire first.
+pub struct ProjectorTransaction<'a> {
+    storage: &'a ProjectorStorage,
+    projection: Registration,
+    pub(super) generation: u64,
+    checkpoint: Checkpoint,
+    lease: Lease,
+    pub(super) stored: ProjectionRawState,
+    /// True if this transaction may have set the lock field.
+    has_marked: bool,
+    /// True between a handler's success and its commit. A close then leaves the lock field set.
+    pub(super) is_uncommitted: bool,
+    _turn: MutexGuard<'a, ()>,
+}
+
+impl ProjectorStorage {
+    /// Describes the storage of a projection: for each aggregate of a type, or else for the stream.
+    pub fn new(
+        store: SqlEventStore,
+        projection: &impl Projection,
+        aggregate_type: Option<&str>,
+        options: &ProjectorOptions,
+    ) -> Result<ProjectorStorage, Error> {
+        let check =
+            |what, name, max| check_name(what, name, max).map_err(|_| Error::InvalidArgument(what));
+        check("projectionName", projection.name(), KEY_BYTES_MAX)?;
+        check("streamName", projection.from_stream(), NAME_BYTES_MAX)?;
+        aggregate_type.map(|kind| check("aggregateType", kind, KEY_BYTES_MAX)).transpose()?;
+        Ok(ProjectorStorage {
+            store,
+            name: projection.name().to_owned(),
+            stream: projection.from_stream().to_owned(),
+            aggregate_type: aggregate_type.map(str::to_owned),
+            can_rebuild: projection.can_rebuild(),
+            options: options.clone(),
+            turns: [(); 2].map(|()| std::array::from_fn(|_| Mutex::default())),
+        })
+    }
+
+    pub(super) fn db(&self) -> &Arc<dyn Database> {
+        &self.store.db
+    }
+
+    /// Registers the projection, unless it exists.
+    pub async fn create_projection(&self) -> Result<(), Error> {
+        let (stream, db) = (self.store.stream(&self.stream).await?, self.db());
+        let insert = "INSERT INTO ev_projection(name, log_id, events, aggregate_type) VALUES(?1, ?2, ?3, ?4)";
+        let insert = Statement::new(db.dialect().unless_present(insert, "name")).bind(&self.name);
+        let insert =
+            insert.bind(stream.log.id()).bind(&stream.table).bind(self.aggregate_type.clone());
+        let update = "UPDATE ev_projection SET can_rebuild = ?2 WHERE name = ?1 AND log_id = ?3 \
+                      AND COALESCE(aggregate_type, '') = ?4";
+        let update = Statement::new(update).bind(&self.name).bind(i64::from(self.can_rebuild));
+        let update =
+            update.bind(stream.log.id()).bind(self.aggregate_type.clone().unwrap_or_default());
+        match db.write(&WriteId::random(), vec![insert, update.expect(1)].into()).await {
+            Err(DbError::Unmet { .. }) => Err(Error::Invalid(format!(
+                "the projection {} exists for another stream or type: choose another name",
+                self.name
+            ))),
+            written => Ok(written.map(drop)?),
+        }
+    }
+
+    /// Reads the committed progress of the active generation. For a stream, the id is empty.
+    pub async fn load_state(&self, aggregate_id: &str) -> Result<ProjectionRawState, Error> {
+        loop {
+            let projection = self.registration().await?;
+            let stored =
+                self.read(&projection.checkpoint(projection.active, aggregate_id)).await?.0;
+            // After a swap, the rows of the old generation may be gone already.
+            if stored.state.is_some() || self.registration().await?.active == projection.active {
+                return Ok(stored);
+            }
+        }
+    }
+
+    /// Returns a notification for each aggregate of the active generation that is behind, and has
+    /// not failed. Projectors do the same piece by piece, with bounded memory.
+    pub async fn load_out_of_sync(&self) -> Result<Vec<ProjectionNotification>, Error> {
+        let (projection, db) = (self.registration().await?, &**self.db());
+        let mut newest = std::collections::BTreeMap::new();
+        for range in projection.ranges(projection.settled(db, projection.active).await?) {
+            let behind = projection.behind(db, projection.active, range).await?.into_iter();
+            let notifications = behind.filter(|it| !it.has_failed).map(|it| it.notification);
+            newest.extend(notifications.map(|it| (it.aggregate_id.clone(), it)));
+        }
+        Ok(newest.into_values().collect())
+    }
+
+    /// Locks the active generation's stream, or the notified aggregate.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NoProjectionRequired`], [`Error::ProjectionFailedToLock`],
+    /// [`Error::ProjectionPreviouslyLocked`], [`Error::PositionBeyondEnd`], or a database's error.
+    pub async fn acquire(
+        &self,
+        notification: Option<&ProjectionNotification>,
+    ) -> Result<ProjectorTransaction<'_>, Error> {
+        let projection = self.registration().await?;
+        self.acquire_in(projection.active, projection, notification).await
+    }
+
+    pub(super) async fn registration(&self) -> Result<Registration, Error> {
+        Registration::load(&**self.db(), &self.name).await
+    }
+
+    pub(super) async fn acquire_in(
+        &self,
+        generation: u64,
+        projection: Registration,
+        notification: Option<&ProjectionNotification>,
+    ) -> Result<ProjectorTransaction<'_>, Error> {
+        let part = match (&self.aggregate_type, notification) {
+            (None, _) => "",
+            (Some(_), Some(it)) if it.aggregate_id.parse::<uuid::Uuid>().is_ok() => {
+                &it.aggregate_id
+            }
+            (Some(_), _) => return Err(Error::NoProjectionRequired),
+        };
+        let slot = (xxh3_64(part.as_bytes()) % LEASES as u64) as usize;
+        // A slow aggregate must not keep all workers waiting here.
+        let turn = self.turns[(generation % 2) as usize][slot].lock();
+        let _turn = tokio::time::timeout(TURN_WAIT_MAX, turn).await;
+        let _turn = _turn.map_err(|_| Error::ProjectionFailedToLock)?;
+        let checkpoint = projection.checkpoint(generation, part);
+        // The first look saves the writes of a lease if there is nothing to do.
+        let (stored, marks) = self.read(&checkpoint).await?;
+        self.report_lag(&projection, generation, stored.scanned_to);
+        self.check(&stored, &marks, notification)?;
+        if stored.scanned_to == 0
+            && !part.is_empty()
+            && !projection.has_aggregate(&**self.db(), part).await?
+        {
+            return Err(Error::NoProjectionRequired);
+        }
+        let name = format!("projection:{generation}:{slot}:{}", self.name);
+        let lease = Lease::acquire(self.db().clone(), &name, &self.options.lease).await?;
+        let lease = lease.ok_or(Error::ProjectionFailedToLock)?;
+        let mut transaction = ProjectorTransaction {
+            storage: self,
+            projection,
+            generation,
+            checkpoint,
+            lease,
+            stored,
+            has_marked: false,
+            is_uncommitted: false,
+            _turn,
+        };
+        match transaction.read_again(notification).await {
+            Ok(()) => Ok(transaction),
+            Err(error) => {
+                // If the release fails too, the lease expires.
+                let _ = transaction.close().await;
+                Err(error)
+            }
+        }
+    }
+
+    /// Reports the lag of a stream's active generation. That of aggregates needs a long query.
+    fn report_lag(&self, projection: &Registration, generation: u64, scanned_to: u64) {
+        if self.aggregate_type.is_none() && generation == projection.active {
+            self.options.metrics.lag(&self.name, projection.head.saturating_sub(scanned_to));
+        }
+    }
+
+    async fn read(&self, checkpoint: &Checkpoint) -> Result<(ProjectionRawState, Marks), Error> {
+        let sql = "SELECT position, scanned_to, state, failed, locked, (SELECT head FROM ev_log \
+                   WHERE id = (SELECT log_id FROM ev_projection WHERE name = ?3)) \
+                   FROM ev_checkpoint WHERE name = ?1 AND part = ?2";
+        let query = checkpoint.bind(sql.to_owned()).bind(&self.name);
+        let Some(mut row) = self.db().read_one(query).await? else { return Ok(Default::default()) };
+        let (position, scanned_to, state) = (row.take(0)?, row.take(1)?, row.take(2)?);
+        let has_failed = row.take::<Option<Bytes>>(3)?.is_some();
+        let marks = Marks { has_failed, is_locked: row.take::<i64>(4)? != 0, head: row.take(5)? };
+        Ok((ProjectionRawState { position, scanned_to, state }, marks))
+    }
+
+    fn check(
+        &self,
+        stored: &ProjectionRawState,
+        marks: &Marks,
+        notification: Option<&ProjectionNotification>,
+    ) -> Result<(), Error> {
+        let position = stored.position.max(stored.scanned_to);
+        if position > marks.head {
+            Err(Error::PositionBeyondEnd { position, head: marks.head })
+        } else if marks.has_failed && self.aggregate_type.is_some() {
+            Err(Error::ProjectionPreviouslyLocked)
+        } else if notification.is_some_and(|it| it.no <= position) {
+            Err(Error::NoProjectionRequired)
+        } else {
+            Ok(())
+        }
+    }
+}
+
+/// What a checkpoint says besides its progress.
+#[derive(Default)]
+struct Marks {
+    has_failed: bool,
+    is_locked: bool,
+    /// Head of the stream at the same moment.
+    head: u64,
+}
+
+impl ProjectorTransaction<'_> {
+    /// Returns the committed progress. With the lock field, the first call sets that field.
+    pub async fn acquire_state(&mut self) -> Result<&ProjectionRawState, Error> {
+        if self.storage.options.lock_field && !std::mem::replace(&mut self.has_marked, true) {
+            self.write(self.update("locked = 1, failed = NULL"), Vec::new()).await?;
+        }
+        Ok(&self.stored)
+    }
+
+    /// Commits new progress, and `effects` with it. If the database refuses one of these, the error
+    /// is [`Error::ProjectionHandler`]. After a lost lease, it is [`Error::ProjectionFailedToLock`].
+    pub async fn commit_state(
+        &mut self,
+        mut new: ProjectionRawState,
+        effects: Vec<Statement>,
+    ) -> Result<(), Error> {
+        new.scanned_to = new.scanned_to.max(new.position);
+        let update = self.update("position = ?4, scanned_to = ?5, state = ?6, failed = NULL");
+        let update = update.bind(new.position).bind(new.scanned_to).bind(new.state.clone());
+        let written = self.write(update, effects).await;
+        // Refused effects are the handler's failure, and the operator learns of that anyway.
+        self.is_uncommitted &= !matches!(written, Ok(()) | Err(Error::ProjectionHandler(_)));
+        written?;
+        self.storage.report_lag(&self.projection, self.generation, new.scanned_to);
+        self.stored = new;
+        Ok(())
+    }
+
+    /// Records a failure. An aggregate then stops until an operator retries it.
+    pub async fn persist_failure(&mut self, error: &str) -> Result<(), Error> {
+        let text: String = error.chars().filter(|it| *it != '\0').take(FAILURE_CHARS_MAX).collect();
+        self.write(self.update("failed = ?4").bind(text), Vec::new()).await
+    }
+
+    /// Clears the lock field, and releases the lease.
+    pub async fn close(self) -> Result<(), Error> {
+        let dialect = self.storage.db().dialect();
+        let mut cleared = Ok(Vec::new());
+        if self.has_marked && !self.is_uncommitted {
+            let clear = "UPDATE ev_checkpoint SET locked = 0 WHERE name = ?1 AND part = ?2";
+            let batch = vec![self.lease.fence().check(dialect), self.checkpoint.bind(clear.into())];
+            cleared = self.storage.db().write(&WriteId::random(), batch.into()).await;
+        }
+        let released = self.lease.release().await;
+        match cleared.and(released) {
+            Err(DbError::Unmet { .. }) => Err(Error::ProjectionFailedToLock),
+            closed => Ok(closed?),
+        }
+    }
+
+    /// Returns true if another projector may have taken over.
+    pub(super) fn is_lost(&self) -> bool {
+        self.lease.loss().is_some()
+    }
+
+    /// Reads the checkpoint under the lease. A lock field that is set now was left by a dead owner.
+    async fn read_again(
+        &mut self,
+        notification: Option<&ProjectionNotification>,
+    ) -> Result<(), Error> {
+        let marks;
+        (self.stored, marks) = self.storage.read(&self.checkpoint).await?;
+        if marks.is_locked {
+            if !marks.has_failed {
+                self.persist_failure(DIED).await?;
+            }
+            return Err(Error::ProjectionPreviouslyLocked);
+        }
+        self.storage.check(&self.stored, &marks, notification)
+    }
+
+    /// Makes an UPDATE of the checkpoint. Its own parameters begin at `?4`.
+    fn update(&self, set: &str) -> Statement {
+        let sql = format!(
+            "UPDATE ev_checkpoint SET {set} WHERE name = ?1 AND part = ?2 AND scanned_to = ?3"
+        );
+        self.checkpoint.bind(sql).bind(self.stored.scanned_to).expect(1)
+    }
+
+    async fn write(&self, update: Statement, effects: Vec<Statement>) -> Result<(), Error> {
+        let (db, has_effects) = (self.storage.db(), !effects.is_empty());
+        let mut statements = vec![
+            self.lease.fence().check(db.dialect()),
+            self.projection.check_wanted(db.dialect(), self.generation),
+        ];
+        statements
+            .extend((self.stored.scanned_to == 0).then(|| self.checkpoint.create(db.dialect())));
+        statements.push(update);
+        let own = statements.len();
+        statements.extend(effects);
+        let Err(error) = db.write(&WriteId::random(), statements.into()).await else {
+            return Ok(());
+        };
+        Err(match error {
+            DbError::Unmet { statement } if statement < own => Error::ProjectionFailedToLock,
+            DbError::Unmet { .. } => {
+                Error::ProjectionHandler("a statement changed another number of rows".into())
+            }
+            DbError::Duplicate { .. } => {
+                Error::ProjectionHandler("a statement repeats a unique value".into())
+            }
+            DbError::Refused(_) if has_effects => Error::ProjectionHandler(error.into()),
+            error => error.into(),
+        })
+    }
+}

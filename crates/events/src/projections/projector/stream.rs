@@ -1,0 +1,136 @@
+//! The projector with one state for a whole stream. It stops at an event that fails.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use tokio_util::sync::CancellationToken;
+
+use super::core::{Core, Outcome};
+use super::options::ProjectorOptions;
+use crate::projections::error::Error;
+use crate::projections::message::ProjectionNotification;
+use crate::projections::notify::{Listener, ProjectionTrigger};
+use crate::projections::query::Projection;
+use crate::projections::store::SqlEventStore;
+
+/// Runs a projection over all events of its stream, in order.
+pub struct StreamProjector<P>(Arc<Core<P>>);
+
+impl<P: Projection> StreamProjector<P> {
+    /// Makes a projector. It uses the database only when it runs.
+    pub fn new(
+        store: SqlEventStore,
+        projection: P,
+        options: ProjectorOptions,
+    ) -> Result<Self, Error> {
+        Core::new(store, projection, None, options).map(StreamProjector)
+    }
+
+    /// Returns the committed state, and the number of the last handled event.
+    pub async fn state(&self) -> Result<(P::State, u64), Error> {
+        self.0.state("").await
+    }
+
+    /// Returns the number of events that are left, and reports it to the metrics.
+    pub async fn lag(&self) -> Result<u64, Error> {
+        self.0.lag().await
+    }
+
+    /// Catches up with the stream's end, and finishes a rebuild. A second call waits for the first.
+    /// After `stop`, commits what is handled, and returns.
+    pub async fn run(&self, stop: &CancellationToken) -> Result<(), Error> {
+        let Some(_running) = stop.run_until_cancelled(self.0.running.lock()).await else {
+            return Ok(());
+        };
+        self.0.storage.create_projection().await?;
+        // A rebuild comes first, because it may be the repair of a generation that fails.
+        self.0.tend(stop).await?;
+        process(&self.0, None, stop).await
+    }
+
+    /// Catches up, and then follows the stream until `stop`, or until an event fails.
+    pub async fn run_and_listen(
+        &self,
+        listener: &dyn Listener,
+        stop: &CancellationToken,
+    ) -> Result<(), Error> {
+        let Some(_running) = stop.run_until_cancelled(self.0.running.lock()).await else {
+            return Ok(());
+        };
+        self.0.register_patiently(stop).await?;
+        // Notifications that come during the work become one.
+        let (sender, mut due) = tokio::sync::watch::channel(Due::default());
+        let core = self.0.clone();
+        let trigger: ProjectionTrigger = Arc::new(move |notification| {
+            core.note(notification.as_ref());
+            sender.send_modify(|due| due.add(notification));
+            Box::pin(async { Ok(()) })
+        });
+        let stop = &stop.child_token();
+        let listen = async {
+            let ended = stop.run_until_cancelled(listener.listen(trigger.clone())).await;
+            stop.cancel();
+            ended.unwrap_or(Ok(()))
+        };
+        let work = async {
+            let (_stop_all, mut catch_ups) = (stop.clone().drop_guard(), 0);
+            while stop.run_until_cancelled(due.changed()).await.is_some() {
+                let now = due.borrow_and_update().clone();
+                let is_catch_up = std::mem::replace(&mut catch_ups, now.catch_ups) != now.catch_ups;
+                self.follow(now.newest.filter(|_| !is_catch_up), stop).await?;
+            }
+            Ok(())
+        };
+        let (listened, worked, ()) = tokio::join!(listen, work, self.0.tend_when_asked(stop));
+        worked.and(listened)
+    }
+
+    async fn follow(
+        &self,
+        notification: Option<ProjectionNotification>,
+        stop: &CancellationToken,
+    ) -> Result<(), Error> {
+        let Err(error) = process(&self.0, notification.as_ref(), stop).await else { return Ok(()) };
+        // A swap or a reset since the attempt began has replaced the generation that has failed.
+        let failed = self.0.attempted.load(Ordering::SeqCst);
+        if self
+            .0
+            .storage
+            .registration()
+            .await
+            .is_ok_and(|it| it.building != 0 || it.active != failed)
+        {
+            tracing::warn!(%error, "a projection has stopped, and waits for its new generation");
+            return Ok(());
+        }
+        Err(error)
+    }
+}
+
+/// What the listener has reported so far.
+#[derive(Clone, Default)]
+struct Due {
+    catch_ups: u64,
+    newest: Option<ProjectionNotification>,
+}
+
+impl Due {
+    fn add(&mut self, notification: Option<ProjectionNotification>) {
+        match notification {
+            None => *self = Due { catch_ups: self.catch_ups + 1, newest: None },
+            Some(new) if self.newest.as_ref().is_some_and(|it| it.no > new.no) => {}
+            new => self.newest = new,
+        }
+    }
+}
+
+async fn process<P: Projection>(
+    core: &Core<P>,
+    notification: Option<&ProjectionNotification>,
+    stop: &CancellationToken,
+) -> Result<(), Error> {
+    match core.repeat(None, notification, stop).await? {
+        Outcome::Failed(error) => Err(error),
+        _ => Ok(()),
+    }
+}

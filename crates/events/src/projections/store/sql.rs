@@ -1,0 +1,312 @@
+//! The event store on a database. A stream is a log, and an append has the form of `log`'s.
+//!
+//! *Invariant*: a loaded stream holds one page in memory, and no connection between two pages.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use parking_lot::Mutex;
+use uuid::Uuid;
+
+use super::strategy::{PersistenceStrategy, SharedTable};
+use super::traits::{EventStore, EventStream, ReadOnlyEventStore, check_append, check_stream_name};
+use crate::db::{
+    Access, Batch, Database, DbError, Dialect, ReadLevel, Row, Statement, Tx, WriteId,
+};
+use crate::limits::PAGE_BYTES_MAX;
+use crate::log::{LogTable, Source, Window};
+use crate::payload::Registry;
+use crate::projections::error::Error;
+use crate::projections::message::{AGGREGATE_ID, AGGREGATE_TYPE, Message};
+use crate::projections::metadata::{Matcher, Operator};
+use crate::schema;
+
+/// A store in a database that has the crate's schema. Cheap to clone.
+#[derive(Clone)]
+pub struct SqlEventStore {
+    pub(in crate::projections) db: Arc<dyn Database>,
+    pub(in crate::projections) registry: Arc<Registry>,
+    strategy: Arc<dyn PersistenceStrategy>,
+    streams: Arc<Mutex<BTreeMap<String, Arc<Stream>>>>,
+}
+
+/// The place of a stream's messages.
+pub(in crate::projections) struct Stream {
+    pub(in crate::projections) log: LogTable,
+    pub(in crate::projections) table: String,
+}
+
+impl SqlEventStore {
+    /// Makes a store that keeps its streams in the shared table, without views.
+    pub fn new(db: Arc<dyn Database>, registry: Registry) -> SqlEventStore {
+        SqlEventStore::with_strategy(db, registry, SharedTable::default())
+    }
+
+    /// Makes a store with another strategy. A stream in its own table and one in the shared table
+    /// are two streams, even with the same name.
+    pub fn with_strategy(
+        db: Arc<dyn Database>,
+        registry: Registry,
+        strategy: impl PersistenceStrategy,
+    ) -> SqlEventStore {
+        let (registry, strategy) = (Arc::new(registry), Arc::new(strategy));
+        SqlEventStore { db, registry, strategy, streams: Arc::default() }
+    }
+
+    /// Returns the number of a stream's last message, or 0.
+    pub async fn last_number(&self, stream: &str) -> Result<u64, Error> {
+        let log = &self.stream(stream).await?.log;
+        Ok(log.head_from_row(self.db.read_one(log.select_head()).await?)?)
+    }
+
+    /// Loads like [`ReadOnlyEventStore::load`], but within a transaction, and into memory.
+    pub async fn load_with(
+        &self,
+        tx: &mut Tx,
+        stream: &str,
+        from: u64,
+        count: usize,
+        matcher: &Matcher,
+    ) -> Result<Vec<(Message, u64)>, Error> {
+        matcher.check()?;
+        let (stream, mut window) =
+            (self.stream(stream).await?, Window::new(from..=u64::MAX, false));
+        let mut messages = Vec::new();
+        while messages.len() < count && !window.is_empty() {
+            window.limit(count - messages.len());
+            let rows = tx.read(self.select(&stream, matcher, &window)).await?;
+            window.advance(&rows)?;
+            for row in rows {
+                messages.push(self.decode(row)?);
+            }
+        }
+        Ok(messages)
+    }
+
+    /// Returns the kind of the store's logs in `ev_log`.
+    fn kind(&self) -> &'static str {
+        if self.strategy.has_own_table() { "stream table" } else { "stream" }
+    }
+
+    pub(in crate::projections) async fn stream(&self, name: &str) -> Result<Arc<Stream>, Error> {
+        if let Some(known) = self.streams.lock().get(name) {
+            return Ok(known.clone());
+        }
+        check_stream_name(name)?;
+        schema::check(&*self.db).await?;
+        let log = LogTable::find(&*self.db, self.kind(), name).await?;
+        let log = log.ok_or_else(|| Error::UnknownStream(name.to_owned()))?;
+        let table = match self.strategy.has_own_table() {
+            true => self.strategy.generate_table_name(name)?,
+            false => "ev_event".to_owned(),
+        };
+        let stream = Arc::new(Stream { log, table });
+        self.streams.lock().insert(name.to_owned(), stream.clone());
+        Ok(stream)
+    }
+
+    fn select(&self, stream: &Stream, matcher: &Matcher, window: &Window) -> Statement {
+        let (dialect, table) = (self.db.dialect(), &stream.table);
+        let mut query = Statement::new("").bind(stream.log.id());
+        let mut terms = self.strategy.prepare_search(dialect, matcher, &mut query);
+        terms.push(window.sql(&mut query));
+        let names = |key| {
+            let mut all = matcher.constraints().iter();
+            all.any(|it| it.field == key && it.operator == Operator::Equals && it.value.is_string())
+        };
+        let hint = match names(AGGREGATE_TYPE) && names(AGGREGATE_ID) {
+            true => dialect.index_hint(&schema::index_name(table, "source")),
+            false => String::new(),
+        };
+        let (columns, terms) = (self.strategy.event_column_names().join(", "), terms.join(" AND "));
+        query.sql =
+            format!("SELECT seq, {columns} FROM {table}{hint} WHERE log_id = ?1 AND {terms}")
+                .into();
+        Statement { bytes_max: PAGE_BYTES_MAX, ..query }
+    }
+
+    fn decode(&self, mut row: Row) -> Result<(Message, u64), Error> {
+        let no = row.take(0)?;
+        row.0.remove(0);
+        Ok((self.strategy.create_message(&self.registry, row)?, no))
+    }
+
+    /// Returns the batch of an append. For each statement, also returns the index of its message.
+    pub(super) fn plan(
+        &self,
+        stream: &Stream,
+        messages: &[Message],
+    ) -> Result<(Batch, Vec<Option<usize>>), Error> {
+        check_append(messages)?;
+        let (Stream { log, table }, count) = (stream, messages.len() as u64);
+        let columns = self.strategy.insert_column_names();
+        let values: String = (0..columns.len()).map(|at| format!(", ?{}", at + 3)).collect();
+        let sql = format!(
+            "INSERT INTO {table}(log_id, seq, tags, {}) \
+             VALUES(?1, (SELECT head FROM ev_log WHERE id = ?1) - ?2, '[]'{values})",
+            columns.join(", ")
+        );
+        let (mut statements, mut owners) = (vec![log.raise_head(count)], vec![None]);
+        for ((index, message), later) in messages.iter().enumerate().zip((0..count).rev()) {
+            statements.extend(message.check()?.map(|it| {
+                let (kind, id) = (it.aggregate_type.to_owned(), it.aggregate_id.to_string());
+                log.check_version(table, &Source { kind, id, version: Some(it.version) })
+            }));
+            let mut insert = Statement::new(sql.clone()).bind(log.id()).bind(later);
+            insert.params.extend(self.strategy.prepare_data(&self.registry, message)?);
+            statements.push(insert);
+            owners.resize(statements.len(), Some(index));
+        }
+        Ok((Batch { statements, topics: vec![log.topic()] }, owners))
+    }
+
+    /// Names the reason why the batch of an append has failed. `owners` is from its plan.
+    pub(super) async fn explain(
+        &self,
+        stream: &Stream,
+        messages: &[Message],
+        owners: &[Option<usize>],
+        error: DbError,
+    ) -> Error {
+        let message = match error.statement().and_then(|index| owners.get(index)) {
+            Some(Some(index)) => &messages[*index],
+            Some(None) => return Error::UnknownStream(stream.log.name.clone()),
+            None => return error.into(),
+        };
+        match (error, message.check()) {
+            (DbError::Duplicate { .. }, _) => Error::DuplicateMessage(message.uuid),
+            // The version may be taken by this very message, in an append with an unknown outcome.
+            (DbError::Unmet { .. }, Ok(Some(changed))) => {
+                match self.has(stream, message.uuid).await {
+                    Ok(true) => Error::DuplicateMessage(message.uuid),
+                    Ok(false) => changed.conflict(),
+                    Err(error) => error.into(),
+                }
+            }
+            (error, _) => error.into(),
+        }
+    }
+
+    async fn has(&self, stream: &Stream, id: Uuid) -> Result<bool, DbError> {
+        let sql = format!("SELECT 1 FROM {} WHERE log_id = ?1 AND event_id = ?2", stream.table);
+        let query = Statement::new(sql).bind(stream.log.id()).bind(id.to_string());
+        Ok(self.db.read_one(query).await?.is_some())
+    }
+
+    /// Removes what MariaDB has committed of a stream that could not be created.
+    async fn undo_create(&self, id: i64, table: Option<&str>) -> Result<(), DbError> {
+        let mut tx = self.db.begin(Access::Write).await?;
+        let delete = Statement::new("DELETE FROM ev_log WHERE id = ?1 AND head = 0");
+        tx.run(delete.bind(id).expect(1)).await?;
+        if let Some(table) = table.filter(|_| self.strategy.has_own_table()) {
+            tx.run(Statement::new(format!("DROP TABLE IF EXISTS {table}"))).await?;
+        }
+        tx.commit(Vec::new()).await
+    }
+
+    /// Returns the name of a new stream's table or view, if the strategy creates one.
+    async fn free_table_name(&self, stream: &str) -> Result<Option<String>, Error> {
+        let is_needed = !self.strategy.create_schema(self.db.dialect(), "events", 0).is_empty();
+        if !is_needed {
+            let none = Error::Invalid("create table queries are not provided".to_owned());
+            return if self.strategy.has_own_table() { Err(none) } else { Ok(None) };
+        }
+        let table = self.strategy.generate_table_name(stream)?;
+        if table.is_empty() {
+            return Err(Error::Invalid("table name could not be empty".to_owned()));
+        }
+        let exists = schema::has_table(&*self.db, &table).await?;
+        if exists { Err(Error::TableExists(table)) } else { Ok(Some(table)) }
+    }
+}
+
+#[async_trait]
+impl ReadOnlyEventStore for SqlEventStore {
+    async fn has_stream(&self, stream: &str) -> Result<bool, Error> {
+        match self.stream(stream).await {
+            Err(Error::UnknownStream(_) | Error::InvalidArgument(_)) => Ok(false),
+            found => found.map(|_| true),
+        }
+    }
+
+    async fn load(
+        &self,
+        name: &str,
+        from: u64,
+        count: Option<usize>,
+        matcher: &Matcher,
+    ) -> Result<EventStream, Error> {
+        matcher.check()?;
+        let window = Window::new(from..=self.last_number(name).await?, false);
+        let query = Arc::new((self.clone(), self.stream(name).await?, matcher.clone()));
+        let next_page = move |(mut window, left): (Window, usize)| {
+            let query = query.clone();
+            async move {
+                if window.is_empty() || left == 0 {
+                    return Ok::<_, Error>(None);
+                }
+                let (store, stream, matcher) = &*query;
+                window.limit(left);
+                let select = store.select(stream, matcher, &window);
+                let rows = store.db.read(ReadLevel::Linearizable, select).await?;
+                window.advance(&rows)?;
+                let later = (window, left - rows.len());
+                Ok(Some((stream::iter(rows).map(move |row| query.0.decode(row)), later)))
+            }
+        };
+        let all =
+            stream::try_unfold((window, count.unwrap_or(usize::MAX)), next_page).try_flatten();
+        // The stream ends after an error, so that a caller cannot skip a message by accident.
+        let until_error = |has_failed: &mut bool, next: Result<_, Error>| {
+            std::future::ready((!std::mem::replace(has_failed, next.is_err())).then_some(next))
+        };
+        Ok(all.scan(false, until_error).fuse().boxed())
+    }
+}
+
+#[async_trait]
+impl EventStore for SqlEventStore {
+    async fn create(&self, stream: &str) -> Result<(), Error> {
+        check_stream_name(stream)?;
+        let exists = || Error::StreamExists(stream.to_owned());
+        if self.has_stream(stream).await? {
+            return Err(exists());
+        }
+        let table = self.free_table_name(stream).await?;
+        let named = |sql| Statement::new(sql).bind(self.kind()).bind(stream);
+        let register = vec![
+            named("INSERT INTO ev_log(kind, name) VALUES(?1, ?2)"),
+            named("SELECT id FROM ev_log WHERE kind = ?1 AND name = ?2"),
+        ];
+        // MariaDB allows CREATE only in a transaction without an id.
+        let mut tx = self.db.begin(Access::Write).await?;
+        let id = match tx.run(register).await {
+            Err(DbError::Duplicate { .. }) => return Err(exists()),
+            done => done?[1].value.unwrap_or_default(),
+        };
+        if let Some(table) = table {
+            let create = self.strategy.create_schema(self.db.dialect(), &table, id);
+            for (index, sql) in create.into_iter().enumerate() {
+                let created = tx.run(Statement::new(sql)).await;
+                if created.is_err() && self.db.dialect() == Dialect::MariaDb {
+                    // If the first statement has failed, a table with this name is not ours.
+                    self.undo_create(id, Some(table.as_str()).filter(|_| index > 0)).await?;
+                }
+                created?;
+            }
+        }
+        Ok(tx.commit(Vec::new()).await?)
+    }
+
+    async fn append_to(&self, name: &str, messages: &[Message]) -> Result<(), Error> {
+        let stream = self.stream(name).await?;
+        if messages.is_empty() {
+            return Ok(());
+        }
+        let (batch, owners) = self.plan(&stream, messages)?;
+        let Err(error) = self.db.write(&WriteId::random(), batch).await else { return Ok(()) };
+        Err(self.explain(&stream, messages, &owners, error).await)
+    }
+}
