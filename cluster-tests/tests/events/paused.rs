@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::PATIENCE;
 use quire_events::clock::ManualClock;
-use quire_events::db::PoolOptions;
+use quire_events::db::{DbError, PoolOptions};
 use quire_events::lease::LeaseOptions;
 use quire_events::persistence::{
     DataStore, Envelope, Error, Identity, Operation, Provider as _, SqlProvider,
@@ -34,11 +34,11 @@ pub fn envelope(id: &str) -> Envelope {
     }
 }
 
-async fn open_when_free(provider: &SqlProvider) -> Result<Arc<dyn DataStore>> {
+async fn open_when_free(provider: &SqlProvider) -> Result<Arc<dyn DataStore>, Error> {
     loop {
         match provider.open("app").await {
             Err(Error::DataStoreLocked) => tokio::time::sleep(Duration::from_millis(20)).await,
-            opened => return Ok(opened?),
+            opened => return opened,
         }
     }
 }
@@ -106,23 +106,27 @@ async fn a_paused_owner_never_commits(test: TestDb) -> Result<()> {
     let lock = LeaseOptions { ttl: PATIENCE, ..LeaseOptions::default() };
     let (successor, url) = (SqlProvider::new(test.db).lock(lock), test.url.context("no URL")?);
     for clock in ["real", "frozen"] {
-        let mut owner = loop {
+        let (mut owner, store) = loop {
             let mut owner = Owner::start(&url, clock)?;
             ensure!(owner.next_report()? == "open");
             // On a busy machine, the short lock can expire before the first batch.
-            match owner.next_report()? {
-                report if report == "saved" => break owner,
-                report => ensure!(report.contains("data-store lock"), "{report}"),
+            let report = owner.next_report()?;
+            if report != "saved" {
+                ensure!(report.contains("data-store lock"), "{report}");
+                continue;
+            }
+            kill_process(Pid::from_child(&owner.0), Signal::STOP)?;
+            waitpid(Some(Pid::from_child(&owner.0)), WaitOptions::UNTRACED)?;
+            match open_when_free(&successor).await {
+                // The owner was paused within a renewal, and holds the lock of the SQLite file.
+                Err(Error::Db(DbError::Busy(_))) => {}
+                opened => break (owner, opened?),
             }
         };
-        let pid = Pid::from_child(&owner.0);
-        kill_process(pid, Signal::STOP)?;
-        waitpid(Some(pid), WaitOptions::UNTRACED)?;
-        let store = open_when_free(&successor).await?;
         let next = store.next_event_offset().await?;
         // An owner that has lost its lock just before the signal has ended, and reads nothing.
         let _ = owner.0.stdin.take().context("no input")?.write_all(b"go on\n");
-        let _ = kill_process(pid, Signal::CONT);
+        let _ = kill_process(Pid::from_child(&owner.0), Signal::CONT);
         assert_eq!(owner.next_report()?, "unable to renew expired data-store lock");
         let event = Operation::save_event(envelope(clock));
         assert_eq!(store.persist(event.into()).await?.event_offsets[clock], next);

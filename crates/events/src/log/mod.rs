@@ -10,7 +10,7 @@
 //! | `table` | the SQL for one log |
 //! | `plan` | an append as a batch, and the meaning of its results |
 //! | `combine` | appends that wait at the same time share one write |
-//! | `read` | cursors and followers |
+//! | `pages`, `read` | pages of rows; cursors and followers |
 //! | `handle` | [`Log`] |
 //!
 //! *Invariant*: number n + 1 is given out only after n was committed or rolled back. So a reader
@@ -20,6 +20,7 @@ mod combine;
 mod error;
 mod event;
 mod handle;
+mod pages;
 mod plan;
 mod read;
 mod table;
@@ -27,6 +28,7 @@ mod table;
 pub use error::Error;
 pub use event::{Condition, Event, Filter, NewEvent, Source};
 pub use handle::{Log, append_all};
+pub(crate) use pages::Pages;
 pub use plan::{Append, Plan};
 pub use read::{Cursor, Follower};
 pub use table::{LogTable, Window};

@@ -1,38 +1,40 @@
-//! Reads a log page by page. No connection or transaction stays open between two pages.
+//! Cursors and followers. They hold at most two pages of events in memory.
 //!
 //! *Invariant*: a reader moves only past events that it has fetched, up to a head that it has read
 //! before them. A call that fails or is given up loses no event, and can be repeated.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::error::Error;
 use super::event::{Event, Filter};
+use super::pages::Pages;
 use super::table::{LogTable, Window};
-use crate::db::{Database, ReadLevel, Watch};
+use crate::db::{Database, DbError, Watch};
 
 /// The matching events that a log had when the cursor was made.
 pub struct Cursor {
     db: Arc<dyn Database>,
     log: LogTable,
     filter: Filter,
-    window: Window,
+    pages: Pages,
     head: u64,
-    page: VecDeque<Event>,
+    /// Error of a damaged row. It stays, so that a caller cannot skip the event by accident.
+    damage: Option<DbError>,
 }
 
 impl Cursor {
     /// Makes a cursor without events.
     pub(super) fn new(db: Arc<dyn Database>, log: LogTable, filter: Filter) -> Cursor {
-        let window = Window::new(0..=0, false);
-        Cursor { db, log, filter, window, head: 0, page: VecDeque::new() }
+        let (of, matching) = (log.clone(), filter.clone());
+        let pages = Pages::new(db.clone(), move |it| of.select(Event::COLUMNS, &matching, it));
+        Cursor { db, log, filter, pages, head: 0, damage: None }
     }
 
     /// Reads the head, and selects the events up to it from `first` to `last`.
     pub(super) async fn select(&mut self, first: u64, last: u64, back: bool) -> Result<(), Error> {
         self.filter.check().map_err(Error::Invalid)?;
         self.head = self.log.head_from_row(self.db.read_one(self.log.select_head()).await?)?;
-        self.window = Window::new(first..=last.min(self.head), back);
+        self.pages.begin(Window::new(first..=last.min(self.head), back), usize::MAX);
         Ok(())
     }
 
@@ -44,15 +46,9 @@ impl Cursor {
 
     /// Returns the next event, or `None` at the end.
     pub async fn next(&mut self) -> Result<Option<Event>, Error> {
-        while self.page.is_empty() && !self.window.is_empty() {
-            let query = self.log.select(Event::COLUMNS, &self.filter, &self.window);
-            let rows = self.window.note(self.db.read(ReadLevel::Linearizable, query).await)?;
-            let mut window = self.window.clone();
-            window.advance(&rows)?;
-            self.page = rows.into_iter().map(Event::from_row).collect::<Result<_, _>>()?;
-            self.window = window;
-        }
-        Ok(self.page.pop_front())
+        self.damage.clone().map_or(Ok(()), Err)?;
+        let event = self.pages.next().await?.map(Event::from_row).transpose();
+        Ok(event.inspect_err(|error| self.damage = Some(error.clone()))?)
     }
 
     /// Reads all remaining events into memory.

@@ -263,12 +263,6 @@ impl Window {
         self.limit = self.limit.min(events);
     }
 
-    /// Passes on the result of a read. After an error, the next page is small: its size may have
-    /// caused a timeout.
-    pub(crate) fn note<T>(&mut self, read: Result<T, DbError>) -> Result<T, DbError> {
-        read.inspect_err(|_| self.limit(1))
-    }
-
     /// Moves past a page that [`LogTable::select`] has returned.
     pub fn advance(&mut self, page: &[Row]) -> Result<(), DbError> {
         let is_cut = page.iter().map(Row::bytes).sum::<usize>() >= PAGE_BYTES_MAX;

@@ -105,7 +105,7 @@ pub trait EventRepository {
     ) -> Result<Box<dyn EventResult>, Error>;
 }
 
-/// The events that matched when the result was made. It holds only one page of them in memory.
+/// The events that matched when the result was made. At most two pages of them are in memory.
 #[async_trait]
 pub trait EventResult: Send {
     /// Returns the next event, or `None` at the end. After an error, call again.

@@ -1,6 +1,5 @@
 //! The data store on a database. It runs the statements of its driver.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -9,7 +8,7 @@ use tokio::sync::RwLock;
 use super::plan::Planner;
 use crate::db::{self, Database, DbError, Done, ReadLevel, WriteId};
 use crate::lease::Lease;
-use crate::log::{Filter, Window};
+use crate::log::{Filter, Pages, Window};
 use crate::payload::Packet;
 use crate::persistence::batch::Batch;
 use crate::persistence::data::{
@@ -90,9 +89,11 @@ impl Store {
         filter.check().map_err(Error::Invalid)?;
         // An empty list of types selects nothing here, unlike in a log.
         let end = if filter == Filter::default() { 0 } else { self.next_event_offset().await? };
-        let window = Window::new(from.saturating_add(1)..=end, false);
-        let (db, sql) = (self.db.clone(), self.sql.clone());
-        Ok(Box::new(Events { db, sql, filter, window, page: VecDeque::new() }))
+        let sql = self.sql.clone();
+        let select = move |window: &Window| sql.driver.select_events(&sql.log, &filter, window);
+        let mut pages = Pages::new(self.db.clone(), select);
+        pages.begin(Window::new(from.saturating_add(1)..=end, false), usize::MAX);
+        Ok(Box::new(Events { sql: self.sql.clone(), pages, damage: None }))
     }
 
     /// Returns the first value of a query's first row.
@@ -187,30 +188,21 @@ impl EventRepository for Store {
 }
 
 struct Events {
-    db: Arc<dyn Database>,
     sql: Arc<Planner>,
-    filter: Filter,
-    window: Window,
-    page: VecDeque<db::Row>,
+    pages: Pages,
+    /// Error of a damaged row. It stays, so that a caller cannot skip the event by accident.
+    damage: Option<Error>,
 }
 
 #[async_trait]
 impl EventResult for Events {
     async fn next(&mut self) -> Result<Option<Event>, Error> {
-        let Planner { driver, log, .. } = &*self.sql;
-        if self.page.is_empty() && !self.window.is_empty() {
-            let query = driver.select_events(log, &self.filter, &self.window);
-            let rows = self.window.note(self.db.read(ReadLevel::Linearizable, query).await)?;
-            self.window.advance(&rows)?;
-            self.page = rows.into();
-        }
-        // A row that cannot be decoded stays, so that a caller cannot skip it by accident.
-        let event = self.page.front().map(|row| driver.scan_event(row.clone())).transpose()?;
-        self.page.pop_front();
-        Ok(event)
+        self.damage.clone().map_or(Ok(()), Err)?;
+        let event = self.pages.next().await?.map(|row| self.sql.driver.scan_event(row)).transpose();
+        event.inspect_err(|error| self.damage = Some(error.clone()))
     }
 
     fn close(&mut self) {
-        (self.window, self.page) = (Window::new(0..=0, false), VecDeque::new());
+        self.pages.begin(Window::new(0..=0, false), 0);
     }
 }

@@ -1,22 +1,20 @@
 //! The event store on a database. A stream is a log, and an append has the form of `log`'s.
 //!
-//! *Invariant*: a loaded stream holds one page in memory, and no connection between two pages.
+//! *Invariant*: a loaded stream holds two pages in memory, and no connection between two pages.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
 use uuid::Uuid;
 
 use super::strategy::{PersistenceStrategy, SharedTable};
 use super::traits::{EventStore, EventStream, ReadOnlyEventStore, check_append, check_stream_name};
-use crate::db::{
-    Access, Batch, Database, DbError, Dialect, ReadLevel, Row, Statement, Tx, WriteId,
-};
+use crate::db::{Access, Batch, Database, DbError, Dialect, Row, Statement, Tx, WriteId};
 use crate::limits::PAGE_BYTES_MAX;
-use crate::log::{LogTable, Source, Window};
+use crate::log::{LogTable, Pages, Source, Window};
 use crate::payload::Registry;
 use crate::projections::error::Error;
 use crate::projections::message::{AGGREGATE_ID, AGGREGATE_TYPE, Message};
@@ -240,29 +238,14 @@ impl ReadOnlyEventStore for SqlEventStore {
     ) -> Result<EventStream, Error> {
         matcher.check()?;
         let window = Window::new(from..=self.last_number(name).await?, false);
-        let query = Arc::new((self.clone(), self.stream(name).await?, matcher.clone()));
-        let next_page = move |(mut window, left): (Window, usize)| {
-            let query = query.clone();
-            async move {
-                if window.is_empty() || left == 0 {
-                    return Ok::<_, Error>(None);
-                }
-                let (store, stream, matcher) = &*query;
-                window.limit(left);
-                let select = store.select(stream, matcher, &window);
-                let rows = store.db.read(ReadLevel::Linearizable, select).await?;
-                window.advance(&rows)?;
-                let later = (window, left - rows.len());
-                Ok(Some((stream::iter(rows).map(move |row| query.0.decode(row)), later)))
-            }
+        let (store, stream, matcher) = (self.clone(), self.stream(name).await?, matcher.clone());
+        let mut pages = Pages::new(self.db.clone(), move |it| store.select(&stream, &matcher, it));
+        pages.begin(window, count.unwrap_or(usize::MAX));
+        let next = |(store, mut pages): (SqlEventStore, Pages)| async move {
+            let Some(row) = pages.next().await? else { return Ok(None) };
+            Ok(Some((store.decode(row)?, (store, pages))))
         };
-        let all =
-            stream::try_unfold((window, count.unwrap_or(usize::MAX)), next_page).try_flatten();
-        // The stream ends after an error, so that a caller cannot skip a message by accident.
-        let until_error = |has_failed: &mut bool, next: Result<_, Error>| {
-            std::future::ready((!std::mem::replace(has_failed, next.is_err())).then_some(next))
-        };
-        Ok(all.scan(false, until_error).fuse().boxed())
+        Ok(stream::try_unfold((self.clone(), pages), next).boxed())
     }
 }
 

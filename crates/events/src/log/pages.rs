@@ -1,0 +1,69 @@
+//! Reads the rows of a window page by page. The database reads the next page while the caller works
+//! on the present one. No connection or transaction stays open between two pages.
+//!
+//! *Invariant*: the window moves only past rows that have arrived. A call that fails or is given up
+//! loses no row, and can be repeated.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use tokio::task::JoinHandle;
+
+use super::table::Window;
+use crate::db::{Database, DbError, ReadLevel, Row, Statement};
+
+/// Makes the query for the next page of a window.
+type Select = Box<dyn Fn(&Window) -> Statement + Send + Sync>;
+
+pub(crate) struct Pages {
+    db: Arc<dyn Database>,
+    select: Select,
+    window: Window,
+    /// Most rows that are still to be read.
+    left: usize,
+    page: VecDeque<Row>,
+    /// The read of the next page. After a drop it runs to its end, and so keeps its connection.
+    ahead: Option<JoinHandle<Result<Vec<Row>, DbError>>>,
+}
+
+impl Pages {
+    /// Makes a reader without rows.
+    pub(crate) fn new(
+        db: Arc<dyn Database>,
+        select: impl Fn(&Window) -> Statement + Send + Sync + 'static,
+    ) -> Pages {
+        let (select, window) = (Box::new(select), Window::new(0..=0, false));
+        Pages { db, select, window, left: 0, page: VecDeque::new(), ahead: None }
+    }
+
+    /// Forgets all rows, and goes on with up to `count` rows of this window.
+    pub(crate) fn begin(&mut self, window: Window, count: usize) {
+        (self.window, self.left, self.page, self.ahead) = (window, count, VecDeque::new(), None);
+    }
+
+    pub(crate) async fn next(&mut self) -> Result<Option<Row>, DbError> {
+        if self.page.is_empty()
+            && let Some(ahead) = self.read_ahead()
+        {
+            let read = ahead.await.unwrap_or_else(|ended| Err(DbError::Lost(ended.to_string())));
+            self.ahead = None;
+            // The page's size may have caused a timeout, so the next one is small.
+            let rows = read.inspect_err(|_| self.window.limit(1))?;
+            self.window.advance(&rows)?;
+            (self.left, self.page) = (self.left.saturating_sub(rows.len()), rows.into());
+            self.read_ahead();
+        }
+        Ok(self.page.pop_front())
+    }
+
+    /// Starts the read of the next page, unless it runs already or there is none.
+    fn read_ahead(&mut self) -> Option<&mut JoinHandle<Result<Vec<Row>, DbError>>> {
+        if self.ahead.is_none() && self.left > 0 && !self.window.is_empty() {
+            self.window.limit(self.left);
+            let (db, query) = (self.db.clone(), (self.select)(&self.window));
+            let read = async move { db.read(ReadLevel::Linearizable, query).await };
+            self.ahead = Some(tokio::spawn(read));
+        }
+        self.ahead.as_mut()
+    }
+}
