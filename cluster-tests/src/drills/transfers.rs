@@ -58,7 +58,9 @@ pub async fn import(size: Size) -> Result<()> {
     );
     ensure!(node_bytes <= limits::memory_bytes_max(0), "a node used {node_bytes} bytes");
     ensure!((1..=COMMAND_BYTES_MAX).contains(&command_bytes), "it used {command_bytes} bytes");
-    ensure!(client.digest("big", false).await?.value() == digest, "big differs from the file");
+    // The client may ask the restarted member, which answers from its own copy.
+    let big = wait_for("a digest of big", async || Ok(client.digest("big", false).await.ok()));
+    ensure!(big.await?.value() == digest, "big differs from the file");
 
     wait_for("the files of the killed import to be removed", async || {
         let files = import_files(&drill.cluster)?;
