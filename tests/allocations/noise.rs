@@ -60,6 +60,15 @@ fn golden_messages_pass() {
     wire::check(&[&[255], &words[..]].concat());
 }
 
+/// Past bug: a Batch was accepted although the size of its parameters was no whole number of words.
+/// Encoded again, it ended in the middle of a word.
+#[test]
+fn parameters_of_a_batch_are_whole_words() {
+    let _alone = alone();
+    let words: [u64; 8] = [7 | 139 << 32, 0, 1, u64::from(b'X'), 0, 9, 1 | 1 << 32, 0];
+    wire::check(&[&[255], words.map(u64::to_le_bytes).as_flattened()].concat());
+}
+
 /// Decodes `frame` as a request, as a response in each dialect, and as rows. Returns the largest
 /// number of bytes that one of these decodings allocated, including bytes that it freed again.
 fn taken(frame: &Frame) -> usize {

@@ -13,7 +13,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::databases::{CatalogAction, DatabaseVersion, ImportAction, ScheduleAction};
 use super::error::WireError;
-use super::field::{Fields, len_u64, put_blob, put_text};
+use super::field::{Fields, len_u64, padding, put_blob, put_text};
 use super::frame::{self, Frame};
 use super::value::Params;
 use crate::value::Text;
@@ -678,7 +678,11 @@ fn read_statements(body: &Bytes, reader: &mut Fields<'_>) -> Result<Vec<BatchIte
     for _ in 0..count {
         let sql = reader.text("SQL")?.into();
         let changes = Some(reader.u64("a count of rows")?).filter(|rows| *rows != ANY_CHANGES);
-        let params = Fields::new(reader.blob("parameters")?);
+        let params = reader.blob("parameters")?;
+        if padding(params.len()) > 0 {
+            return Err(WireError::Malformed("size of parameters"));
+        }
+        let params = Fields::new(params);
         statements.push(BatchItem { sql, changes, params: Params::get(body, params, true)? });
     }
     Ok(statements)
