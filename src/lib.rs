@@ -9,23 +9,29 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | [`metrics`] | counters, gauges and histograms for Prometheus |
+//! | [`tls`] | certificates and TLS, for clients and peers |
 //! | [`sqlite`] | SQLite over the page store |
 //! | [`raft`] | openraft adapters, no policy and no SQL |
 //! | [`member`] | one member: writes, reads, leadership, membership |
 //! | [`backup`] | backup files, their places, and their schedules |
-//! | [`server`] | listener, sessions, connections of clients and peers |
+//! | [`access`] | users, tokens and roles |
+//! | [`server`] | listener, sessions, connections of clients and peers, HTTP |
 //! | [`node`] | assembly of a running node |
 //! | [`cli`] | subcommands of `quire` |
 
 #![warn(unreachable_pub)]
 
+pub mod access;
 pub mod backup;
 pub mod cli;
 pub mod member;
+pub mod metrics;
 pub mod node;
 pub mod raft;
 pub mod server;
 pub mod sqlite;
+pub mod tls;
 
 pub use quire_client as client;
 pub use quire_schema as schema;

@@ -6,13 +6,14 @@
 use std::pin::pin;
 
 use anyhow::{Result, anyhow, bail, ensure};
-use bytes::{Bytes, BytesMut};
-use futures::{Stream, TryStreamExt as _};
+use bytes::Bytes;
+use futures::Stream;
 
 use quire_store::pages::page_hash;
 
 use super::format::{self, COMPRESSED_BYTES_MAX, FRAME_BYTES, Frame, HEADER_BYTES_MAX, Header};
 use super::place::{Place, Upload, blocking};
+use super::stream::BackupEncoder;
 
 /// Writes the database in `pieces` to `file`, and reads the file back. Returns the file's size.
 /// After an error there is no file.
@@ -40,23 +41,12 @@ async fn write_frames(
     header: &Header,
     pieces: impl Stream<Item = Result<Bytes>>,
 ) -> Result<()> {
-    upload.write(header.encode()?).await?;
-    let (mut pieces, mut waiting, mut frames) = (pin!(pieces), BytesMut::new(), Vec::new());
-    let mut left = usize::try_from(header.bytes())?;
-    while left > 0 {
-        let bytes = left.min(FRAME_BYTES);
-        while waiting.len() < bytes {
-            let piece = pieces.try_next().await?;
-            waiting
-                .extend_from_slice(&piece.ok_or(anyhow!("the copy of the database ended early"))?);
-        }
-        let pages = waiting.split_to(bytes);
-        let (compressed, frame) = blocking(move || format::compress(&pages)).await?;
-        upload.write(compressed).await?;
-        frames.push(frame);
-        left -= bytes;
+    let pieces = pin!(pieces);
+    let mut encoder = BackupEncoder::new(header, pieces)?;
+    while let Some(frame) = encoder.next().await? {
+        upload.write(frame).await?;
     }
-    upload.write(format::encode_closing(&frames)).await
+    Ok(())
 }
 
 pub struct BackupReader {

@@ -121,14 +121,19 @@ async fn back_up(
         // it would push the useful ones out.
         return Ok(());
     }
-    let size = (u32::try_from(store.page_size())?, point.page_count);
-    let mut header = Header::new(name.as_str(), now, point.version, size, point.digest);
+    let mut header = header_of(&snapshot, name, now);
     let (file, bytes) = archive::add(archive, &mut header, pieces(snapshot), Some(keep)).await?;
     tracing::info!(database = %name, version = point.version, %file, bytes, "made a backup");
     Ok(())
 }
 
-fn pieces(snapshot: Snapshot) -> impl Stream<Item = Result<Bytes>> {
+pub(crate) fn header_of(snapshot: &Snapshot, name: &DatabaseName, now: Duration) -> Header {
+    let (point, page_size) = (snapshot.point(), snapshot.store().page_size());
+    let size = (u32::try_from(page_size).unwrap_or(0), point.page_count);
+    Header::new(name.as_str(), now, point.version, size, point.digest)
+}
+
+pub(crate) fn pieces(snapshot: Snapshot) -> impl Stream<Item = Result<Bytes>> {
     let (pages, page_size) = (snapshot.point().page_count, snapshot.store().page_size());
     let (snapshot, step) = (Arc::new(snapshot), limits::PART_BYTES_MAX / page_size);
     futures::stream::iter((1..=pages).step_by(step)).then(move |first| {

@@ -5,6 +5,8 @@
 //! | `format` | the bytes of a backup file |
 //! | `place` | a file or directory on this machine, or in an S3 bucket |
 //! | `file` | writes a backup file, and reads it with all checks |
+//! | `stream` | makes and reads the bytes of a backup in order, as over HTTP |
+//! | `sqlite_file` | the header of an SQLite file that is imported |
 //! | `archive` | a directory of backups: names, listing, retention |
 //! | `job` | a member makes a backup for the leader |
 //! | `schedule` | the leader stores schedules, and starts their jobs |
@@ -20,6 +22,8 @@ mod format;
 pub(crate) mod job;
 mod place;
 pub(crate) mod schedule;
+pub(crate) mod sqlite_file;
+pub(crate) mod stream;
 
 pub use file::{BackupReader, write};
 pub use format::{Header, MAGIC};

@@ -68,16 +68,20 @@ async fn write(member: &Arc<Member>, sql: &str, params: Vec<Value>) -> Result<u6
     Ok(session.exec(sql, params, &Cancel::default()).await?.changes)
 }
 
-async fn read(member: &Arc<Member>, level: ReadLevel) -> Result<Vec<ScheduleStatus>, Failure> {
-    // The database has no pages until its table is created.
-    let database = member.find_database(&DatabaseName::system());
-    let Some(database) = database.filter(|it| it.store().applied().page_count > 0) else {
+pub(crate) async fn read(
+    member: &Arc<Member>,
+    level: ReadLevel,
+) -> Result<Vec<ScheduleStatus>, Failure> {
+    let Some(database) = member.find_database(&DatabaseName::system()) else {
         return Ok(Vec::new());
     };
     let mut session = Session::new(member.clone(), database);
     session.set_level(level);
-    let answer = session.query(LIST, Vec::new(), &Cancel::default(), AllRows::default()).await?;
-    Ok(answer.into_sink().0.iter().filter_map(|row| status(row)).collect())
+    match session.query(LIST, Vec::new(), &Cancel::default(), AllRows::default()).await {
+        Ok(answer) => Ok(answer.into_sink().0.iter().filter_map(|row| status(row)).collect()),
+        Err(Failure::Sql(error)) if error.is_no_table() => Ok(Vec::new()),
+        Err(failure) => Err(failure),
+    }
 }
 
 fn status(row: &[Value]) -> Option<ScheduleStatus> {

@@ -12,6 +12,7 @@ use crate::node::Config;
 use crate::node::config::{LogFormat, Override};
 use quire_client::{Client, DriverError, Options};
 
+use super::credentials;
 use super::process::CommandError;
 
 /// Default server of the client commands.
@@ -131,6 +132,30 @@ pub(crate) struct NodeArgs {
     /// Allow plain text on the network
     #[arg(long)]
     pub insecure: bool,
+    /// The cluster's secret, the same on all members; each node makes its certificates from it
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    pub secret_file: Option<String>,
+    /// Output of `quire cluster invite`, for a joining node without the secret
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    pub invite_file: Option<String>,
+    /// Certificate chain for clients
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    pub cert_file: Option<String>,
+    /// Key of --cert-file
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    pub key_file: Option<String>,
+    /// CAs of the certificates that clients may show
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    pub trusted_ca_file: Option<String>,
+    /// Certificate chain for peers, instead of a secret
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    pub peer_cert_file: Option<String>,
+    /// Key of --peer-cert-file
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    pub peer_key_file: Option<String>,
+    /// CAs of the peers' certificates
+    #[arg(long, value_name = "FILE", help_heading = "TLS")]
+    pub peer_trusted_ca_file: Option<String>,
     /// Any other configuration key, such as timeouts.busy=2s; may be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     pub set: Vec<String>,
@@ -210,6 +235,19 @@ impl NodeArgs {
         if self.insecure {
             flags.push(Override::new("--insecure", "insecure", true));
         }
+        for (key, file) in [
+            ("secret_file", &self.secret_file),
+            ("invite_file", &self.invite_file),
+            ("cert_file", &self.cert_file),
+            ("key_file", &self.key_file),
+            ("trusted_ca_file", &self.trusted_ca_file),
+            ("peer_cert_file", &self.peer_cert_file),
+            ("peer_key_file", &self.peer_key_file),
+            ("peer_trusted_ca_file", &self.peer_trusted_ca_file),
+        ] {
+            let flag = format!("--{}", key.replace('_', "-"));
+            flags.extend(file.clone().map(|file| Override::new(&flag, key, file)));
+        }
         if let Some(level) = &log.log_level {
             flags.push(Override::new("--log-level", "log.level", level.clone()));
         }
@@ -232,7 +270,12 @@ pub(crate) struct ServerArgs {
 impl ServerArgs {
     pub(crate) fn addresses(&self) -> Vec<String> {
         if self.server.is_empty() {
-            return vec![this_machines_node()];
+            let through_control = credentials::finds_control();
+            return vec![if through_control {
+                credentials::THIS_NODE.into()
+            } else {
+                this_machines_node()
+            }];
         }
         let given = self.server.iter().map(|server| server.trim().to_owned());
         given.filter(|server| !server.is_empty()).collect()
@@ -243,7 +286,7 @@ impl ServerArgs {
         static WATCHED: Once = Once::new();
         let limit = options.call_timeout;
         let probe = Options { call_timeout: SILENCE_MAX / 2, ..Options::default() };
-        let probe = Client::new(self.addresses(), probe)?;
+        let probe = Client::new(self.addresses(), credentials::apply(probe))?;
         let explain = async move {
             tokio::time::sleep(SILENCE_MAX / 2).await;
             if let Err(error @ DriverError::NoLeader { .. }) = probe.ping().await {
@@ -253,7 +296,7 @@ impl ServerArgs {
         if limit > 2 * SILENCE_MAX {
             WATCHED.call_once(|| drop(tokio::spawn(explain)));
         }
-        Client::new(self.addresses(), options)
+        Client::new(self.addresses(), credentials::apply(options))
     }
 }
 

@@ -57,7 +57,7 @@ fn client(address: &str, within: Duration) -> Result<Client, DriverError> {
         connections_max: 1,
         ..Options::default()
     };
-    Client::new([address], options)?.at(address)
+    Client::new([address], super::credentials::apply(options))?.at(address)
 }
 
 #[cfg(test)]

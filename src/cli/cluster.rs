@@ -12,12 +12,14 @@ use anyhow::{Context, Result, anyhow, bail};
 use bytesize::ByteSize;
 use clap::{Args, Subcommand, ValueEnum};
 use comfy_table::{Table, presets};
+use hyper::Method;
 use serde::Serialize;
 
 use quire_client::wire::code;
 use quire_client::wire::response::UNKNOWN;
 use quire_client::{self, Client, DriverError, Options};
 
+use super::api::Api;
 use super::args::{LogArgs, ServerArgs, parse_timeout};
 use super::process::{CommandError, runtime, say};
 use super::{logging, recover, schema};
@@ -74,6 +76,15 @@ pub(crate) enum ClusterCommand {
         named: Named,
         /// New weight
         weight: u64,
+    },
+    /// Print an invitation, with which one new node gets the cluster's secret within a day
+    Invite(Asked),
+    /// Set the DNS name that a member's certificate must have, if you use a CA of your own
+    RenameCertificate {
+        #[command(flatten)]
+        named: Named,
+        /// First DNS name of the member's new certificate
+        name: String,
     },
     /// Make a new cluster from a remaining data directory when the quorum is lost for good
     Recover(recover::RecoverArgs),
@@ -133,6 +144,21 @@ async fn perform(command: &ClusterCommand) -> Result<()> {
         // `run` has handled this case.
         ClusterCommand::Recover(_) => Ok(()),
         ClusterCommand::List(asked) => asked.show(&asked.list().await?, table),
+        ClusterCommand::Invite(asked) => {
+            let answer =
+                asked.api().call(Method::POST, "/invitations", serde_json::Value::Null).await?;
+            say(super::users::text(&answer["invitation"]));
+            Ok(())
+        }
+        ClusterCommand::RenameCertificate { named, name } => {
+            let path = format!("/members/{}/certificate", named.find().await?.id);
+            named
+                .asked
+                .api()
+                .call(Method::PUT, &path, serde_json::json!({ "name": name }))
+                .await
+                .map(drop)
+        }
         ClusterCommand::Leader(asked) => {
             let leader = asked.client()?.leader().await?;
             let line = LeaderLine { id: leader.id, address: leader.address };
@@ -189,6 +215,10 @@ async fn perform(command: &ClusterCommand) -> Result<()> {
 }
 
 impl Asked {
+    fn api(&self) -> Api {
+        Api { addresses: self.server.addresses(), timeout: self.timeout }
+    }
+
     fn client(&self) -> Result<Client> {
         let options = Options { call_timeout: self.timeout, ..Options::default() };
         Ok(self.server.client(options)?)

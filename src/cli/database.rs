@@ -33,6 +33,10 @@ impl ClusterArgs {
         self.client_with(Options::default())
     }
 
+    pub(crate) fn api(&self) -> super::api::Api {
+        super::api::Api { addresses: self.server.addresses(), timeout: self.timeout }
+    }
+
     pub(crate) fn client_with(&self, options: Options) -> Result<Client> {
         Ok(self.server.client(Options { call_timeout: self.timeout, ..options })?)
     }

@@ -38,5 +38,6 @@ pub(crate) fn start_client(args: &LogArgs) -> Result<(), CommandError> {
     start(&Log {
         format: args.log_format.map_or(LogFormat::Text, Into::into),
         level: args.log_level.clone().unwrap_or_else(|| "warn".to_owned()),
+        ..Log::default()
     })
 }

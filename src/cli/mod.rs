@@ -9,12 +9,15 @@
 //! prints nothing, with one exception: if an application embeds a node and has set up no logging,
 //! the node prints the reason of a fatal error.
 
+mod api;
 mod args;
 pub mod ask;
 mod backup;
 mod bench;
+mod cert;
 mod cluster;
 mod config;
+mod credentials;
 mod database;
 mod digest;
 mod dump;
@@ -33,7 +36,9 @@ mod serve;
 mod sessions;
 pub(crate) mod shell;
 pub(crate) mod table;
+mod top;
 mod up;
+mod users;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -48,6 +53,8 @@ use process::{CommandError, runtime};
 struct Cli {
     #[command(flatten)]
     log: args::LogArgs,
+    #[command(flatten)]
+    credentials: credentials::CredentialArgs,
     #[command(subcommand)]
     command: Action,
 }
@@ -55,7 +62,7 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Action {
     /// Run one node
-    Serve(serve::ServeArgs),
+    Serve(Box<serve::ServeArgs>),
     /// Run a whole cluster on this machine, with one process for each node
     Up(up::UpArgs),
     /// Run SQL: a shell, one statement, or a script
@@ -78,6 +85,17 @@ enum Action {
     Schema(schema::SchemaCommand),
     /// List the clients' sessions, or end one
     Sessions(sessions::SessionsArgs),
+    /// Show members, rates, lags and slow statements, live
+    Top(top::TopArgs),
+    /// Add, list and remove users and their tokens
+    User(users::Managing<users::UserCommand>),
+    /// Turn access control on or off
+    Access(users::Managing<users::AccessCommand>),
+    /// Make a cluster's secret, print its CA, or issue a client certificate
+    #[command(subcommand)]
+    Cert(cert::CertCommand),
+    /// Turn the recording of a database's changes on or off
+    Changes(users::Managing<users::ChangesCommand>),
     /// Compare the members' copies of a database
     Digest(digest::DigestArgs),
     /// Copy a database out as a SQLite file
@@ -89,7 +107,7 @@ enum Action {
     /// Check that nodes answer and know a leader
     Health(health::HealthArgs),
     /// Check a configuration file, or show the configuration in effect
-    Config(config::ConfigArgs),
+    Config(Box<config::ConfigArgs>),
 }
 
 pub fn main() -> ExitCode {
@@ -101,6 +119,13 @@ pub fn main() -> ExitCode {
 
 fn run(cli: Cli) -> Result<ExitCode, CommandError> {
     let log = &cli.log;
+    // A node's environment may name files for the commands that run next to it later.
+    if !matches!(
+        cli.command,
+        Action::Serve(_) | Action::Up(_) | Action::Cert(_) | Action::Config(_)
+    ) {
+        cli.credentials.load()?;
+    }
     match cli.command {
         // The exit code of `sql` depends on the statements.
         Action::Sql(args) => return sql(args, log),
@@ -114,6 +139,11 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
         Action::Cluster(command) => cluster::run(&command, log)?,
         Action::Schema(command) => schema::run(&command, log)?,
         Action::Sessions(args) => sessions::run(&args, log)?,
+        Action::Top(args) => top::run(&args, log)?,
+        Action::User(args) => args.run(log, users::user)?,
+        Action::Access(args) => args.run(log, users::access)?,
+        Action::Cert(command) => cert::run(&command)?,
+        Action::Changes(args) => args.run(log, users::changes)?,
         Action::Digest(args) => digest::run(&args, log)?,
         Action::Dump(args) => dump::run(&args, log)?,
         Action::Salvage(args) => salvage::run(&args, log)?,

@@ -1,7 +1,7 @@
 //! `quire serve`: runs one node until a signal, the end of its parent process, or a fatal error.
 //!
-//! On SIGHUP the process reads its configuration again. A new `limits.disk_budget` takes effect at
-//! once. All other changes take effect at the next start.
+//! On SIGHUP the process reads its configuration again. A new `limits.disk_budget` and new
+//! contents of the TLS files take effect at once. All other changes take effect at the next start.
 //!
 //! *Invariant*: the process ends within [`STOP_MAX`] after SIGTERM or SIGINT. A second such signal
 //! ends it at once.
@@ -113,6 +113,7 @@ async fn serve(
 
 /// Reloads the configuration and applies `limits.disk_budget`. Returns the configuration in effect.
 fn reloaded(node: &Node, now: Config, load: &impl Fn() -> Result<Config, CommandError>) -> Config {
+    node.reload_tls();
     let read = match load() {
         Ok(read) => Config { accept_loss: now.accept_loss, ..read },
         Err(CommandError::Usage(line)) => {

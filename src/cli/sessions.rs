@@ -118,7 +118,7 @@ fn client(address: &str, within: Duration) -> Result<Client, DriverError> {
         connections_max: 1,
         ..Options::default()
     };
-    Client::new([address], options)?.at(address)
+    Client::new([address], super::credentials::apply(options))?.at(address)
 }
 
 async fn list(args: &SessionsArgs) -> Result<()> {

@@ -132,7 +132,8 @@ fn connect<W: Write>(args: &SqlArgs, out: W) -> anyhow::Result<Shell<W>> {
         create: args.create,
         ..Options::default()
     };
-    let admin = Client::new(args.server.addresses(), options.clone())?;
+    let (addresses, options) = (args.server.addresses(), super::credentials::apply(options));
+    let admin = Client::new(addresses, options.clone())?;
     let client = match (args.read, args.server.addresses().first()) {
         (ReadLevel::Local, Some(first)) => Client::new([first], options)?.at(first)?,
         _ => args.server.client(options)?,

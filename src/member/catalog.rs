@@ -98,19 +98,22 @@ impl Member {
     pub(super) async fn change_catalog(&self, change: &Change) -> Result<Outcome, Failure> {
         let term = self.leading_term()?;
         if self.catalog.last_change().is_none() {
-            self.check_builds().await?;
+            self.check_builds(|said| said.changes_catalog).await?;
         }
         self.propose(command::change(change), term).await
     }
 
-    /// Fails if a member runs a build that cannot change the catalog. A member that does not answer
-    /// is no obstacle. If it returns with an earlier build, its log tells the operator to upgrade.
-    async fn check_builds(&self) -> Result<(), Failure> {
+    /// Fails if a member runs a build that `is_new` does not accept. A member that does not answer
+    /// is no obstacle.
+    pub(crate) async fn check_builds(
+        &self,
+        is_new: fn(&Description) -> bool,
+    ) -> Result<(), Failure> {
         let members = self.core.view().members;
         let others = members.iter().filter(|member| member.id != self.id);
         let answers = futures::future::join_all(others.map(|it| self.ask_fitness(it.id))).await;
         let is_earlier = |(id, said): (NodeId, Option<Description>)| {
-            said.filter(|said| !said.changes_catalog).map(|_| id)
+            said.filter(|said| !is_new(said)).map(|_| id)
         };
         let earlier: Vec<_> = answers.into_iter().filter_map(is_earlier).collect();
         if earlier.is_empty() {

@@ -17,7 +17,7 @@ use crate::sqlite::{
     Cancel, Connection, ConnectionOptions, RequestClock, SqlError, TempSpace, TimeLimit, View,
 };
 use quire_base::memory::Account;
-use quire_base::{DatabaseName, Env, limits};
+use quire_base::{DatabaseName, Env, Permission, limits};
 use quire_store::pages::{Removal, Store};
 
 use super::write::{SlotGuard, WriteSlot};
@@ -256,17 +256,26 @@ impl Database {
 
     /// Borrows a connection that reads the applied version. The connection's memory is charged to
     /// `account` until [`Database::return_reader`].
-    pub fn reader(&self, account: &Arc<Account>) -> Result<Borrowed, SqlError> {
+    pub fn reader(
+        &self,
+        account: &Arc<Account>,
+        permission: Permission,
+    ) -> Result<Borrowed, SqlError> {
         // Readers see applied versions only, so they stay valid in every epoch.
         let options = || ConnectionOptions { view: View::Applied, ..self.options.clone() };
-        self.borrow(&self.readers, 0, options, account)
+        self.borrow(&self.readers, 0, options).inspect(|it| it.connection.lend(account, permission))
     }
 
     /// Borrows a connection on the head version, for the use of one session alone. The connection's
     /// memory is charged to `account` until [`Database::return_own`].
-    pub fn own(&self, account: &Arc<Account>) -> Result<Borrowed, SqlError> {
+    pub fn own(
+        &self,
+        account: &Arc<Account>,
+        permission: Permission,
+    ) -> Result<Borrowed, SqlError> {
         let options = || ConnectionOptions { shared: false, ..self.options.clone() };
-        self.borrow(&self.own, self.store.epoch(), options, account)
+        self.borrow(&self.own, self.store.epoch(), options)
+            .inspect(|it| it.connection.lend(account, permission))
     }
 
     fn borrow(
@@ -274,13 +283,11 @@ impl Database {
         pool: &Pool,
         epoch: u64,
         options: impl FnOnce() -> ConnectionOptions,
-        account: &Arc<Account>,
     ) -> Result<Borrowed, SqlError> {
         let connection = match pool.take(epoch) {
             Some(connection) => connection,
             None => Connection::open(self.store.clone(), &options())?.shared_by(&self.idle).into(),
         };
-        connection.lend(account);
         Ok(Borrowed { connection, epoch })
     }
 

@@ -17,7 +17,7 @@ use tokio::task::JoinHandle;
 use crate::raft::Outcome;
 use crate::sqlite::{Cancel, SqlError};
 use quire_base::memory::Account;
-use quire_base::{DatabaseId, DatabaseName, limits};
+use quire_base::{DatabaseId, DatabaseName, Permission, limits};
 use quire_store::pages::{Change, Freeze, PageNo, PagesError, Resolution, Store, is_page_size};
 
 use super::database::Database;
@@ -92,6 +92,7 @@ impl Member {
         }
         if !pages.is_empty() && store.applied().page_count.checked_add(1) == Some(first) {
             self.check_room()?;
+            self.metrics.import_bytes.inc_by(pages.len() as u64);
             let append = move || {
                 let _slot = slot;
                 let page_size = database.store().page_size();
@@ -134,7 +135,8 @@ impl Member {
                 "the imported pages differ from the file: import it again".into(),
             ));
         }
-        let (reader, stop, check) = (database.reader(account)?, cancel.clone(), target.check);
+        let reader = database.reader(account, Permission::Admin)?;
+        let (stop, check) = (cancel.clone(), target.check);
         let check = move || (reader.connection.check_imported(check, &stop), slot);
         let (checked, _slot) = self.sql_threads.scan(check).await.ok_or(Failure::NotLeader)?;
         checked?;

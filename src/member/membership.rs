@@ -69,6 +69,8 @@ pub struct Description {
     pub lets_in: bool,
     /// True if the member's build can apply changes of the catalog.
     pub changes_catalog: bool,
+    /// True if the member's build checks users and records changes.
+    pub checks_access: bool,
     /// Number of the member's failure domain. Nodes with the same number can fail together.
     pub failure_domain: u64,
     /// Weight for the choice of voters. Lower weights are preferred.
@@ -80,6 +82,7 @@ const LEADS: u8 = 1;
 const MAY_LEAD: u8 = 2;
 const LETS_IN: u8 = 4;
 const CHANGES_CATALOG: u8 = 8;
+const CHECKS_ACCESS: u8 = 16;
 
 fn encode_description(description: Description) -> Bytes {
     let mut out = BytesMut::with_capacity(17);
@@ -89,6 +92,7 @@ fn encode_description(description: Description) -> Bytes {
         (may_lead, MAY_LEAD),
         (lets_in, LETS_IN),
         (changes_catalog, CHANGES_CATALOG),
+        (description.checks_access, CHECKS_ACCESS),
     ];
     out.put_u8(bits.iter().filter(|(set, _)| *set).map(|(_, bit)| bit).sum());
     out.put_u64_le(description.failure_domain);
@@ -104,6 +108,7 @@ pub(crate) fn decode_description(bytes: &[u8]) -> Result<Description, Malformed>
         may_lead: bits & MAY_LEAD != 0,
         lets_in: bits & LETS_IN != 0,
         changes_catalog: bits & CHANGES_CATALOG != 0,
+        checks_access: bits & CHECKS_ACCESS != 0,
         failure_domain: reader.u64()?,
         weight: reader.u64()?,
     })
@@ -152,6 +157,7 @@ impl Member {
             // A successor with a shut gate must not hand leadership back to a leaving member.
             lets_in: self.admits_clients() && self.leaving.try_read().is_ok(),
             changes_catalog: true,
+            checks_access: true,
             failure_domain: self.options.failure_domain,
             weight: self.weight.load(Ordering::Relaxed),
         }
@@ -696,6 +702,7 @@ mod tests {
     fn the_bytes_are_the_drawn_ones() {
         let (leads, may_lead, lets_in) = (false, true, false);
         let described = Description {
+            checks_access: false,
             leads,
             may_lead,
             lets_in,

@@ -55,6 +55,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::AbortHandle;
 
+use crate::metrics::Metrics;
 use crate::raft::lease::LeaseGuard;
 use crate::raft::network::Network;
 use crate::raft::{Command, Core, Outcome, WriteFailure};
@@ -94,6 +95,7 @@ pub struct Member {
     network: Network,
     catalog: Arc<Catalog>,
     options: MemberOptions,
+    metrics: Metrics,
     space: Arc<TempSpace>,
     memory: Arc<Memory>,
     /// Memory account of the connections that no client uses.
@@ -160,6 +162,10 @@ impl Member {
 
     pub fn options(&self) -> &MemberOptions {
         &self.options
+    }
+
+    pub fn metrics(&self) -> &Metrics {
+        &self.metrics
     }
 
     pub fn core(&self) -> &Core {
@@ -328,7 +334,10 @@ impl Member {
     pub async fn checkpoint(&self) -> Result<Option<u64>, Failure> {
         let (catalog, log) = (self.catalog.clone(), self.log.clone());
         let checkpoint = move || catalog.checkpoint_after_log_sync(&|| wait_durable(&log));
+        let began = self.env.clock.monotonic();
         let done = self.env.executor.blocking(checkpoint).await;
+        let took = self.env.clock.monotonic().saturating_sub(began);
+        self.metrics.checkpoint_duration_seconds.observe(took.as_secs_f64());
         let covered = match done {
             Some(Ok(covered)) => covered,
             Some(Err(error)) => return Err(error.into()),

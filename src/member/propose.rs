@@ -27,6 +27,8 @@ use super::Member;
 struct Proposal {
     store: Arc<Store>,
     ids: Vec<DeltaId>,
+    /// Time of the proposal, on the monotonic clock.
+    at: std::time::Duration,
     /// Permit that a part holds until it is applied. Limits the number of parts in flight.
     in_flight: Option<OwnedSemaphorePermit>,
 }
@@ -89,6 +91,7 @@ impl Proposer {
             any = true;
             let term = first.id.term;
             let (command, ids) = self.entry(&store, first).await;
+            let at = self.member.env.clock.monotonic();
             let written = match command {
                 Ok(command) => self.member.core.write(command, term).await,
                 Err(error) => {
@@ -100,7 +103,7 @@ impl Proposer {
             if store.has_outgoing() {
                 store.note_outgoing();
             }
-            let proposal = Proposal { store, ids, in_flight };
+            let proposal = Proposal { store, ids, at, in_flight };
             if self.sender.send((written, proposal)).await.is_err() {
                 return false;
             }
@@ -142,8 +145,9 @@ impl Proposer {
             return;
         }
         self.discarded = Some(id);
+        let at = self.member.env.clock.monotonic();
         let written = self.member.core.write(command::discard(store.id(), id), term).await;
-        let proposal = Proposal { store: store.clone(), ids: Vec::new(), in_flight: None };
+        let proposal = Proposal { store: store.clone(), ids: Vec::new(), at, in_flight: None };
         // A failed discard is not retried: a later delta or term discards the parts as well.
         let _ = self.sender.send((written, proposal)).await;
     }
@@ -173,12 +177,18 @@ async fn watch_proposals(member: Arc<Member>, mut receiver: mpsc::Receiver<Propo
             Ok(written) => written.applied().await.map(drop),
             Err(failure) => Err(failure),
         };
-        let Proposal { store, ids, in_flight } = proposal;
+        let Proposal { store, ids, at, in_flight } = proposal;
         if let Some(permit) = in_flight {
             drop(permit);
             member.published.notify_one();
         }
-        let Err(failure) = applied else { continue };
+        let Err(failure) = applied else {
+            let took = member.env.clock.monotonic().saturating_sub(at);
+            member.metrics.commit_duration_seconds.observe(took.as_secs_f64());
+            member.metrics.group_commit_transactions.observe(ids.len() as f64);
+            continue;
+        };
+        member.metrics.proposals_failed.inc();
         // Rewinds only if a delta of the failed entry is still pending. The database may have been
         // rewound already. Then its pending deltas belong to a later epoch and must stay.
         let Some(id) = ids.iter().find(|id| store.is_pending(**id)) else { continue };

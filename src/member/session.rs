@@ -26,6 +26,7 @@ mod describe;
 mod once;
 mod reader;
 mod route;
+mod slot;
 mod work;
 
 use std::sync::Arc;
@@ -39,7 +40,7 @@ use crate::sqlite::{
 };
 use quire_base::memory::Account;
 use quire_base::sql::{self, Verb};
-use quire_base::{Freshness, limits};
+use quire_base::{Freshness, Permission, limits};
 use quire_client::wire::code;
 
 use super::database::{Borrowed, Database};
@@ -49,7 +50,7 @@ use super::{Failure, Member};
 use believed::{ClientTransaction, leaves_none};
 use debts::Debts;
 use once::OnceTransaction;
-use route::{Kind, begins_writing};
+use route::Kind;
 use work::Work;
 
 /// Sink for requests that expect no rows. A row causes an error.
@@ -121,6 +122,7 @@ pub struct Session {
     member: Arc<Member>,
     database: Arc<Database>,
     level: Freshness,
+    permission: Permission,
     /// Memory account of the client.
     account: Arc<Account>,
     counters: Counters,
@@ -147,7 +149,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// Creates a session with linearizable reads.
+    /// Creates a session with linearizable reads and the permission `Admin`.
     pub fn new(member: Arc<Member>, database: Arc<Database>) -> Session {
         let busy_timeout = member.options().busy_timeout;
         let account = member.memory().open_account();
@@ -156,6 +158,7 @@ impl Session {
             member,
             database,
             level: Freshness::default(),
+            permission: Permission::Admin,
             account,
             counters: Counters::default(),
             own: None,
@@ -175,6 +178,33 @@ impl Session {
     /// Charges the client's memory to `account` from now on.
     pub fn set_account(&mut self, account: Arc<Account>) {
         self.account = account;
+    }
+
+    /// Sets the permission for all later statements. A session with `Read` never gets the write
+    /// slot. If it has the slot, its transaction is rolled back.
+    pub fn set_permission(&mut self, permission: Permission) {
+        self.permission = permission;
+        if permission == Permission::Read && self.holds_write_slot() {
+            self.expire("its user may no longer write");
+        }
+        if let Some(own) = &self.own {
+            own.borrowed.connection.lend(&self.account, permission);
+        }
+    }
+
+    /// True when the client has begun a transaction and not ended it. The node may have rolled that
+    /// transaction back.
+    pub fn client_has_transaction(&self) -> bool {
+        !self.believed.is_none()
+    }
+
+    /// Returns the name under which the session has opened its database.
+    pub fn name(&self) -> &quire_base::DatabaseName {
+        self.database.name()
+    }
+
+    pub fn database_id(&self) -> quire_base::DatabaseId {
+        self.database.store().id()
     }
 
     pub fn set_number(&mut self, number: u64) {
@@ -437,6 +467,10 @@ impl Session {
         loop {
             let next = match place {
                 Where::Reader => self.run_on_reader(work, debts).await?,
+                // A reader may write its temporary tables. That needs no slot.
+                Where::Slot if self.permission == Permission::Read => {
+                    Attempt::Elsewhere(Where::Own, work)
+                }
                 // These two futures are large. The boxes keep the future of a short read small.
                 Where::Slot => Box::pin(self.run_in_slot(work, debts)).await?,
                 Where::Own => return Box::pin(self.run_on_own(work, debts)).await,
@@ -454,8 +488,9 @@ impl Session {
         debts: &mut Debts,
     ) -> Result<Attempt<S>, Failure> {
         self.room(&work.cancel).await?;
-        let slot = self.database.take_slot(self.number, self.busy_timeout, &work.cancel).await?;
-        let (epoch, connection) = slot.connection(&self.account).ok_or(Failure::NotLeader)?;
+        let slot = self.wait_for_slot(&work.cancel).await?;
+        let lent = slot.connection(&self.account, self.permission);
+        let (epoch, connection) = lent.ok_or(Failure::NotLeader)?;
         connection.set_last_insert_rowid(self.counters.last_insert_rowid);
         let quick = match self.place_for(&work) {
             Some(_place) if work.is_small() => {
@@ -591,64 +626,12 @@ impl Session {
         }
     }
 
-    /// Gives the session its own connection. If the statement will write, also waits for room in
-    /// the run-ahead window and for the write slot. Returns true if the statement will write.
-    async fn prepare_own<S>(&mut self, work: &Work<S>, debts: &mut Debts) -> Result<bool, Failure> {
-        if self.own.is_none() && work.verb == Verb::Begin && begins_writing(&work.sql) {
-            self.begins_with_slot = false;
-            return self.take_slot(work.verb, &work.cancel, debts).await.map(|()| true);
-        }
-        self.pin()?;
-        let writes = self.will_write(work).await?;
-        let Some(own) = &self.own else { return Err(Failure::NotLeader) };
-        let after_refusal = work.verb == Verb::Begin && std::mem::take(&mut self.begins_with_slot);
-        // The retry after `SQLITE_BUSY_SNAPSHOT` takes the slot at BEGIN. If the disks are full, it
-        // begins without the slot instead of failing, because it might only read.
-        let takes_slot = writes || after_refusal && self.member.check_room().is_ok();
-        // An overtaken transaction reads a version below the head. SQLite refuses its writes, so
-        // waiting for the slot would be useless.
-        if takes_slot && own.slot.is_none() && !own.borrowed.connection.link().is_overtaken() {
-            self.take_slot(work.verb, &work.cancel, debts).await?;
-        }
-        Ok(writes)
-    }
-
-    /// Waits for room in the run-ahead window and for the write slot. A session without an own
-    /// connection takes one from the pool only after that wait. By then the previous writer has
-    /// returned its connection, which has an up-to-date page cache, and this session gets it.
-    async fn take_slot(
-        &mut self,
-        verb: Verb,
-        cancel: &Cancel,
-        debts: &mut Debts,
-    ) -> Result<(), Failure> {
-        self.room(cancel).await?;
-        let slot = self.database.take_slot(self.number, self.busy_timeout, cancel);
-        // Checking the read level may need an answer from a quorum. The check runs during the wait
-        // for the slot, so that it delays other sessions as little as possible.
-        let checked = async {
-            match verb {
-                Verb::Begin => debts.check_level(&self.member, self.level).await,
-                _ => Ok(()),
-            }
-        };
-        let (slot, checked) = tokio::join!(slot, checked);
-        let slot = slot?;
-        checked?;
-        self.pin()?;
-        if let Some(own) = &mut self.own {
-            own.borrowed.connection.link().allow_write(true);
-            own.slot = Some(slot);
-        }
-        Ok(())
-    }
-
     fn pin(&mut self) -> Result<(), Failure> {
         if self.own.is_some() {
             return Ok(());
         }
         self.member.leading_term()?;
-        let borrowed = self.database.own(&self.account)?;
+        let borrowed = self.database.own(&self.account, self.permission)?;
         borrowed.connection.seed(&self.counters);
         borrowed.connection.set_busy_timeout(self.busy_timeout)?;
         self.own = Some(Own { borrowed, slot: None });
@@ -718,31 +701,6 @@ impl Session {
         }
     }
 
-    async fn room(&mut self, cancel: &Cancel) -> Result<(), Failure> {
-        self.member.leading_term()?;
-        self.member.check_room()?;
-        let (store, options) = (self.database.store(), self.member.options());
-        loop {
-            let (versions, bytes) = store.run_ahead();
-            let all_bytes_max =
-                options.run_ahead_bytes_max.saturating_mul(limits::RUN_AHEAD_SHARES);
-            let is_far_ahead = versions >= options.run_ahead_transactions_max
-                || bytes >= options.run_ahead_bytes_max
-                || versions > 0 && store.node_run_ahead_bytes() >= all_bytes_max;
-            if !is_far_ahead {
-                return Ok(());
-            }
-            let oldest = store.applied().version + 1;
-            let waiting = store.wait_applied(oldest, store.epoch());
-            tokio::select! {
-                biased;
-                _ = waiting.resolved() => {}
-                () = cancel.cancelled() => return Err(Failure::Interrupted),
-                () = tokio::time::sleep(self.busy_timeout) => return Err(Failure::Busy),
-            }
-        }
-    }
-
     /// Updates the counters after a statement that may have changed rows, even if it failed.
     fn count(&mut self, sql: &str, ran: Option<Ran>) {
         let Some(ran) = ran else { return };
@@ -763,6 +721,12 @@ impl Session {
 
 impl<S> Answer<S> {
     pub fn into_sink(self) -> S {
+        match self {
+            Answer::Done(_, sink) | Answer::More(sink) => sink,
+        }
+    }
+
+    pub fn sink(&self) -> &S {
         match self {
             Answer::Done(_, sink) | Answer::More(sink) => sink,
         }

@@ -48,6 +48,10 @@ impl Member {
         let MemberParts { options, disturbed, apply, lease, memory, clients, .. } = parts;
         let (weight, run) = (AtomicU64::new(options.weight), env.random.next_u64());
         let sql_threads = SqlThreads::new(env.executor);
+        let metrics = crate::metrics::Metrics::default();
+        let syncs = metrics.log_fsync_duration_seconds.clone();
+        let on_sync = move |took: std::time::Duration| syncs.observe(took.as_secs_f64());
+        log.metrics().on_sync.get_or_init(|| (env.clock.clone(), Box::new(on_sync)));
         let member = Arc::new(Member {
             id,
             env,
@@ -56,6 +60,7 @@ impl Member {
             network,
             catalog,
             options,
+            metrics,
             space,
             idle: memory.open_account(),
             memory,

@@ -137,7 +137,11 @@ impl SlotGuard {
     /// Takes the connection for autocommit statements, with its epoch. Returns `None` if no
     /// connection can be opened. [`SlotGuard::keep_warm`] puts the connection back. Until then its
     /// memory is charged to `account`.
-    pub fn connection(&self, account: &Arc<Account>) -> Option<(u64, Box<Connection>)> {
+    pub fn connection(
+        &self,
+        account: &Arc<Account>,
+        permission: quire_base::Permission,
+    ) -> Option<(u64, Box<Connection>)> {
         let epoch = self.shared.store.epoch();
         let warm = self.shared.line.lock().warm.take();
         // A connection of an earlier epoch may have seen versions that were dropped.
@@ -147,7 +151,7 @@ impl SlotGuard {
             None => (epoch, (self.shared.connect)()?),
         };
         connection.link().allow_write(true);
-        connection.lend(account);
+        connection.lend(account, permission);
         Some((of, connection))
     }
 

@@ -57,14 +57,51 @@ pub struct Config {
     /// if the node is the only voter. Only the flag `--accept-loss` sets this field.
     #[serde(skip)]
     pub accept_loss: bool,
-    /// True when unencrypted traffic is allowed on addresses other than loopback. Default false.
+    /// True when unencrypted traffic is allowed on addresses other than loopback. A cluster then
+    /// has access control only after `quire access on`. Default false.
     pub insecure: bool,
+    /// Secret of the cluster, the same on all members. The node makes its certificates from it.
+    #[serde(with = "text::path")]
+    pub secret_file: Option<PathBuf>,
+    /// Output of `quire cluster invite`. A joining node without a secret gets one with it.
+    #[serde(with = "text::path")]
+    pub invite_file: Option<PathBuf>,
+    /// Certificate chain for clients, in PEM form. Without it, they see the peers' certificate.
+    #[serde(with = "text::path")]
+    pub cert_file: Option<PathBuf>,
+    /// Key of `cert_file`.
+    #[serde(with = "text::path")]
+    pub key_file: Option<PathBuf>,
+    /// CAs of the certificates that clients may show.
+    #[serde(with = "text::path")]
+    pub trusted_ca_file: Option<PathBuf>,
+    /// Certificate chain for peers. It is used instead of one from the secret.
+    #[serde(with = "text::path")]
+    pub peer_cert_file: Option<PathBuf>,
+    /// Key of `peer_cert_file`.
+    #[serde(with = "text::path")]
+    pub peer_key_file: Option<PathBuf>,
+    /// CAs of the peers' certificates.
+    #[serde(with = "text::path")]
+    pub peer_trusted_ca_file: Option<PathBuf>,
+    /// Whether a node with a certificate refuses peers without one. Default `demand`.
+    pub peer_tls: PeerTls,
+    /// More host names under which clients reach the node. Default none.
+    pub extra_names: Vec<String>,
     pub member: MemberSettings,
     pub roles: Roles,
     pub schema: Schema,
     pub timeouts: Timeouts,
     pub limits: Limits,
     pub log: Log,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum PeerTls {
+    /// Peers may use plain text too, while a cluster changes to TLS.
+    Accept,
+    Demand,
 }
 
 /// Properties of this member that the leader uses when it assigns roles.
@@ -216,6 +253,9 @@ pub struct Log {
     pub format: LogFormat,
     /// Level, such as `debug`, or directives, such as `info,quire::raft=debug`. Default `info`.
     pub level: String,
+    /// Duration from which a statement is logged. `none` in text logs none. Default 1 s.
+    #[serde(with = "text::optional_duration")]
+    pub slow_statement: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -282,6 +322,16 @@ impl Default for Config {
             wait: false,
             accept_loss: false,
             insecure: false,
+            secret_file: None,
+            invite_file: None,
+            cert_file: None,
+            key_file: None,
+            trusted_ca_file: None,
+            peer_cert_file: None,
+            peer_key_file: None,
+            peer_trusted_ca_file: None,
+            peer_tls: PeerTls::Demand,
+            extra_names: Vec::new(),
             member: MemberSettings::default(),
             roles: Roles::default(),
             schema: Schema::default(),
@@ -346,7 +396,8 @@ impl Default for Limits {
 
 impl Default for Log {
     fn default() -> Log {
-        Log { format: LogFormat::Text, level: "info".to_owned() }
+        let slow_statement = Some(Duration::from_secs(1));
+        Log { format: LogFormat::Text, level: "info".to_owned(), slow_statement }
     }
 }
 

@@ -6,7 +6,7 @@
 //! node was last seen. The leader writes the heartbeats of all nodes.
 //!
 //! The gate uses that table through a database client. A member with a closed gate refuses ordinary
-//! clients, so the gate's client connects as a peer, on [`Channel::Client`].
+//! clients, so the gate's client connects as a peer, on `Channel::Client`.
 //!
 //! *Invariant*: a node with a gate never serves a client before the gate is open.
 
@@ -27,14 +27,13 @@ use super::NodeError;
 use super::config::{Config, WhenBehind};
 use super::in_process::KnownServers;
 use crate::member::{Leadership, Member};
-use crate::raft::connection::{Identity, connect};
-use crate::raft::frames::Channel;
+use crate::raft::connection::{Identity, MemberDial};
 use crate::raft::messages::Question;
 use crate::raft::network::Network;
 use crate::server::SchemaReporter;
 use quire_base::{DatabaseName, MemberInfo, NodeId, address};
 use quire_client::wire::code;
-use quire_client::{Client, Dial, DriverError, Options, ReadLevel, Stream};
+use quire_client::{Client, Dial, DriverError, Options, ReadLevel};
 use quire_disk::Disk;
 use quire_schema::nodes::{self, NodeRow};
 use quire_schema::{
@@ -135,7 +134,7 @@ impl NodeGate {
     /// Builds the closed gate. From now on the member lets no clients in.
     pub(crate) fn new(parts: Parts<'_>) -> Result<Arc<NodeGate>, NodeError> {
         let Parts { config, program, member, network, dialer, identity, disk } = parts;
-        let dial = PeerDial { dialer: dialer.clone(), identity: identity.clone() };
+        let dial = MemberDial { dialer: dialer.clone(), identity: identity.clone() };
         let given = [vec![config.address.clone()], config.known_addresses()].concat();
         let known = KnownServers::new(member, given);
         let random = member.env().random.clone();
@@ -507,27 +506,6 @@ async fn keep_rows(
         nodes::heartbeat(tx, &listed(row), now).await?;
     }
     Ok(gone.into_iter().map(|row| row.id).collect())
-}
-
-/// Dialer of the gate's database client. It connects as a peer, so a member accepts the connection
-/// even while that member's gate is closed.
-struct PeerDial {
-    dialer: Arc<dyn Dial>,
-    identity: Arc<Identity>,
-}
-
-impl Dial for PeerDial {
-    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
-        let connecting = connect(&self.dialer, &self.identity, 0, address, Channel::Client);
-        Box::pin(async move {
-            let connection = connecting.await.map_err(io::Error::other)?;
-            Ok(Box::new(connection.into_stream()?) as Box<dyn Stream>)
-        })
-    }
-
-    fn needs_callers_runtime(&self) -> bool {
-        true
-    }
 }
 
 /// File system for the gate. It ignores the requested path and opens the node's data directory.

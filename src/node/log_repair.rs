@@ -21,6 +21,7 @@ use crate::raft::calls::{CallClient, CallError};
 use crate::raft::connection::Identity;
 use crate::raft::messages::{PeerRequest, Question};
 use crate::server::Listener;
+use crate::tls::Tls;
 use quire_base::{Env, NodeId, limits};
 use quire_disk::Disk;
 use quire_store::log::repair::{self, Examined, Gap, Repaired};
@@ -42,6 +43,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(5);
 /// Opens the log, and repairs it if necessary.
 pub(crate) async fn open_log(
     listener: &mut Listener,
+    tls: Option<&Tls>,
     disk: &Arc<dyn Disk>,
     config: &Config,
     stored: &mut StoredIdentity,
@@ -93,7 +95,7 @@ pub(crate) async fn open_log(
             Examined::Needs(gap) => {
                 let peers = peers(&**disk, config, stored)?;
                 let repair = LogRepair { disk, gap: &gap, place, peers };
-                lending(listener, disk, stored, env, repair.run(stored, dialer)).await?
+                lending(listener, tls, disk, stored, env, repair.run(stored, dialer)).await?
             }
             Examined::Unprovable => {
                 Err(format!("{place}, and the lost entries cannot be reconstructed"))
@@ -107,7 +109,7 @@ pub(crate) async fn open_log(
                 // the node keeps the log, and sends its entries to peers that ask, until a leader
                 // has removed this node's vote.
                 let giving_up = give_vote_up(&**disk, config, stored, dialer);
-                lending(listener, disk, stored, env, giving_up).await?;
+                lending(listener, tls, disk, stored, env, giving_up).await?;
                 // `set_aside` moves the log away, and the members' addresses may be stored only in
                 // the log. So the addresses are saved in `node.toml` first.
                 stored.others = peers(&**disk, config, stored)?.into_keys().collect();
@@ -129,6 +131,7 @@ pub(crate) async fn open_log(
 /// Runs `work`. Meanwhile sends log entries to peers that ask.
 async fn lending<T>(
     listener: &mut Listener,
+    tls: Option<&Tls>,
     disk: &Arc<dyn Disk>,
     stored: &StoredIdentity,
     env: &Env,
@@ -144,7 +147,7 @@ async fn lending<T>(
     tokio::select! {
         biased;
         done = work => done,
-        never = listener.lend_entries(&identity, lend) => match never {},
+        never = listener.lend_entries(&identity, tls, lend) => match never {},
     }
 }
 

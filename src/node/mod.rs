@@ -25,25 +25,25 @@ mod machine;
 pub mod offline;
 mod registration;
 pub mod salvage;
+pub mod security;
 mod silence;
+mod start;
 
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::stream::{FuturesUnordered, StreamExt as _};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::{AbortHandle, JoinHandle};
-use tokio::time::Instant;
 
+use crate::access::Access;
 use crate::backup::schedule;
 use crate::member::roles::Targets;
 use crate::member::{Member, MemberOptions, MemberParts, RoleOptions};
 use crate::raft::config::{RaftTimeouts, raft_config, without_drift};
-use crate::raft::connection::{ConnectError, Identity, NodeDial, connect};
-use crate::raft::frames::Channel;
+use crate::raft::connection::{Identity, MemberDial, NodeDial};
 use crate::raft::holds::PurgeHolds;
 use crate::raft::lease::LeaseGuard;
 use crate::raft::log_store::LogStore;
@@ -51,15 +51,15 @@ use crate::raft::machine::{Machine, purge as purge_log};
 use crate::raft::network::Network;
 use crate::raft::peers::PeerHandler;
 use crate::raft::{Core, Raft};
-use crate::server::listen::ConnectionContext;
-use crate::server::{self, Listener, Sockets};
+use crate::server::{self, ConnectionContext, Listener, Listeners, SessionRecords, Sockets};
 use crate::sqlite::TempSpace;
-use quire_base::threads::{self, Threads, enter_consensus};
+use crate::tls::Tls;
+use quire_base::threads::{Threads, enter_consensus};
 use quire_base::{Env, Executor, Memory, limits};
 use quire_client::{Client, Dial, Options};
-use quire_disk::{Disk, RealDisk};
+use quire_disk::Disk;
 use quire_schema::Gate;
-use quire_store::log::{Log, LogId};
+use quire_store::log::Log;
 use quire_store::pages::Catalog;
 
 use calls::Hooks;
@@ -68,6 +68,10 @@ use founding::Founding;
 use gate::{NodeGate, Parts, Program};
 use in_process::InProcess;
 use registration::Belonging;
+use start::{
+    NO_IDENTITY, at_own_address, check_log_reaches, check_not_running, check_same_cluster, claim,
+    covered_beyond_log, finish_install, identify, refuse_newer_formats,
+};
 
 pub use config::{Config, ConfigError};
 pub use error::NodeError;
@@ -79,10 +83,6 @@ pub use identity::StoredIdentity;
 
 /// Time limit in [`Node::stop`] for making another member a voter in place of this node.
 const LEAVE_MAX: Duration = Duration::from_secs(3);
-
-/// Pause between attempts to bind the address and lock the directory, while another node of this
-/// process is ending.
-const RELEASE_LOOK: Duration = Duration::from_millis(5);
 
 /// Network, disk, clock, randomness and executor that a node uses. Tests and applications may pass
 /// their own.
@@ -104,6 +104,9 @@ pub struct Node {
     stopping: watch::Sender<bool>,
     serving: JoinHandle<()>,
     tasks: Vec<AbortHandle>,
+    tls: Option<Arc<Tls>>,
+    /// Declared before `running`, so that the file is removed while the directory is locked.
+    control: Option<security::ControlFile>,
     running: Running,
 }
 
@@ -153,9 +156,11 @@ impl Node {
             let config = at_own_address(config).await?;
             config.validate().map_err(wrong)?;
             Program::read(&config)?;
+            security::check(&config)?;
             let (listener, disk) = claim(&config).await?;
+            let config = security::with_secret(config, &*disk).await?;
             let on = Surroundings { listener, dialer: Arc::new(NodeDial), disk, env: Env::real() };
-            Node::assemble(config, on, Some(clients)).await
+            Node::assemble(config, on, Some(clients), true).await
         })
         .await
     }
@@ -165,24 +170,28 @@ impl Node {
     /// [`Config::validate`].
     pub async fn start_on(config: Config, on: Surroundings) -> Result<Node, NodeError> {
         if on.env.executor == Executor::Inline {
-            return Node::assemble(config, on, None).await;
+            return Node::assemble(config, on, None, false).await;
         }
         on_own_threads(|clients| async move {
             let listener = on.listener.move_here().map_err(failed("the listener"))?;
-            Node::assemble(config, Surroundings { listener, ..on }, Some(clients)).await
+            Node::assemble(config, Surroundings { listener, ..on }, Some(clients), false).await
         })
         .await
     }
 
     /// Assembles a node on the current runtime, which runs consensus. `clients` is the runtime that
-    /// serves the clients; `None` means the current runtime.
+    /// serves the clients; `None` means the current runtime. `has_directory` is true if the disk is
+    /// the real directory `config.data_dir`, which then gets a control socket.
     async fn assemble(
         config: Config,
         on: Surroundings,
         clients: Option<Handle>,
+        has_directory: bool,
     ) -> Result<Node, NodeError> {
         let Surroundings { mut listener, dialer, disk, env } = on;
         let program = Program::read(&config)?;
+        let tls = security::load(&config)?;
+        let dialer = tls.as_ref().map_or(dialer.clone(), |tls| tls.dialer(dialer));
         let known = StoredIdentity::load(&*disk)?;
         refuse_newer_formats(&*disk)?;
         let is_new = known.is_none();
@@ -193,8 +202,16 @@ impl Node {
         let mut stored = identify(&config, known, &dialer, &env).await?;
         check_not_running(before, &stored, &dialer).await?;
         check_same_cluster(&config, &stored, &dialer).await?;
-        let log =
-            log_repair::open_log(&mut listener, &disk, &config, &mut stored, &dialer, &env).await?;
+        let log = log_repair::open_log(
+            &mut listener,
+            tls.as_deref(),
+            &disk,
+            &config,
+            &mut stored,
+            &dialer,
+            &env,
+        )
+        .await?;
         if is_new && !log.state().is_empty() {
             return Err(NodeError::Configuration(NO_IDENTITY.to_owned()));
         }
@@ -291,11 +308,19 @@ impl Node {
         });
         core.raft().run();
         let (stopping, _) = watch::channel(false);
+        let is_secure = !config.insecure && tls.as_ref().is_some_and(|tls| tls.demands_peers());
+        let access = Access::open(member.clone(), tls.clone(), is_secure).await;
+        security::warn_if_open(&config, access.rules().is_open());
         let context = ConnectionContext {
             member: member.clone(),
+            access: access.clone(),
+            tls: tls.clone(),
+            allows_plain_text: !is_secure,
+            names: security::names(&config).into(),
             peers,
+            members: Arc::new(MemberDial { dialer: dialer.clone(), identity: identity.clone() }),
             schema: gate.as_ref().map(|gate| gate.reporter()),
-            sessions: Arc::default(),
+            sessions: SessionRecords::new(&member, config.log.slow_statement),
             sockets: sockets(&config),
             closings: Arc::default(),
             changes: Arc::new(Semaphore::new(limits::CHANGE_REQUESTS_MAX)),
@@ -304,8 +329,11 @@ impl Node {
             clients: clients.clone(),
         };
         let (in_process, arriving) = InProcess::new(&config);
-        let serving =
-            tokio::spawn(server::serve(listener, arriving, context, stopping.subscribe()));
+        let bound = has_directory.then(|| security::bind_control(&config.data_dir)).flatten();
+        let (control_listener, control) = bound.unzip();
+        let listeners =
+            Listeners { public: listener, in_process: arriving, control: control_listener };
+        let serving = tokio::spawn(server::serve(listeners, context, stopping.subscribe()));
         let mut tasks = vec![tokio::spawn(checkpoints::keep(
             member.clone(),
             log.clone(),
@@ -341,11 +369,26 @@ impl Node {
             let _clients = clients.as_ref().map(Handle::enter);
             tasks.extend(gate.iter().flat_map(NodeGate::spawn));
             tasks.push(tokio::spawn(schedule::keep(member.clone())));
+            tasks.push(tokio::spawn(access.keep(disk.clone())));
+            let reloading = tls.clone().map(|tls| security::keep_reloading(tls, member.clone()));
+            tasks.extend(reloading.map(tokio::spawn));
         }
         let end = member.catalog().node_end();
         let serving = tokio::spawn(end.clone().join(serving));
         let tasks = tasks.into_iter().map(|task| end.watch(task)).collect();
-        Ok(Node { address, member, disk, gate, in_process, stopping, serving, tasks, running })
+        Ok(Node {
+            address,
+            member,
+            disk,
+            gate,
+            in_process,
+            stopping,
+            serving,
+            tasks,
+            tls,
+            control,
+            running,
+        })
     }
 
     /// Address that other nodes use for this node.
@@ -370,6 +413,11 @@ impl Node {
         self.disk.set_budget(bytes_max);
     }
 
+    /// Reads the files of TLS again now. The node also looks at them every few seconds.
+    pub fn reload_tls(&self) {
+        self.tls.iter().for_each(|tls| security::reload(tls, &self.member));
+    }
+
     /// Stops the node: hands over leadership and role, answers clients, closes connections, and
     /// ends consensus. Then port and threads are free. The directory is free once no caller holds
     /// the member ([`Node::member`]).
@@ -381,7 +429,7 @@ impl Node {
     /// Stops the node without handing over its leadership or its vote. Use it when all nodes of the
     /// cluster stop. It does not stop the other nodes.
     pub async fn stop_with_cluster(self) {
-        let Node { member, disk, gate, stopping, serving, tasks, running, .. } = self;
+        let Node { member, disk, gate, stopping, serving, tasks, control, running, .. } = self;
         stopping.send_replace(true);
         // Waits until the clients have their answers. An error means that the serving task
         // panicked, and the panic is already logged.
@@ -390,7 +438,7 @@ impl Node {
         for task in tasks {
             task.abort();
         }
-        drop((member, disk, gate));
+        drop((control, member, disk, gate));
         running.end().await;
     }
 
@@ -449,242 +497,6 @@ where
             Err(error)
         }
     }
-}
-
-/// Binds the address and locks the directory. Retries for a limited time while another node of this
-/// process is ending, because that node may still hold both.
-async fn claim(config: &Config) -> Result<(Listener, Arc<dyn Disk>), NodeError> {
-    let deadline = Instant::now() + limits::PREVIOUS_NODE_END_MAX;
-    loop {
-        let wait = threads::is_any_ending() && Instant::now() < deadline;
-        let claimed = match bind(config).await {
-            Ok(listener) => open_directory(config).map(|disk| (listener, disk)),
-            Err(error) => Err(error),
-        };
-        match claimed {
-            Err(_) if wait => tokio::time::sleep(RELEASE_LOOK).await,
-            claimed => return claimed,
-        }
-    }
-}
-
-async fn bind(config: &Config) -> Result<Listener, NodeError> {
-    Listener::bind(config.listens_at()).await.map_err(|error| {
-        let key = if config.listen.is_some() { "listen" } else { "address" };
-        NodeError::Configuration(format!(
-            "{key} {}: {error}: choose another with --{key}",
-            config.listens_at()
-        ))
-    })
-}
-
-const NO_IDENTITY: &str = "the data directory has a log, but no node.toml, the file with the \
-                           node's id and cluster: restore that file from a backup; or empty the \
-                           directory, and start the node with its --id and --join ADDRESS: it then \
-                           copies its data from the other members";
-
-const NO_PURPOSE: &str = "the data directory is new: name the nodes of its cluster with --cluster \
-                          A,B,C (the same on each), or use --join ADDRESS to join one, --bootstrap \
-                          to found one alone, or --wait to be added to one";
-
-/// True when the configuration says how an empty node gets into a cluster.
-fn has_purpose(config: &Config) -> bool {
-    config.bootstrap || config.wait || !config.join.is_empty() || !config.cluster.is_empty()
-}
-
-/// If `address` has its default value and `cluster` is set, takes the address from `cluster`.
-async fn at_own_address(config: Config) -> Result<Config, NodeError> {
-    // Looking up names may block.
-    let found = tokio::task::spawn_blocking(move || {
-        let before = StoredIdentity::last_address(&config.data_dir);
-        founding::own_address(&config, before).map(|address| Config { address, ..config })
-    });
-    found.await.unwrap_or_else(|error| Err(NodeError::Failed(error.to_string())))
-}
-
-fn open_directory(config: &Config) -> Result<Arc<dyn Disk>, NodeError> {
-    let path = config.data_dir.display();
-    if !has_purpose(config) && !config.data_dir.exists() {
-        return Err(NodeError::Configuration(NO_PURPOSE.to_owned()));
-    }
-    let disk = RealDisk::open(&config.data_dir).map_err(|error| match error.kind() {
-        std::io::ErrorKind::WouldBlock => NodeError::Configuration(format!(
-            "data directory {path}: another node uses it: stop that node, or choose another with \
-             --dir"
-        )),
-        _ => NodeError::Configuration(format!("data directory {path}: {error}")),
-    })?;
-    Ok(match config.limits.disk_budget {
-        Some(bytes) => disk.with_budget(bytes),
-        None => disk,
-    })
-}
-
-/// Refuses a log or databases of a newer build, before anything is written. The format number in
-/// `node.toml` covers the other files. `StoredIdentity::load` checks that number.
-fn refuse_newer_formats(disk: &dyn Disk) -> Result<(), NodeError> {
-    let newer = match quire_store::log::newer_format(disk).map_err(failed("the log"))? {
-        Some(what) => Some(what),
-        None => quire_store::pages::newer_format(disk).map_err(failed("the databases"))?,
-    };
-    match newer {
-        Some(what) => Err(NodeError::Configuration(format!(
-            "the data directory was written by a newer version of quire ({what}, which this one \
-             cannot read): start that version"
-        ))),
-        None => Ok(()),
-    }
-}
-
-/// Finds this node's identity, from its directory and its configuration.
-async fn identify(
-    config: &Config,
-    known: Option<StoredIdentity>,
-    dialer: &Arc<dyn Dial>,
-    env: &Env,
-) -> Result<StoredIdentity, NodeError> {
-    let wrong = |what: String| Err(NodeError::Configuration(what));
-    // With a `cluster` list, the id comes from the list or from the other nodes. So a stored id is
-    // ignored until the node belongs to a cluster.
-    let known = known.filter(|known| config.cluster.is_empty() || known.cluster.is_some());
-    let Some(known) = known else {
-        if !has_purpose(config) {
-            return wrong(NO_PURPOSE.to_owned());
-        }
-        let cluster = founding::known_as(config, dialer, env).await;
-        if config.bootstrap && cluster.is_some() {
-            return wrong(
-                "bootstrap: nodes of `cluster` belong to a cluster already, and this one would found a \
-                 second: leave --bootstrap out"
-                    .to_owned(),
-            );
-        }
-        let listed = cluster.unwrap_or_else(|| founding::number_of(config));
-        // A new id is random, so it is very unlikely that another node has it. The id is below
-        // 2^53, so an `f64` holds it exactly.
-        let new = || (env.random.next_u64() >> 11).max(1 << 32);
-        let id = match config.id.or(listed) {
-            Some(id) => id,
-            None if config.bootstrap => 1,
-            None => new(),
-        };
-        // A new node must catch up before it may campaign. If the node founds a cluster,
-        // `entries_needed` is cleared again.
-        return Ok(StoredIdentity::new(id, &config.address).with_entries_needed());
-    };
-    match config.id {
-        Some(id) if id != known.id => wrong(format!(
-            "the data directory belongs to node {}, not {id}: choose its own with --dir, or leave \
-             --id out",
-            known.id
-        )),
-        _ if config.address == known.address => Ok(known),
-        _ if known.cluster.is_none() && config.known_addresses().is_empty() => wrong(format!(
-            "the address of this node has changed from {} to {}, but it knows no cluster to \
-             notify: name a member with --join ADDRESS, or start it with --address {}",
-            known.address, config.address, known.address
-        )),
-        _ => {
-            tracing::info!(
-                before = known.address,
-                now = config.address,
-                "this node has a new address"
-            );
-            Ok(StoredIdentity { address: config.address.clone(), ..known })
-        }
-    }
-}
-
-/// Purges the log up to the snapshot, if this start has finished an interrupted snapshot install.
-fn finish_install(log: &Log, catalog: &Catalog) -> Result<(), NodeError> {
-    let Some(last) = catalog.installed_at_start() else { return Ok(()) };
-    purge_log(log, last).map_err(failed("the log"))?;
-    catalog.forget_install().map_err(failed("incoming"))
-}
-
-/// Fails if an address in `join` or `cluster` belongs to another cluster. Waits only a moment for
-/// answers, because members may be starting too.
-async fn check_same_cluster(
-    config: &Config,
-    stored: &StoredIdentity,
-    dialer: &Arc<dyn Dial>,
-) -> Result<(), NodeError> {
-    let known = config.known_addresses();
-    if stored.cluster_id() == 0 || known.is_empty() {
-        return Ok(());
-    }
-    let identity = Identity::new(stored.id, stored.cluster_id());
-    let asked: FuturesUnordered<_> = known
-        .iter()
-        .map(|address| connect(dialer, &identity, 0, address, Channel::Requests))
-        .collect();
-    let wrong = asked.filter_map(|answer| async move {
-        match answer {
-            Err(ConnectError::WrongCluster { address }) => Some(address),
-            _ => None,
-        }
-    });
-    let mut wrong = std::pin::pin!(wrong);
-    match tokio::time::timeout(limits::JOIN_CHECK_MAX, wrong.next()).await {
-        Ok(Some(address)) => Err(NodeError::Configuration(format!(
-            "the data directory belongs to another cluster than {address}. If its cluster was \
-             recovered without this node, start with an empty directory. Otherwise correct --dir, \
-             --join or --cluster"
-        ))),
-        Ok(None) | Err(_) => Ok(()),
-    }
-}
-
-/// Fails if a node with this id still runs at the old address `before`. In that case this data
-/// directory is a copy.
-async fn check_not_running(
-    before: Option<String>,
-    stored: &StoredIdentity,
-    dialer: &Arc<dyn Dial>,
-) -> Result<(), NodeError> {
-    let Some(before) = before.filter(|before| *before != stored.address) else { return Ok(()) };
-    // Connect under another id, because a node refuses a peer that has the node's own id.
-    let asker = Identity::new(stored.id ^ 1 << 63, stored.cluster_id());
-    let asked = connect(dialer, &asker, stored.id, &before, Channel::Requests);
-    match tokio::time::timeout(limits::JOIN_CHECK_MAX, asked).await {
-        Ok(Ok(_)) => Err(NodeError::Configuration(format!(
-            "node {} still runs at {before}, and this is a copy of its data directory: stop that \
-             node first, or, for a new member, choose an empty directory and another --id",
-            stored.id
-        ))),
-        _ => Ok(()),
-    }
-}
-
-/// Checks that the log fits the checkpoint record. The log must not end before the last entry that
-/// the record covers, and no later entry may be purged. Otherwise part of the log was lost, or the
-/// record is an old copy.
-fn check_log_reaches(log: &Log, catalog: &Catalog) -> Result<(), NodeError> {
-    let state = log.state();
-    let recorded = catalog.recorded().last.map(|last| last.index);
-    let advice = "part of the data directory is missing: restore the whole directory from a \
-                  backup, or remove this member and join the cluster again";
-    if let Some(purged) = state.purged.filter(|purged| recorded < Some(purged.index)) {
-        let covers = recorded.map_or("nothing".to_owned(), |index| format!("entry {index}"));
-        return Err(NodeError::Failed(format!(
-            "the log begins after entry {}, and the checkpoint record covers {covers}: {advice}",
-            purged.index
-        )));
-    }
-    match covered_beyond_log(log, catalog) {
-        None => Ok(()),
-        Some(covered) => Err(NodeError::Failed(format!(
-            "the log ends before entry {}, which the checkpoint covers: {advice}",
-            covered.index
-        ))),
-    }
-}
-
-/// Returns the last entry that the checkpoint record covers, if the log ends before it.
-fn covered_beyond_log(log: &Log, catalog: &Catalog) -> Option<LogId> {
-    let state = log.state();
-    let last = state.last.max(state.purged).map(|last| last.index);
-    catalog.recorded().last.filter(|covered| last < Some(covered.index))
 }
 
 fn sockets(config: &Config) -> Arc<Sockets> {

@@ -420,6 +420,27 @@ pub fn connect(
     }
 }
 
+/// Connects to a member on [`Channel::Client`]. The member trusts such a client, and serves it even
+/// while its schema gate is closed.
+pub struct MemberDial {
+    pub dialer: Arc<dyn Dial>,
+    pub identity: Arc<Identity>,
+}
+
+impl Dial for MemberDial {
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
+        let connecting = connect(&self.dialer, &self.identity, 0, address, Channel::Client);
+        Box::pin(async move {
+            let connection = connecting.await.map_err(io::Error::other)?;
+            Ok(Box::new(connection.into_stream()?) as Box<dyn Stream>)
+        })
+    }
+
+    fn needs_callers_runtime(&self) -> bool {
+        true
+    }
+}
+
 /// Earlier builds recognise this refusal by its text, so the text must not change.
 const WRONG_CLUSTER: &str = "wrong cluster: this node belongs to another one";
 

@@ -75,8 +75,8 @@ pub enum Channel {
     Requests = 2,
     /// Transfer of snapshots, one at a time.
     Snapshot = 3,
-    /// Client protocol, for the SQL that a member's schema gate sends to the leader. A node serves
-    /// this channel even while its gate still keeps clients out.
+    /// A client's protocol, for a member's schema gate and for forwarded HTTP requests. A node
+    /// trusts this channel, and serves it even while its gate still keeps clients out.
     Client = 4,
 }
 

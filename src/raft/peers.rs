@@ -186,16 +186,17 @@ pub struct PeerHandler {
     pub refused: Mutex<String>,
 }
 
-/// Serves one connection until the peer closes it (`Ok`) or an error occurs. Calls `admitted` after
-/// the handshake, with the channel (the purpose of the connection). Returns the stream if the peer
-/// is going to use the client protocol.
+/// Serves one connection until the peer closes it (`Ok`) or an error occurs. `screen` may refuse
+/// the peer's hello. Calls `admitted` after the handshake, with the channel (the purpose of the
+/// connection). Returns the stream if the peer is going to use a client's protocol.
 pub(crate) async fn serve(
     stream: impl Stream,
     handler: Arc<PeerHandler>,
+    screen: impl FnOnce(&Hello) -> Result<(), String>,
     admitted: impl FnOnce(Channel),
 ) -> Result<Option<Box<dyn Stream>>, TransferError> {
     let mut connection = PeerConnection::new(Box::new(stream));
-    let handshake = admit_peer(&mut connection, &handler);
+    let handshake = admit_peer(&mut connection, &handler, screen);
     let limited = tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, handshake).await;
     let peer = limited.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
     let Some((hello, channel)) = peer else { return Ok(None) };
@@ -215,10 +216,15 @@ pub(crate) async fn serve(
 async fn admit_peer(
     connection: &mut PeerConnection,
     handler: &PeerHandler,
+    screen: impl FnOnce(&Hello) -> Result<(), String>,
 ) -> io::Result<Option<(Hello, Channel)>> {
     let hello = read_hello(connection).await?;
     let identity = &handler.identity;
-    match enter(handler, &hello).await {
+    let entered = match screen(&hello) {
+        Ok(()) => enter(handler, &hello).await,
+        Err(reason) => Err(reason.into()),
+    };
+    match entered {
         Ok(channel) => {
             // Only members may know the cluster's id. So the answer contains the id only if the
             // peer has sent the id itself.

@@ -4,41 +4,78 @@
 
 use std::sync::Arc;
 
+use crate::access::{Access, Caller, Need};
 use crate::backup::schedule;
-use crate::member::{ImportTarget, Member};
+use crate::member::{Failure, ImportTarget, Member};
 use crate::sqlite::Cancel;
-use quire_base::DatabaseName;
 use quire_base::memory::Account;
+use quire_base::{DatabaseName, Permission};
 use quire_client::wire::{self, CatalogAction, ImportAction, Response, ScheduleAction, Text, code};
 
 use super::refusal::Refusal;
+use super::schema::SchemaReporter;
 
 fn name(text: &Text) -> Result<DatabaseName, Refusal> {
     DatabaseName::new(&text.to_string_lossy())
         .map_err(|error| Refusal::new(code::ERROR, &error.to_string()))
 }
 
-/// Changes the catalog. `gated` is the database of this node's schema gate, if there is a gate.
+/// Returns the names of the databases that `caller` may read.
+pub(super) fn readable(member: &Member, access: &Access, caller: &Caller) -> Vec<DatabaseName> {
+    let rules = access.rules();
+    let may_read = |name: &DatabaseName| {
+        !name.is_hidden() && rules.check(caller, Need::On(name.as_str(), Permission::Read)).is_ok()
+    };
+    member.catalog().all().into_iter().map(|store| store.name()).filter(may_read).collect()
+}
+
+/// Changes the catalog. `gate` is this node's schema gate, if it has one.
 pub(super) async fn change(
     member: &Member,
+    access: &Access,
+    gate: Option<&SchemaReporter>,
     action: &CatalogAction,
-    gated: Option<&str>,
 ) -> Result<Response, Refusal> {
     match action {
-        CatalogAction::Drop(old) | CatalogAction::Rename(old, _)
-            if old.as_str().is_some_and(|old| Some(old) == gated) =>
-        {
-            let why = format!(
-                "the database {old} has the schema gate of the nodes: start them without --schema \
-                 first"
-            );
-            return Err(Refusal::new(code::ERROR, &why));
-        }
         CatalogAction::Create(new) => member.create_database(&name(new)?).await?,
-        CatalogAction::Drop(old) => member.drop_database(&name(old)?).await?,
-        CatalogAction::Rename(old, new) => member.rename_database(&name(old)?, &name(new)?).await?,
+        CatalogAction::Drop(old) => drop(member, access, gate, &name(old)?).await?,
+        CatalogAction::Rename(old, new) => {
+            let (old, new) = (name(old)?, name(new)?);
+            check_not_gated(gate, &old)?;
+            member.rename_database(&old, &new).await?;
+            // "Not leader" would make the client repeat the renaming.
+            let moved = access.move_grants(old.as_str(), Some(new.as_str())).await;
+            moved.map_err(|failure| {
+                let why = format!(
+                    "{old} was renamed, but its roles were not ({failure}): grant them again"
+                );
+                Refusal::new(code::ERROR, &why)
+            })?;
+        }
     }
     Ok(Response::Empty)
+}
+
+/// Drops a database. Its roles go first, so that they never apply to a later one of this name.
+pub(super) async fn drop(
+    member: &Member,
+    access: &Access,
+    gate: Option<&SchemaReporter>,
+    name: &DatabaseName,
+) -> Result<(), Failure> {
+    check_not_gated(gate, name)?;
+    member.existing(name).await?;
+    access.move_grants(name.as_str(), None).await?;
+    member.drop_database(name).await
+}
+
+fn check_not_gated(gate: Option<&SchemaReporter>, name: &DatabaseName) -> Result<(), Failure> {
+    if gate.is_none_or(|gate| gate.database != name.as_str()) {
+        return Ok(());
+    }
+    Err(Failure::Refused(format!(
+        "the database {name} has the schema gate of the nodes: start them without --schema first"
+    )))
 }
 
 pub(super) async fn import(

@@ -55,6 +55,10 @@ impl Dumping {
         Ok((Dumping { snapshot, name, next: 1 }, head))
     }
 
+    pub(super) fn name(&self) -> &str {
+        self.name.as_str()
+    }
+
     pub(super) fn snapshot(&self) -> &Snapshot {
         &self.snapshot
     }

@@ -29,12 +29,13 @@ use quire_client::wire::{
     Frame, FrameDecoder, Handshake, Header, Request, Response, code, request,
 };
 
+use super::context::ConnectionContext;
 use super::cores::avoid_senders_core;
-use super::listen::{CLOSED_FOR_ANOTHER, ConnectionContext};
 use super::peek::Peek;
-use super::request::{Client, Origin, Said};
+use super::request::{Client, Said};
 use super::sessions::{self, SessionRecord};
-use super::sockets::{SocketPlace, SocketState, WatchedStream};
+use super::sockets::{CLOSED_FOR_ANOTHER, SocketState, WatchedStream};
+use super::visit::{Origin, Visit};
 use quire_client::Polling;
 
 struct Socket {
@@ -45,6 +46,10 @@ struct Socket {
     ended: bool,
     /// Size limit of a frame after the client's Open request. Before Open, the limit is smaller.
     frame_bytes_max: usize,
+    /// Size limit that the client has asked for, but not got yet. Only a known client gets it.
+    wanted_bytes_max: Option<usize>,
+    /// True when the client had a role after its last request.
+    is_known: bool,
     /// Memory of the received requests. It is charged to the connection's memory account.
     held: Held,
     running_bytes: usize,
@@ -103,29 +108,28 @@ enum ConnectionEnd {
 }
 
 impl Socket {
-    /// Moves the socket to the current runtime.
-    fn move_here(self) -> io::Result<Socket> {
-        Ok(Socket { stream: self.stream.move_here()?, ..self })
-    }
-
     /// Writes `bytes`. Fails when the client reads nothing for `stall_max`.
     async fn send(&mut self, mut bytes: &[u8], stall_max: Duration) -> io::Result<()> {
+        let stalled = |_| {
+            let what = format!("the client read nothing of its answer for {stall_max:?}");
+            io::Error::new(io::ErrorKind::TimedOut, what)
+        };
         while !bytes.is_empty() {
             // Most writes complete at once, so the first attempt sets no timer.
             let written = match poll_immediate(self.stream.write(bytes)).await {
                 Some(written) => Ok(written),
                 None => tokio::time::timeout(stall_max, self.stream.write(bytes)).await,
             };
-            let stalled = |_| {
-                let what = format!("the client read nothing of its answer for {stall_max:?}");
-                io::Error::new(io::ErrorKind::TimedOut, what)
-            };
             match written.map_err(stalled)?? {
                 0 => return Err(io::ErrorKind::WriteZero.into()),
                 some => bytes = bytes.get(some..).unwrap_or_default(),
             }
         }
-        Ok(())
+        // TLS may still hold the last bytes.
+        match poll_immediate(self.stream.flush()).await {
+            Some(flushed) => flushed,
+            None => tokio::time::timeout(stall_max, self.stream.flush()).await.map_err(stalled)?,
+        }
     }
 
     /// Reads once and queues the complete frames. If the connection's memory account has no room
@@ -183,17 +187,20 @@ impl Socket {
 
     fn take_frames(&mut self) -> io::Result<()> {
         while self.ahead.len() < limits::REQUESTS_AHEAD_MAX {
+            if let Some(bytes_max) = self.wanted_bytes_max.take_if(|_| self.is_known) {
+                self.decoder.set_frame_bytes_max(bytes_max);
+            }
             match self.decoder.next_frame() {
                 Ok(Some(frame)) => {
                     self.progress = None;
                     if frame.header.kind == request::kind::OPEN {
                         // Raises the size limit now, because the client may send a large request
                         // without waiting for the answer to Open.
-                        self.decoder.set_frame_bytes_max(self.frame_bytes_max);
+                        self.wanted_bytes_max = Some(self.frame_bytes_max);
                     } else if frame.header.kind == request::kind::IMPORT {
                         let piece =
                             limits::IMPORT_PIECE_BYTES + limits::FRAME_BYTES_BEFORE_OPEN_MAX;
-                        self.decoder.set_frame_bytes_max(self.frame_bytes_max.max(piece));
+                        self.wanted_bytes_max = Some(self.frame_bytes_max.max(piece));
                     }
                     self.ahead.push_back(frame);
                 }
@@ -217,18 +224,18 @@ fn frame_bytes(frame: &Frame) -> usize {
 
 /// Serves one client until it leaves or breaks the protocol, or the node stops. Holds `serving`
 /// until then, so that a stopping listener can wait for this client.
-pub(crate) async fn serve(
-    stream: WatchedStream,
-    place: SocketPlace,
+pub(super) async fn serve(
+    visit: Visit,
     handshake: Handshake,
-    origin: Origin,
     context: ConnectionContext,
     stopping: watch::Receiver<bool>,
     serving: mpsc::Sender<()>,
 ) {
-    let (from, is_member) = (sessions::name_of(&stream), origin == Origin::Member);
-    let record = context.sessions.add(&context.member, from, is_member);
-    let account = record.account().clone();
+    let Visit { stream, place, caller, origin } = visit;
+    let (from, is_member) = (caller.from.clone(), origin == Origin::Member);
+    let record = context.sessions.add(&context.member, from, is_member, false);
+    let (account, state) = (record.account().clone(), place.state().clone());
+    let mut client = Client::new(&context, handshake, (caller, origin), place, record.clone());
     let mut socket = Socket {
         stream,
         decoder: FrameDecoder::new(limits::FRAME_BYTES_BEFORE_OPEN_MAX),
@@ -236,15 +243,18 @@ pub(crate) async fn serve(
         ahead: VecDeque::new(),
         ended: false,
         frame_bytes_max: context.frame_bytes_max,
+        wanted_bytes_max: None,
+        is_known: client.is_known(),
         held: account.hold_nothing(),
         running_bytes: 0,
         waits_since: None,
         frame_timeout: context.frame_timeout,
         progress: None,
-        place: place.state().clone(),
+        place: state,
     };
-    let mut client = Client::new(&context, handshake, origin, place, record.clone());
-    let requests_max = context.clients.as_ref().map(|_| REQUESTS_BEFORE_MOVE_MAX);
+    // The consensus thread answers no request of a stranger.
+    let requests_max = if socket.is_known { REQUESTS_BEFORE_MOVE_MAX } else { 0 };
+    let requests_max = context.clients.as_ref().map(|_| requests_max);
     let ended =
         answer_requests(&mut socket, &mut client, &record, stopping.clone(), requests_max).await;
     let (Ok(ConnectionEnd::Moves), Some(clients)) = (&ended, context.clients.clone()) else {
@@ -252,8 +262,8 @@ pub(crate) async fn serve(
     };
     clients.spawn(async move {
         let _serving = serving;
-        match socket.move_here() {
-            Ok(mut socket) => {
+        match socket.stream.move_here() {
+            Ok(()) => {
                 let ended =
                     answer_requests(&mut socket, &mut client, &record, stopping, None).await;
                 part(socket, client, ended, &context).await;
@@ -307,21 +317,14 @@ async fn refuse(mut socket: Socket, why: &Response) {
     }
 }
 
-/// Lets a client read why it was refused, before the connection is closed. A client reads only
-/// after it has sent its whole request. If the node closed earlier, the client's write would fail
-/// and it would miss the answer. So the node reads and drops the rest of the request.
+/// Frees the memory of a refused client, and lets it read why it was refused.
 async fn let_read(socket: Socket) {
     let Socket { mut stream, place, held, decoder, ahead, .. } = socket;
     drop((decoder, ahead, held));
     place.keep(false);
-    let until_closed = async {
-        stream.shutdown().await?;
-        tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
-    };
     tokio::select! {
         biased;
-        // An error means that the client has gone.
-        _ = tokio::time::timeout(limits::REFUSAL_READ_MAX, until_closed) => {}
+        () = stream.let_read() => {}
         () = place.closed() => {}
     }
 }
@@ -449,6 +452,8 @@ async fn answer(
         let first = std::pin::pin!(client.answer(request, &cancel, &mut out));
         run_while_reading(socket, record, &cancel, first).await?
     };
+    // The client may send a large request as soon as it has this answer.
+    socket.is_known = socket.is_known || client.is_known();
     loop {
         match said {
             Said::All => {

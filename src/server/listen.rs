@@ -1,19 +1,18 @@
 //! Listener and addresses: `host:port`, the path of a Unix socket (`/run/q.sock`, `unix:q.sock`),
-//! or an abstract Unix name (`@name`). The first eight bytes of a connection name its protocol, and
-//! must arrive within a time limit.
+//! or an abstract Unix name (`@name`). The accept loop hands each connection to the porter.
 //!
 //! An application that embeds the node, or a test, can also hand over connected streams through a
 //! channel (`Listener::Streams`).
 //!
-//! *Invariant*: [`Sockets`] counts each connection from accept to close. Clients cannot use up the
+//! *Invariant*: [`Sockets`](super::Sockets) counts each connection from accept to close. Clients cannot use up the
 //! file descriptors: some are reserved for the rest of the node.
 
+use std::any::Any;
 use std::convert::Infallible;
 use std::io;
 use std::net::IpAddr;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileTypeExt as _;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,23 +21,22 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use rustix::process::{Resource, getrlimit};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, UnixListener, UnixStream};
-use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 
-use crate::member::Member;
+use crate::access::Caller;
 use crate::raft::connection::{Identity, prepare_tcp};
-use crate::raft::frames::{Channel, PREAMBLE};
+use crate::raft::frames::PREAMBLE;
 use crate::raft::messages::PeerRefusal;
-use crate::raft::peers::{self, PeerHandler};
+use crate::raft::peers;
+use crate::tls::{Tls, Visitor};
 use quire_base::limits;
 use quire_client::wire::Handshake;
 
-use super::closings::Closings;
-use super::gateway;
-use super::request::Origin;
-use super::schema::SchemaReporter;
-use super::sessions::SessionRecords;
-use super::sockets::{SocketPlace, Sockets, WatchedStream, unbox};
+use super::context::ConnectionContext;
+use super::porter::Porter;
+use super::sessions::name_of;
+use super::sockets::WatchedStream;
+use super::visit::{Origin, Visit};
 use quire_base::address::Kind;
 use quire_client::Stream;
 
@@ -51,10 +49,6 @@ const CLOSE_PAUSE: Duration = Duration::from_millis(1);
 
 /// Most connections that `Listener::lend_entries` serves at a time.
 const BORROWERS_MAX: usize = 32;
-
-/// Reason in the log when an idle connection is closed to make room for another one.
-pub(super) const CLOSED_FOR_ANOTHER: &str =
-    "the node needed room for another connection, and this one was silent and had no database open";
 
 pub enum Listener {
     Tcp(TcpListener),
@@ -135,13 +129,12 @@ impl Listener {
     pub async fn lend_entries(
         &mut self,
         identity: &Identity,
+        tls: Option<&Tls>,
         read: impl Fn(Bytes) -> BoxFuture<'static, Result<Bytes, PeerRefusal>>,
     ) -> Infallible {
-        let serve = async |mut stream: Box<dyn Stream>| {
-            let mut word = [0; Handshake::BYTES];
-            let read_word =
-                tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, stream.read_exact(&mut word));
-            if matches!(read_word.await, Ok(Ok(_))) && word == PREAMBLE {
+        let serve = async |stream| {
+            let peer = tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, accept_peer(stream, tls));
+            if let Ok(Some(stream)) = peer.await {
                 // The timeout ends even a busy connection. The peer can then connect again.
                 let lending = peers::lend_entries(stream, identity, &read);
                 let _ = tokio::time::timeout(limits::FRAME_TIMEOUT, lending).await;
@@ -189,47 +182,67 @@ impl Listener {
     }
 }
 
-#[derive(Clone)]
-pub struct ConnectionContext {
-    pub member: Arc<Member>,
-    /// Handler for the peers' connections.
-    pub peers: Arc<PeerHandler>,
-    /// Reports about the schema gate, if the node has one.
-    pub schema: Option<Arc<SchemaReporter>>,
-    pub sessions: Arc<SessionRecords>,
-    pub sockets: Arc<Sockets>,
-    pub closings: Arc<Closings>,
-    /// Limits how many requests to change the cluster's members run at a time.
-    pub changes: Arc<Semaphore>,
-    /// Size limit of a frame after the client's Open request. Before Open, the limit is smaller.
-    pub frame_bytes_max: usize,
-    /// Time in which a frame must be complete or have grown by [`limits::FRAME_PROGRESS_BYTES`].
-    pub frame_timeout: Duration,
-    /// Runtime for clients' statements. `None`: the runtime that accepts connections.
-    pub clients: Option<Handle>,
+/// Reads the start of a peer's connection, with the same demand for TLS as the porter has.
+async fn accept_peer(stream: Box<dyn Stream>, tls: Option<&Tls>) -> Option<Box<dyn Stream>> {
+    let (mut stream, mut word) = (WatchedStream::alone(stream), [0; Handshake::BYTES]);
+    stream.read_exact(&mut word).await.ok()?;
+    if word == PREAMBLE {
+        return tls.is_none_or(|tls| !tls.demands_peers()).then_some(Box::new(stream));
+    }
+    stream.unread(&word);
+    let (mut stream, Visitor::Peer { .. }) = tls?.accept(stream).await.ok()? else { return None };
+    stream.read_exact(&mut word).await.ok()?;
+    (word == PREAMBLE).then_some(Box::new(stream))
+}
+
+/// All sources of a node's connections.
+pub struct Listeners {
+    pub public: Listener,
+    /// Connections of the application that embeds the node. They are trusted.
+    pub in_process: Listener,
+    /// The control socket. Its connections are trusted if they come from this user or from root.
+    pub control: Option<UnixListener>,
+}
+
+/// Waits for a connection to the control socket. Other users' connections are closed.
+async fn accept_control(control: &mut Option<Listener>) -> io::Result<Accepted> {
+    let Some(listener) = control else { return std::future::pending().await };
+    loop {
+        let accepted = listener.accept().await?;
+        let unix = (&*accepted.stream as &dyn Any).downcast_ref::<UnixStream>();
+        let user = unix.and_then(|unix| unix.peer_cred().ok()).map(|peer| peer.uid());
+        if user == Some(0) || user == Some(rustix::process::geteuid().as_raw()) {
+            return Ok(accepted);
+        }
+    }
 }
 
 /// Accepts connections until `stopping` is true. Then waits until the clients are answered and
 /// their connections have ended, for at most [`limits::SHUTDOWN_CLOSE_MAX`].
 pub async fn serve(
-    mut listener: Listener,
-    mut in_process: Listener,
+    listeners: Listeners,
     context: ConnectionContext,
     mut stopping: watch::Receiver<bool>,
 ) {
     // Each served client holds a clone of `serving`. So `served` closes when all have ended.
     let (serving, mut served) = mpsc::channel::<()>(1);
+    let porter = Porter::new(context, stopping.clone(), serving.downgrade());
+    let (context, Listeners { mut public, mut in_process, control }) = (&porter.context, listeners);
+    let mut control = control.map(Listener::Unix);
     let mut log_time = tokio::time::interval(limits::CLOSINGS_LOG_EVERY);
     loop {
-        let accepted = tokio::select! {
+        let (accepted, origin, trusted_as) = tokio::select! {
             biased;
             _ = stopping.wait_for(|stop| *stop) => break,
             _ = log_time.tick() => {
                 context.closings.log_repeated();
                 continue;
             }
-            accepted = in_process.accept() => accepted,
-            accepted = listener.accept() => accepted,
+            accepted = in_process.accept() => (accepted, Origin::Client, Some("this process")),
+            accepted = accept_control(&mut control) => {
+                (accepted, Origin::Control, Some("control socket"))
+            }
+            accepted = public.accept() => (accepted, Origin::Client, None),
         };
         match accepted {
             Ok(Accepted { stream, from, descriptors }) => {
@@ -240,14 +253,15 @@ pub async fn serve(
                 }
                 let scarce = descriptors != Descriptors::Plenty;
                 let Some(place) = context.sockets.admit(from, scarce) else {
-                    context.closings.note(
-                        "too many connections are open: close some, or raise limits.connections",
-                    );
+                    let why =
+                        "too many connections are open: close some, or raise limits.connections";
+                    porter.refuse("unknown", "room", why);
                     continue;
                 };
+                let mut caller = Caller::stranger(&name_of(&*stream));
+                trusted_as.inspect(|name| caller.trust(name));
                 let stream = WatchedStream::new(stream, &place);
-                let (stopping, serving) = (stopping.clone(), serving.downgrade());
-                tokio::spawn(welcome(stream, place, context.clone(), stopping, serving));
+                tokio::spawn(porter.clone().welcome(Visit { stream, place, caller, origin }));
             }
             Err(error) => {
                 // The usual reason is a lack of file descriptors.
@@ -261,79 +275,7 @@ pub async fn serve(
             }
         }
     }
-    drop((listener, in_process, serving));
+    drop((public, in_process, control, serving));
     let _ = tokio::time::timeout(limits::SHUTDOWN_CLOSE_MAX, served.recv()).await;
     context.closings.log_repeated();
-}
-
-/// Serves a connection from its first bytes on.
-async fn welcome(
-    stream: WatchedStream,
-    place: SocketPlace,
-    context: ConnectionContext,
-    stopping: watch::Receiver<bool>,
-    serving: mpsc::WeakSender<()>,
-) {
-    let state = place.state().clone();
-    let client = tokio::select! {
-        biased;
-        () = state.closed() => return context.closings.note(CLOSED_FOR_ANOTHER),
-        client = identify(stream, &place, &context) => client,
-    };
-    let Some((stream, handshake, origin)) = client else { return };
-    // The upgrade fails if the node is stopping and no longer waits for clients.
-    let Some(serving) = serving.upgrade() else { return };
-    gateway::serve(stream, place, handshake, origin, context, stopping, serving).await;
-}
-
-/// Reads the first eight bytes of a connection, and returns the stream if a client sent them. If a
-/// peer sent them, serves the peer here. A peer's stream is returned only if the peer switches to
-/// the client protocol.
-async fn identify(
-    mut stream: WatchedStream,
-    place: &SocketPlace,
-    context: &ConnectionContext,
-) -> Option<(WatchedStream, Handshake, Origin)> {
-    let mut word = first_word(&mut stream, context).await?;
-    let mut origin = Origin::Client;
-    if word == PREAMBLE {
-        // Connections for log entries and snapshots are never closed to make room, because only
-        // members open them. Other kinds of peer connection may come from nodes that are not
-        // members, so they may be closed.
-        let admitted = |channel| {
-            place.state().keep(matches!(channel, Channel::Append | Channel::Snapshot));
-        };
-        match peers::serve(stream, context.peers.clone(), admitted).await {
-            Ok(served) => stream = *unbox::<WatchedStream>(served?).ok()?,
-            Err(error) => {
-                tracing::debug!(%error, "a peer's connection ended");
-                return None;
-            }
-        }
-        origin = Origin::Member;
-        word = first_word(&mut stream, context).await?;
-    }
-    let handshake = Handshake::from_word(u64::from_le_bytes(word));
-    if handshake.is_none() {
-        let word = u64::from_le_bytes(word);
-        context.closings.note(format!(
-            "unknown protocol {word:016x}: only dqlite clients and Quire nodes can connect"
-        ));
-    }
-    Some((stream, handshake?, origin))
-}
-
-/// Reads the eight bytes that name the protocol. `None` if they do not come in time.
-async fn first_word(
-    stream: &mut WatchedStream,
-    context: &ConnectionContext,
-) -> Option<[u8; Handshake::BYTES]> {
-    let mut word = [0; Handshake::BYTES];
-    match tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, stream.read_exact(&mut word)).await {
-        Ok(Ok(_)) => return Some(word),
-        // The other side has closed the connection.
-        Ok(Err(_)) => {}
-        Err(_) => context.closings.note("no protocol number arrived in time"),
-    }
-    None
 }

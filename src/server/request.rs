@@ -2,11 +2,13 @@
 //! statements and session.
 //!
 //! *Invariant*: a request is checked in this order, and the first failed check gives the error:
-//! this node leads, the database is open, the statement exists, the parameters are valid. The first
+//! the client has the role, this node leads, the database is open, the statement exists, the parameters are valid. The second
 //! check is skipped for a client that also reads on followers.
 
 mod batch;
 mod end;
+mod open;
+mod permit;
 mod stores;
 mod watch;
 
@@ -16,10 +18,11 @@ use std::time::Duration;
 use bytes::BytesMut;
 use tokio::sync::Semaphore;
 
+use crate::access::{Access, Caller};
 use crate::member::{Failure, Member, Session, session};
 use crate::sqlite::{Cancel, Ran};
 use quire_base::memory::{Account, Held};
-use quire_base::{DatabaseName, Freshness, ReadLevel, RequestId, address, limits, sql};
+use quire_base::{Freshness, ReadLevel, RequestId, address, limits, sql};
 use quire_client::wire::error::Answer;
 use quire_client::wire::request::{HELLO_FOLLOWER_READS, HELLO_NO_CREATE, HELLO_NO_TIME_LIMIT};
 use quire_client::wire::response::NodeInfo;
@@ -30,14 +33,15 @@ use quire_client::wire::{
 use super::admin;
 use super::change::change;
 use super::closings::Closings;
+use super::context::ConnectionContext;
 use super::dump::{DumpFailure, Dumping};
-use super::listen::ConnectionContext;
 use super::refusal::Refusal;
 use super::schema::SchemaReporter;
 use super::sessions::{SessionRecord, SessionRecords};
 use super::sink::RowsSink;
 use super::sockets::SocketPlace;
 use super::statements::Statements;
+use super::visit::{Counted, Origin};
 
 /// Heartbeat timeout in the answer to the Client request, as in dqlite. It is not enforced.
 const HEARTBEAT_TIMEOUT_MS: u64 = 15_000;
@@ -79,6 +83,8 @@ struct Open {
     /// Time that other sessions have waited for this session's transaction, as measured at the end
     /// of the last statement. Only later waiting counts against the limit for an idle transaction.
     waited: Duration,
+    /// Generation of the rules of access that gave the session its permission.
+    rules: Option<u64>,
 }
 
 impl Open {
@@ -90,17 +96,11 @@ impl Open {
     }
 }
 
-/// Kind of the connection's other side.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
-    /// A client. It cannot open or dump a database while this node refuses clients.
-    Client,
-    /// A member that uses the client protocol. It is served even while clients are refused.
-    Member,
-}
-
 pub(crate) struct Client {
     member: Arc<Member>,
+    access: Arc<Access>,
+    caller: Caller,
+    _counted: Counted,
     schema: Option<Arc<SchemaReporter>>,
     sessions: Arc<SessionRecords>,
     record: Arc<SessionRecord>,
@@ -148,13 +148,16 @@ impl Client {
     pub(crate) fn new(
         context: &ConnectionContext,
         handshake: Handshake,
-        origin: Origin,
+        (caller, origin): (Caller, Origin),
         place: SocketPlace,
         record: Arc<SessionRecord>,
     ) -> Client {
         let answered = context.member.env().clock.monotonic();
         Client {
             member: context.member.clone(),
+            access: context.access.clone(),
+            caller,
+            _counted: Counted::connection(&context.member, "binary"),
             schema: context.schema.clone(),
             sessions: context.sessions.clone(),
             account: record.account().clone(),
@@ -232,6 +235,7 @@ impl Client {
                 };
             }
         };
+        let began = self.member.env().clock.monotonic();
         let said = match self.serve(request, cancel, out).await {
             Ok(Served::Response(response)) => {
                 put(out, &response);
@@ -241,6 +245,7 @@ impl Client {
             Err(refusal) => self.refuse(&refusal, out),
         };
         self.answered = self.member.env().clock.monotonic();
+        self.record.note_request(self.answered.saturating_sub(began));
         self.note_end(said)
     }
 
@@ -250,13 +255,18 @@ impl Client {
         cancel: &Cancel,
         out: &mut BytesMut,
     ) -> Result<Served, Refusal> {
+        self.permit(&request).await?;
         Ok(Served::Response(match request {
+            Request::Auth { token } => {
+                self.show_token(token.as_str().unwrap_or_default());
+                Response::Empty
+            }
             Request::Leader => self.leader(),
             Request::Client { .. } => {
                 Response::Welcome { heartbeat_timeout_ms: HEARTBEAT_TIMEOUT_MS }
             }
             Request::Open { name, .. } => {
-                let opened = self.open(&name).await;
+                let opened = Box::pin(self.open(&name)).await;
                 if self.open.is_none() {
                     self.place.give_client_back();
                 }
@@ -421,6 +431,9 @@ impl Client {
     }
 
     async fn write_next(&mut self, cancel: &Cancel, out: &mut BytesMut) -> Said {
+        if let Err(refusal) = self.follow_rules() {
+            return Said::BrokenOff(refusal.text);
+        }
         match self.more.take() {
             Some(More::Rows(sink)) => {
                 let Some(open) = &mut self.open else {
@@ -479,95 +492,6 @@ impl Client {
     fn check_belongs(&self) -> Result<(), Refusal> {
         let failed = |failure: Failure| Refusal::new(code::NOT_LEADER, &failure.to_string());
         self.member.check_belongs().map_err(failed)
-    }
-
-    fn check_lets_in(&self) -> Result<(), Refusal> {
-        match self.member.refusal_reason() {
-            None => Ok(()),
-            Some(_) if self.origin == Origin::Member => Ok(()),
-            Some(why) => {
-                let text = format!("node {} {}: {why}", self.member.id(), code::NO_CLIENTS);
-                // This code makes clients look for another member.
-                Err(Refusal::new(code::NOT_LEADER, &text))
-            }
-        }
-    }
-
-    async fn open(&mut self, name: &Text) -> Result<Response, Refusal> {
-        self.check_belongs()?;
-        self.check_lets_in()?;
-        let invalid = || Refusal::new(code::ERROR, code::INVALID_NAME);
-        if !self.follower_reads {
-            self.member.wait_for_leader(limits::OPEN_WAIT_MAX).await;
-        }
-        let term = match self.member.leading_term() {
-            Ok(term) => Some(term),
-            Err(_) if self.follower_reads => None,
-            Err(_) => return self.open_elsewhere(),
-        };
-        if let Some(open) = &self.open {
-            if open.term.is_none_or(|of| Some(of) == term) {
-                return Err(Refusal::new(code::BUSY, code::ALREADY_OPEN));
-            }
-            self.open = None;
-        }
-        let name = name.as_str().ok_or_else(invalid)?;
-        let name = DatabaseName::new(name).map_err(|_| invalid())?;
-        self.take_place()?;
-        let (member, creates) = (self.member.clone(), self.creates);
-        let on_leader = async {
-            if creates {
-                member.open_database(&name).await
-            } else {
-                member.open_existing(&name).await
-            }
-        };
-        let database = match term {
-            Some(_) => match on_leader.await {
-                Ok(database) => database,
-                // The database may have been created despite the error. That is harmless: the
-                // client then opens the existing database on the next leader.
-                Err(Failure::NotLeader | Failure::LeadershipLost) => return self.open_elsewhere(),
-                Err(failure) => return Err(failure.into()),
-            },
-            None => self.member.find_on_follower(&name, self.level).await?.ok_or_else(|| {
-                let text = format!("{} {name} on this member", code::MISSING_DATABASE);
-                Refusal::new(code::CANTOPEN, &text)
-            })?,
-        };
-        let mut session = Session::new(self.member.clone(), database);
-        session.set_level(self.level);
-        session.set_account(self.account.clone());
-        session.set_number(self.record.number());
-        self.record.note_database(name.as_str());
-        let term = if self.follower_reads { None } else { term };
-        let (statements, waited) = (Statements::new(&self.account), Duration::ZERO);
-        self.open = Some(Box::new(Open { session, statements, term, waited }));
-        Ok(Response::Db { id: 0 })
-    }
-
-    /// Counts this connection against the limits on clients. Members are not counted.
-    fn take_place(&mut self) -> Result<(), Refusal> {
-        if self.origin == Origin::Member {
-            return Ok(());
-        }
-        self.place.take_client().map_err(|why| {
-            self.refused = true;
-            self.closings.note(format!("a client was refused: {why}"));
-            Refusal { code: code::CANTOPEN, text: why.to_string() }
-        })
-    }
-
-    /// Answers Open on a node that does not lead. go-dqlite passes an error of Open to the
-    /// application, and does not retry. So if this node has told this client that it leads, it
-    /// reports success but opens nothing. The client's next request gets "not leader", and
-    /// go-dqlite then searches for the leader again.
-    fn open_elsewhere(&mut self) -> Result<Response, Refusal> {
-        self.open = None;
-        match self.named_itself {
-            true => Ok(Response::Db { id: 0 }),
-            false => Err(Failure::NotLeader.into()),
-        }
     }
 
     async fn prepare(

@@ -31,12 +31,12 @@ use quire_client::wire::sessions::{
 };
 use quire_client::wire::{SessionInfo, Sessions, Text};
 
-use super::sockets::WatchedStream;
+use super::timing::{SlowStatement, Timing};
 use quire_client::Stream;
 
-#[derive(Default)]
 pub struct SessionRecords {
     open: Mutex<Registry>,
+    timing: Timing,
 }
 
 #[derive(Default)]
@@ -49,8 +49,9 @@ struct Registry {
 /// Information about one connection for operators.
 pub struct SessionRecord {
     number: u64,
-    from: String,
+    from: Arc<str>,
     is_member: bool,
+    is_http: bool,
     account: Arc<Account>,
     clock: Arc<dyn Clock>,
     state: Mutex<State>,
@@ -101,11 +102,33 @@ impl Ended {
 }
 
 impl SessionRecords {
+    /// Creates an empty list. Statements that take `slow_after` or longer are logged.
+    pub fn new(member: &Member, slow_after: Option<Duration>) -> Arc<SessionRecords> {
+        Arc::new(SessionRecords { open: Mutex::default(), timing: Timing::new(member, slow_after) })
+    }
+
+    /// Returns the numbers of sessions and of open transactions.
+    pub fn counts(&self) -> (usize, usize) {
+        let records = self.all();
+        (records.len(), records.iter().filter(|it| it.state.lock().transaction.is_some()).count())
+    }
+
+    pub(super) fn slow(&self) -> Vec<SlowStatement> {
+        self.timing.slow()
+    }
+
+    /// Returns all records. Dropping a record locks `self.open`, so the caller gets them without
+    /// that lock.
+    fn all(&self) -> Vec<Arc<SessionRecord>> {
+        self.open.lock().records.values().filter_map(Weak::upgrade).collect()
+    }
+
     pub fn add(
         self: &Arc<SessionRecords>,
         member: &Member,
-        from: String,
+        from: Arc<str>,
         is_member: bool,
+        is_http: bool,
     ) -> Arc<SessionRecord> {
         let clock = member.env().clock.clone();
         let state = State { since: clock.monotonic(), ..State::default() };
@@ -115,6 +138,7 @@ impl SessionRecords {
             number: open.last,
             from,
             is_member,
+            is_http,
             account: member.memory().open_account(),
             clock,
             state: Mutex::new(state),
@@ -130,10 +154,7 @@ impl SessionRecords {
     /// Lists all sessions except the session with the number `without`. The sessions that block
     /// others most come first.
     pub fn list(&self, member: &Member, without: u64) -> Sessions {
-        // Dropping a record locks `self.open`. So the records are only collected under that lock,
-        // and are filtered and dropped after it is released.
-        let records: Vec<Arc<SessionRecord>> =
-            self.open.lock().records.values().filter_map(Weak::upgrade).collect();
+        let records = self.all();
         let slots = member.write_slots();
         let others = records.iter().filter(|record| record.number != without);
         let mut sessions: Vec<SessionInfo> = others.map(|record| record.info()).collect();
@@ -209,9 +230,17 @@ impl SessionRecord {
         let began = state.since;
         if std::mem::take(&mut state.is_running) {
             state.since = self.clock.monotonic();
+            let took = state.since.saturating_sub(began);
+            let (database, statement) = (&state.database, &state.statement);
+            self.all.timing.note_statement(self.is_http, database, statement, took);
         }
         state.transaction = in_transaction.then(|| state.transaction.unwrap_or(began));
         state.is_exempt &= in_transaction;
+    }
+
+    /// Notes how long a request of the dqlite protocol took until its first answer.
+    pub fn note_request(&self, took: Duration) {
+        self.all.timing.note_request(took);
     }
 
     pub fn note_exempt(&self) {
@@ -260,7 +289,7 @@ impl SessionRecord {
         flags |= if self.is_member { SESSION_MEMBER } else { 0 };
         SessionInfo {
             id: self.number,
-            from: Text::from(self.from.as_str()),
+            from: Text::from(&*self.from),
             database: Text::from(state.database.as_str()),
             statement: Text::from(in_one_line(&state.statement)),
             flags,
@@ -299,8 +328,6 @@ pub(crate) fn name_of(stream: &dyn Stream) -> String {
     } else if let Some(unix) = stream.downcast_ref::<UnixStream>() {
         let process = unix.peer_cred().ok().and_then(|credentials| credentials.pid());
         process.map_or_else(|| "this machine".to_owned(), |id| format!("process {id}"))
-    } else if let Some(watched) = stream.downcast_ref::<WatchedStream>() {
-        name_of(watched.stream())
     } else {
         "this process".to_owned()
     }

@@ -15,17 +15,23 @@ use quire_base::memory::{Account, Exhausted, Held};
 use quire_client::wire::{self, Batch, Declared, End, RowsEncoder};
 
 /// Size limit of a result with `Delivery::Hold`.
-const HELD_BYTES_MAX: usize = 64 << 20;
+pub(super) const HELD_BYTES_MAX: usize = 64 << 20;
 
 /// Memory for rows is charged to the client's memory account in multiples of this size.
 const STEP_BYTES: usize = 64 << 10;
 
 /// A result up to this size is not charged to the client's account. A charge is slow, because it
 /// updates a counter that all threads share.
-const BYTES_FREE: usize = 4 << 10;
+pub(super) const BYTES_FREE: usize = 4 << 10;
 
 /// First size of the buffer, enough for a usual row.
 const FIRST_BYTES: usize = 256;
+
+pub(super) fn too_large_to_hold() -> SqlError {
+    let what = "the result exceeds 64 MiB, the limit inside a transaction that writes: read fewer \
+                rows at a time";
+    SqlError::new(ffi::SQLITE_TOOBIG, what)
+}
 
 pub(crate) struct RowsSink {
     /// Memory that is charged to the client's account for the messages in `out`.
@@ -103,9 +109,7 @@ impl RowsSink {
             return Err(SqlError::new(ffi::SQLITE_INTERRUPT, "too many rows"));
         }
         if self.out.len() > HELD_BYTES_MAX && self.delivery == Delivery::Hold {
-            let what = "the result exceeds 64 MiB, the limit inside a transaction that writes: \
-                        read fewer rows at a time";
-            return Err(SqlError::new(ffi::SQLITE_TOOBIG, what));
+            return Err(too_large_to_hold());
         }
         let internal = |_| SqlError::new(ffi::SQLITE_INTERNAL, "rows could not be encoded");
         self.encoder.finish(&mut self.out, End::Part).map_err(internal)?;

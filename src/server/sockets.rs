@@ -12,18 +12,24 @@ use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::Notify;
 use tokio::time::Instant;
+use tokio_rustls::server::TlsStream;
 
 use quire_base::limits;
 use quire_client::Stream;
+
+/// Reason in the log when an idle connection is closed to make room for another one.
+pub(super) const CLOSED_FOR_ANOTHER: &str =
+    "the node needed room for another connection, and this one was silent and had no database open";
 
 pub struct Sockets {
     clients_max: usize,
@@ -46,13 +52,16 @@ pub struct SocketState {
     heard_ms: AtomicU64,
     /// Set while the socket must not be closed to make room for another one.
     kept: AtomicBool,
+    /// Number of HTTP requests that use a database. They keep the socket too.
+    requests: AtomicUsize,
     close: Notify,
 }
 
 /// Place of one socket. Dropping it frees the place.
 pub struct SocketPlace {
     sockets: Arc<Sockets>,
-    id: u64,
+    /// `None` for the place of one HTTP request.
+    id: Option<u64>,
     state: Arc<SocketState>,
     from: Option<IpAddr>,
     /// Set if few file descriptors were left when the socket was accepted. Such a socket cannot be
@@ -115,17 +124,12 @@ impl Sockets {
             // such socket, the new socket is still accepted.
             taken.close_silent(now_ms.saturating_sub(millis(limits::SOCKET_SILENCE_MIN)));
         }
-        let state = Arc::new(SocketState {
-            began: self.began,
-            heard_ms: AtomicU64::new(now_ms),
-            kept: AtomicBool::new(false),
-            close: Notify::new(),
-        });
+        let state = SocketState::new(self.began);
         let id = taken.next_id;
         taken.next_id += 1;
         taken.sockets.insert(id, state.clone());
         let sockets = self.clone();
-        Some(SocketPlace { sockets, id, state, from, scarce, is_client: false })
+        Some(SocketPlace { sockets, id: Some(id), state, from, scarce, is_client: false })
     }
 
     /// Closes the longest idle socket that is not [kept](SocketState::keep). Returns false if
@@ -143,7 +147,7 @@ impl Taken {
     /// Like [`Sockets::close_silent`], but only for sockets with no activity after `heard_ms`.
     fn close_silent(&mut self, heard_ms: u64) -> bool {
         let heard = |state: &SocketState| state.heard_ms.load(Ordering::Relaxed);
-        let others = self.sockets.iter().filter(|(_, state)| !state.kept.load(Ordering::Relaxed));
+        let others = self.sockets.iter().filter(|(_, state)| !state.is_kept());
         let longest = others.min_by_key(|(_, state)| heard(state));
         let Some(id) = longest.filter(|(_, state)| heard(state) <= heard_ms).map(|(id, _)| *id)
         else {
@@ -157,6 +161,20 @@ impl Taken {
 }
 
 impl SocketState {
+    fn new(began: Instant) -> Arc<SocketState> {
+        Arc::new(SocketState {
+            began,
+            heard_ms: AtomicU64::new(millis(began.elapsed())),
+            kept: AtomicBool::new(false),
+            requests: AtomicUsize::new(0),
+            close: Notify::new(),
+        })
+    }
+
+    fn is_kept(&self) -> bool {
+        self.kept.load(Ordering::Relaxed) || self.requests.load(Ordering::Relaxed) > 0
+    }
+
     /// Waits until the socket has to be closed to make room for another one.
     pub async fn closed(&self) {
         self.close.notified().await;
@@ -178,6 +196,19 @@ impl SocketState {
 impl SocketPlace {
     pub fn state(&self) -> &Arc<SocketState> {
         &self.state
+    }
+
+    /// Returns the address of the other side. `None` for Unix sockets and streams.
+    pub fn address(&self) -> Option<IpAddr> {
+        self.from
+    }
+
+    /// Counts one HTTP request on this socket as a client, until the result is dropped.
+    pub fn for_request(&self) -> Result<SocketPlace, NoPlace> {
+        let (sockets, state) = (self.sockets.clone(), self.state.clone());
+        state.requests.fetch_add(1, Ordering::Relaxed);
+        let mut place = SocketPlace { sockets, id: None, state, is_client: false, ..*self };
+        place.take_client().map(|()| place)
     }
 
     /// Counts this socket as a client for `limits.connections`, unless it is already counted.
@@ -223,7 +254,10 @@ impl SocketPlace {
 impl Drop for SocketPlace {
     fn drop(&mut self) {
         self.give_client_back();
-        self.sockets.taken.lock().sockets.remove(&self.id);
+        match self.id {
+            Some(id) => drop(self.sockets.taken.lock().sockets.remove(&id)),
+            None => _ = self.state.requests.fetch_sub(1, Ordering::Relaxed),
+        }
     }
 }
 
@@ -231,11 +265,35 @@ impl Drop for SocketPlace {
 pub(crate) struct WatchedStream {
     stream: Box<dyn Stream>,
     state: Arc<SocketState>,
+    /// Bytes that the next read returns first.
+    unread: Bytes,
 }
 
 impl WatchedStream {
     pub(crate) fn new(stream: Box<dyn Stream>, place: &SocketPlace) -> WatchedStream {
-        WatchedStream { stream, state: place.state.clone() }
+        WatchedStream { stream, state: place.state.clone(), unread: Bytes::new() }
+    }
+
+    /// Wraps a stream that has no place.
+    pub(crate) fn alone(stream: Box<dyn Stream>) -> WatchedStream {
+        WatchedStream { stream, state: SocketState::new(Instant::now()), unread: Bytes::new() }
+    }
+
+    /// Gives back bytes that were just read.
+    pub(crate) fn unread(&mut self, bytes: &[u8]) {
+        self.unread = Bytes::copy_from_slice(bytes);
+    }
+
+    /// Lets the other side read why it was refused, before the connection is closed. A client reads
+    /// only after it has sent its whole request. If the node closed earlier, the client's write
+    /// would fail and it would miss the answer. So the node reads and drops the rest.
+    pub(crate) async fn let_read(&mut self) {
+        let until_closed = async {
+            self.shutdown().await?;
+            tokio::io::copy(self, &mut tokio::io::sink()).await
+        };
+        // An error means that the client has gone.
+        let _ = tokio::time::timeout(limits::REFUSAL_READ_MAX, until_closed).await;
     }
 
     pub(crate) fn stream(&self) -> &dyn Stream {
@@ -244,9 +302,12 @@ impl WatchedStream {
 
     /// Moves the socket to the current tokio runtime. Otherwise the runtime that accepted the
     /// socket would still deliver its I/O events, and would delay them when busy.
-    pub(crate) fn move_here(self) -> io::Result<WatchedStream> {
-        let WatchedStream { stream, state } = self;
-        let stream: Box<dyn Stream> = match unbox::<TcpStream>(stream) {
+    pub(crate) fn move_here(&mut self) -> io::Result<()> {
+        if let Some(tls) = (&mut *self.stream as &mut dyn Any).downcast_mut::<TlsStream<Self>>() {
+            return tls.get_mut().0.move_here();
+        }
+        let stream = std::mem::replace(&mut self.stream, Box::new(tokio::io::empty()));
+        self.stream = match unbox::<TcpStream>(stream) {
             Ok(tcp) => Box::new(TcpStream::from_std(tcp.into_std()?)?),
             Err(other) => match unbox::<UnixStream>(other) {
                 Ok(unix) => Box::new(UnixStream::from_std(unix.into_std()?)?),
@@ -254,7 +315,7 @@ impl WatchedStream {
                 Err(other) => other,
             },
         };
-        Ok(WatchedStream { stream, state })
+        Ok(())
     }
 }
 
@@ -274,6 +335,11 @@ impl AsyncRead for WatchedStream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        if !self.unread.is_empty() {
+            let bytes = self.unread.len().min(buffer.remaining());
+            buffer.put_slice(&self.unread.split_to(bytes));
+            return Poll::Ready(Ok(()));
+        }
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
         if read.is_ready() {
             self.state.touch();

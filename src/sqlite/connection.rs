@@ -15,19 +15,20 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use rusqlite::config::DbConfig;
-use rusqlite::functions::FunctionFlags;
 use rusqlite::limits::Limit;
 use rusqlite::{OpenFlags, TransactionState, ffi};
 
-use quire_base::limits;
 use quire_base::memory::Account;
 use quire_base::sql::{self, Verb};
 use quire_base::threads::note_blocking;
+use quire_base::{Permission, limits};
 use quire_client::wire::code::INTERRUPTED;
 use quire_client::wire::{Value, ValueRef};
 use quire_store::pages::{PagesError, Store};
 
 mod batch;
+mod changes;
+mod counters;
 mod error;
 mod imported;
 mod once;
@@ -40,10 +41,14 @@ use super::query::{OpenQuery, Prepared, Row, Statement, StatementCache};
 use super::stop::{Cancel, STEPS_BETWEEN_CHECKS, Stop, TimeLimit};
 use super::temp::TempSpace;
 use super::{functions, pragma, vfs};
+use changes::Recorder;
+use counters::SeededCounters;
 use error::{rewound, timed_out, with_cause};
 use rows::{RefusalNotingSink, step_all, step_rows, tell_columns};
 
 pub use batch::BatchStatement;
+pub use changes::CHANGES_TABLES;
+pub use counters::Counters;
 pub use error::SqlError;
 pub use imported::AllRows;
 pub use once::{Request, RequestClock, Retention};
@@ -51,7 +56,7 @@ pub use rows::{Column, Columns, Delivery, RowSink};
 
 /// Limit of the prepared statements that a connection caches for the node's internal SQL. Clients'
 /// statements have a separate cache.
-const OWN_STATEMENTS_MAX: usize = 16;
+const OWN_STATEMENTS_MAX: usize = 24;
 
 /// Bytes of the longest statement that is accepted.
 const SQL_BYTES_MAX: i32 = 16 << 20;
@@ -112,26 +117,6 @@ pub struct ConnectionOptions {
     pub requests: Arc<RequestClock>,
 }
 
-/// A session's values of the SQL functions `last_insert_rowid()`, `changes()` and
-/// `total_changes()`. [`Connection::seed`] copies them to a connection that only this session uses.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Counters {
-    pub last_insert_rowid: i64,
-    pub changes: u64,
-    pub total_changes: u64,
-}
-
-#[derive(Default)]
-struct SeededCounters {
-    changes: AtomicI64,
-    /// Session's `total_changes()` minus the connection's, at the time of [`Connection::seed`].
-    total_changes: AtomicI64,
-    /// Connection's own `total_changes()` at the time of [`Connection::seed`].
-    own_total_changes: AtomicI64,
-    /// Set when a statement has set `changes()` since [`Connection::seed`], even to 0.
-    counted: AtomicBool,
-}
-
 struct QueryProgress {
     query: OpenQuery,
     /// True when the sink has received the columns.
@@ -148,6 +133,8 @@ pub struct Connection {
     /// Declared before `raw` for the same reason.
     statements: RefCell<StatementCache>,
     raw: rusqlite::Connection,
+    /// Declared after `raw`, because SQLite has its address.
+    recorder: Recorder,
     heap: Heap,
     /// Account that is charged for the connection's memory while no client uses the connection.
     idle: Option<Arc<Account>>,
@@ -185,6 +172,7 @@ impl Connection {
         let raw = opened.map_err(|error| with_cause(&link, error.into()))?;
         let mut connection = Connection {
             raw,
+            recorder: Recorder::default(),
             heap,
             idle: None,
             statements: RefCell::default(),
@@ -236,34 +224,6 @@ impl Connection {
         Ok(())
     }
 
-    /// Replaces the SQL functions `last_insert_rowid()`, `changes()` and `total_changes()`. The new
-    /// functions also count the session's earlier statements on other connections: see `seed`.
-    fn override_counters(&mut self) -> Result<(), SqlError> {
-        type Answer = fn(&SeededCounters, &vfs::Counts) -> i64;
-        let functions: [(&str, Answer); 3] = [
-            ("last_insert_rowid", |_, own| own.last_insert_rowid),
-            ("changes", |seed, own| {
-                let counted = seed.counted.load(Ordering::Relaxed);
-                if counted || own.total_changes != seed.own_total_changes.load(Ordering::Relaxed) {
-                    own.changes
-                } else {
-                    seed.changes.load(Ordering::Relaxed)
-                }
-            }),
-            ("total_changes", |seed, own| {
-                seed.total_changes.load(Ordering::Relaxed).saturating_add(own.total_changes)
-            }),
-        ];
-        for (name, answer) in functions {
-            let counters = self.counters.clone();
-            let flags = FunctionFlags::SQLITE_UTF8 | FunctionFlags::SQLITE_INNOCUOUS;
-            self.raw.create_scalar_function(name, 0, flags, move |context| {
-                Ok(answer(&counters, &vfs::counts_of(context)?))
-            })?;
-        }
-        Ok(())
-    }
-
     /// From now on, charges this connection for the memory and temporary files that SQLite uses on
     /// the current thread.
     #[inline]
@@ -279,8 +239,10 @@ impl Connection {
         self
     }
 
-    /// Charges the connection's memory to a client's `account` from now on.
-    pub fn lend(&self, account: &Arc<Account>) {
+    /// Gives the connection to a client. From now on, its memory is charged to `account`, and its
+    /// statements are checked against `permission`.
+    pub fn lend(&self, account: &Arc<Account>, permission: Permission) {
+        self.guard.set_permission(permission);
         self.heap.charge(Some(account));
     }
 
@@ -297,18 +259,6 @@ impl Connection {
         if let Err(error) = self.raw.release_memory() {
             tracing::debug!(%error, "cannot release the cache of a connection");
         }
-    }
-
-    /// Sets this connection's counters to those of the session that now owns it.
-    pub fn seed(&self, counters: &Counters) {
-        let as_i64 = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
-        vfs::set_last_insert_rowid(&self.raw, counters.last_insert_rowid);
-        let own = as_i64(self.raw.total_changes());
-        let total = as_i64(counters.total_changes).saturating_sub(own);
-        self.counters.changes.store(as_i64(counters.changes), Ordering::Relaxed);
-        self.counters.total_changes.store(total, Ordering::Relaxed);
-        self.counters.own_total_changes.store(own, Ordering::Relaxed);
-        self.counters.counted.store(false, Ordering::Relaxed);
     }
 
     pub fn link(&self) -> &Arc<Link> {
@@ -384,9 +334,20 @@ impl Connection {
     fn prepare(&self, sql: &str) -> Result<Prepared, SqlError> {
         let sql = self.before_statement(sql)?;
         let kept = self.statements.borrow_mut().take(&sql);
-        // Preparing may load the schema and the statistics of ANALYZE. If the budget of steps
-        // interrupted that, SQLite would silently keep incomplete statistics and choose bad plans.
-        kept.map_or_else(|| self.stop.uncounted(|| Prepared::new(&self.raw, &sql)), Ok)
+        let prepared = match kept {
+            Some(kept) => kept,
+            None => {
+                // Preparing may load the schema and the statistics of ANALYZE. If the budget of
+                // steps interrupted that, SQLite would silently keep incomplete statistics.
+                let statement = self.stop.uncounted(|| Statement::prepare(&self.raw, &sql))?;
+                let needed = self.guard.needed(&sql, statement.is_readonly());
+                Prepared::new(&sql, statement, needed)
+            }
+        };
+        match self.guard.allows(prepared.needed) {
+            true => Ok(prepared),
+            false => Err(SqlError::new(ffi::SQLITE_AUTH, "not authorized")),
+        }
     }
 
     /// Prepares the connection for the next client statement. Returns the text to prepare.
@@ -400,7 +361,11 @@ impl Connection {
             return Err(rewound());
         }
         self.follow_schema(sql)?;
-        if Verb::of(sql) == Verb::Select { Ok(Cow::Borrowed(sql)) } else { self.judge_text(sql) }
+        if Verb::of(sql) == Verb::Select {
+            return Ok(Cow::Borrowed(sql));
+        }
+        self.follow_recording(sql)?;
+        self.judge_text(sql)
     }
 
     /// Loads the schema again if another connection has changed it. SQLite itself notices a change
@@ -410,6 +375,7 @@ impl Connection {
         if self.link.knows_schema() || sql::control(sql).is_some() {
             return Ok(());
         }
+        self.recorder.note_other_writer();
         // The first read of a transaction selects its snapshot, and `PRAGMA schema_version` is a
         // read. So until the client's transaction has read, the schema version is taken directly
         // from the store.
@@ -425,6 +391,7 @@ impl Connection {
         if self.schema_version.swap(version, Ordering::Relaxed) != version {
             self.raw.flush_prepared_statement_cache();
             self.statements.borrow_mut().clear();
+            self.recorder.forget_tables();
             self.internally(FORGET_SCHEMA)?;
         }
         if reads_nothing {
@@ -436,7 +403,7 @@ impl Connection {
 
     /// Refuses a statement if its text alone breaks a rule. Returns the text to prepare.
     fn judge_text<'a>(&self, sql: &'a str) -> Result<Cow<'a, str>, SqlError> {
-        if defines_reserved(sql) {
+        if defines_reserved(sql) && self.guard.permission() != Permission::Node {
             self.guard.note_denied("a definition with a reserved name (_quire_...)");
             return Err(SqlError::new(ffi::SQLITE_AUTH, "not authorized"));
         }
@@ -481,6 +448,12 @@ impl Connection {
             }
             Err(self.explain(error))
         })
+    }
+
+    /// Gives the columns of a statement to `sink`, without running the statement.
+    pub fn describe_columns(&self, sql: &str, sink: &mut dyn RowSink) -> Result<(), SqlError> {
+        let told = self.with_prepared(sql, |statement| tell_columns(statement, sink));
+        told.map(drop).map_err(|error| self.explain(error))
     }
 
     pub fn set_last_insert_rowid(&self, rowid: i64) {
@@ -584,6 +557,18 @@ impl Connection {
             let (columns, rows) = self.unless_committed(step_all(statement, sink))?;
             return Ok(Ran { columns, rows, ..Ran::default() });
         }
+        match self.records(sql) {
+            true => self.step_recorded(sql, statement, sink),
+            false => self.step_writing(sql, statement, sink),
+        }
+    }
+
+    fn step_writing(
+        &self,
+        sql: &str,
+        statement: &mut Statement,
+        sink: &mut dyn RowSink,
+    ) -> Result<Ran, SqlError> {
         let before = self.raw.total_changes();
         let returning = statement.column_count() > 0;
         let stepped = if returning {

@@ -6,17 +6,21 @@
 //! state, such as a transaction or a temp table. The session then prepares the statement on a
 //! connection of its own.
 //!
+//! The authorizer also notes the [`Permission`] that a statement needs. The statement keeps that
+//! note in the cache, and is checked against its caller's permission each time it is used.
+//!
 //! *Invariant*: unknown actions are denied. No statement names a file. No statement of a client
 //! writes to a table of the node itself.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
 use super::pragma;
+use quire_base::Permission;
 use quire_base::sql::Verb;
 
 /// Findings of the authorizer about the statement that SQLite prepares. A statement from the cache
@@ -86,11 +90,13 @@ pub fn is_reserved(name: &str) -> bool {
 /// reserved table in a foreign key or trigger. A text search is enough, because SQL has no escape
 /// sequence that could hide the prefix.
 pub(crate) fn defines_reserved(sql: &str) -> bool {
-    if !matches!(Verb::of(sql), Verb::Create | Verb::Alter) {
-        return false;
-    }
+    matches!(Verb::of(sql), Verb::Create | Verb::Alter) && has_word(sql, RESERVED_PREFIX)
+}
+
+/// True when a word of `sql` begins with `prefix`.
+fn has_word(sql: &str, prefix: &str) -> bool {
     let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b"_$".contains(&byte);
-    let (sql, prefix) = (sql.as_bytes(), RESERVED_PREFIX.as_bytes());
+    let (sql, prefix) = (sql.as_bytes(), prefix.as_bytes());
     sql.windows(prefix.len()).enumerate().any(|(at, window)| {
         let before = at.checked_sub(1).and_then(|before| sql.get(before));
         window.eq_ignore_ascii_case(prefix) && !before.is_some_and(|before| is_name(*before))
@@ -108,6 +114,43 @@ fn writes_reserved(action: &AuthAction<'_>, database: Option<&str>) -> bool {
         _ => return false,
     };
     is_reserved(name) && database == Some("main")
+}
+
+/// Returns the permission that an action needs, other than [`Permission::Write`].
+fn needed_for(context: &AuthContext<'_>) -> Permission {
+    let in_main = |database: Option<&str>| match database {
+        None | Some("main") => Permission::Schema,
+        Some(_) => Permission::Read,
+    };
+    match context.action {
+        AuthAction::Read { table_name, .. } if is_reserved(table_name) => Permission::Admin,
+        AuthAction::Pragma { pragma_name, pragma_value }
+            if pragma::changes_file(pragma_name, pragma_value) =>
+        {
+            Permission::Schema
+        }
+        AuthAction::AlterTable { database_name, .. } => in_main(Some(database_name)),
+        AuthAction::DropTable { .. }
+        | AuthAction::DropIndex { .. }
+        | AuthAction::DropView { .. }
+        | AuthAction::DropTrigger { .. }
+        | AuthAction::DropVtable { .. }
+        | AuthAction::Reindex { .. }
+        | AuthAction::Analyze { .. } => in_main(context.database_name),
+        ref action if creates(action) => in_main(context.database_name),
+        _ => Permission::Read,
+    }
+}
+
+/// True when the action changes rows of a table in `main`.
+fn writes_main(context: &AuthContext<'_>) -> bool {
+    let (AuthAction::Insert { table_name }
+    | AuthAction::Update { table_name, .. }
+    | AuthAction::Delete { table_name }) = context.action
+    else {
+        return false;
+    };
+    context.database_name == Some("main") && table_name != "sqlite_master"
 }
 
 fn creates(action: &AuthAction<'_>) -> bool {
@@ -145,11 +188,74 @@ struct SeenByAuthorizer {
     noted: AtomicBool,
     notes: Mutex<Notes>,
     internal: AtomicBool,
+    /// Permission of the connection's present user.
+    granted: AtomicPermission,
+    /// Highest result of [`needed_for`] since the statement began.
+    needed: AtomicPermission,
+    /// Set if [`writes_main`] was true since the statement began.
+    writes_main: AtomicBool,
+}
+
+#[derive(Default)]
+struct AtomicPermission(AtomicU8);
+
+impl AtomicPermission {
+    fn get(&self) -> Permission {
+        let at = usize::from(self.0.load(Ordering::Relaxed));
+        Permission::ROLES.get(at).copied().unwrap_or(Permission::Node)
+    }
+
+    fn set(&self, permission: Permission) {
+        self.0.store(permission as u8, Ordering::Relaxed);
+    }
+}
+
+/// Returns the text for a statement that needs more than its caller has.
+fn lacks(needed: Permission) -> String {
+    match needed {
+        Permission::Node => "writing to a reserved table (_quire_...)".to_owned(),
+        role => format!("this needs the role {role}"),
+    }
 }
 
 impl Guard {
     pub(crate) fn new(shared: bool) -> Guard {
-        Guard { shared, seen: Arc::default() }
+        let guard = Guard { shared, seen: Arc::default() };
+        guard.set_permission(Permission::Admin);
+        guard
+    }
+
+    #[inline]
+    pub(crate) fn permission(&self) -> Permission {
+        self.seen.granted.get()
+    }
+
+    pub(crate) fn set_permission(&self, permission: Permission) {
+        self.seen.granted.set(permission);
+    }
+
+    /// Returns the permission that `sql` needs. SQLite must have just prepared it.
+    pub(crate) fn needed(&self, sql: &str, is_readonly: bool) -> Permission {
+        // R-tree prepares its own writes even for a query. So SQLite's flag must agree.
+        let writes = !is_readonly && self.seen.writes_main.load(Ordering::Relaxed);
+        // For `INSERT INTO t SELECT * FROM u`, SQLite may copy rows and report no read.
+        let copies = || ["_quire_requests", "_quire_changes"].iter().any(|it| has_word(sql, it));
+        let by_text = match Verb::of(sql) {
+            Verb::Vacuum => Permission::Admin,
+            Verb::Insert | Verb::With if !is_readonly && copies() => Permission::Admin,
+            _ if writes => Permission::Write,
+            _ => Permission::Read,
+        };
+        by_text.max(self.seen.needed.get())
+    }
+
+    /// True when the present user has the permission `needed`. Otherwise notes the refusal.
+    #[inline]
+    pub(crate) fn allows(&self, needed: Permission) -> bool {
+        if needed > self.permission() {
+            self.note_denied(&lacks(needed));
+        }
+        needed <= self.permission()
     }
 
     pub(crate) fn is_shared(&self) -> bool {
@@ -159,6 +265,8 @@ impl Guard {
     /// Clears the notes before a statement is prepared.
     #[inline]
     pub(crate) fn begin(&self) {
+        self.seen.needed.set(Permission::Read);
+        self.seen.writes_main.store(false, Ordering::Relaxed);
         if self.has_notes() {
             self.note(|notes| *notes = Notes::default());
             self.seen.noted.store(false, Ordering::Relaxed);
@@ -206,13 +314,17 @@ impl Guard {
         if self.seen.internal.load(Ordering::Relaxed) {
             return Authorization::Allow;
         }
+        let needed = match writes_reserved(&context.action, context.database_name) {
+            true => Permission::Node,
+            false => needed_for(context),
+        };
+        self.seen.needed.set(needed.max(self.seen.needed.get()));
+        self.seen.writes_main.fetch_or(writes_main(context), Ordering::Relaxed);
         let verdict = match judge(&context.action, self.shared) {
             _ if super::heap::is_stack_too_deep() => {
                 Verdict::Deny("a statement that is nested this deeply".to_owned())
             }
-            Verdict::Allow if writes_reserved(&context.action, context.database_name) => {
-                Verdict::Deny("writing to a reserved table (_quire_...)".to_owned())
-            }
+            _ if needed > self.permission() => Verdict::Deny(lacks(needed)),
             // SQLite reports `CREATE TABLE temp.t` as `CreateTable`, not as `CreateTempTable`.
             Verdict::Allow if context.database_name == Some("temp") && creates(&context.action) => {
                 Verdict::Own { keeps: true }

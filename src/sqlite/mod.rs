@@ -4,15 +4,17 @@
 //! [`Store`](quire_store::pages::Store). `member` decides which session may commit, and when an
 //! answer may leave the node.
 //!
-//! *Invariant*: only `vfs`, `heap`, `query` and `functions` have unsafe code. A client's SQL
-//! cannot open a file by name, for example with ATTACH.
+//! *Invariant*: only `vfs`, `heap`, `query`, `preupdate` and `functions` have unsafe code. A
+//! client's SQL cannot open a file by name, for example with ATTACH.
 
 pub mod connection;
 pub(crate) mod functions;
 mod guard;
 mod heap;
+pub(crate) mod json;
 pub(crate) mod link;
 pub(crate) mod pragma;
+pub(crate) mod preupdate;
 mod query;
 mod stop;
 mod stored;
@@ -20,8 +22,8 @@ mod temp;
 mod vfs;
 
 pub use connection::{
-    AllRows, BatchStatement, Columns, Connection, ConnectionOptions, Delivery, Ran, Request,
-    RequestClock, Retention, RowSink, SqlError, Surplus,
+    AllRows, BatchStatement, CHANGES_TABLES, Columns, Connection, ConnectionOptions, Delivery, Ran,
+    Request, RequestClock, Retention, RowSink, SqlError, Surplus,
 };
 pub use guard::is_reserved;
 pub use heap::fail_allocation;

@@ -134,6 +134,13 @@ pub(super) fn judge(name: &str, value: Option<&str>, shared: bool) -> Verdict {
     }
 }
 
+/// True when the PRAGMA changes the database's file.
+pub(super) fn changes_file(name: &str, value: Option<&str>) -> bool {
+    let is = |list: &[&str]| list.iter().any(|known| known.eq_ignore_ascii_case(name));
+    is(&["optimize", "incremental_vacuum"])
+        || value.is_some() && is(&["user_version", "application_id", "auto_vacuum"])
+}
+
 /// Reads the argument of a boolean PRAGMA. Returns `None` for rare spellings, such as `0x1`.
 fn switch(value: &str) -> Option<bool> {
     let on = [("1", true), ("on", true), ("yes", true), ("true", true)];

@@ -10,7 +10,7 @@ use std::ffi::{CStr, c_char, c_int};
 use rusqlite::ffi;
 use smallvec::SmallVec;
 
-use quire_base::limits;
+use quire_base::{Permission, limits};
 use quire_client::wire::{Value, ValueRef};
 
 use super::connection::{Column, SqlError};
@@ -262,6 +262,8 @@ impl OpenQuery {
 pub(crate) struct Prepared {
     sql: Box<str>,
     pub statement: Statement,
+    /// Permission that a user of the statement needs.
+    pub needed: Permission,
     /// Memory of the text and the statement.
     bytes: usize,
 }
@@ -302,9 +304,8 @@ impl StatementCache {
 }
 
 impl Prepared {
-    pub(crate) fn new(connection: &rusqlite::Connection, sql: &str) -> Result<Prepared, SqlError> {
-        let statement = Statement::prepare(connection, sql)?;
+    pub(crate) fn new(sql: &str, statement: Statement, needed: Permission) -> Prepared {
         let bytes = statement.bytes() + sql.len();
-        Ok(Prepared { sql: sql.into(), statement, bytes })
+        Prepared { sql: sql.into(), statement, needed, bytes }
     }
 }

@@ -17,7 +17,15 @@ const NOW: Duration = Duration::from_secs(1_800_000_000);
 fn first(id: u8) -> Request {
     let id = RequestId([id; 16]);
     let retention = Retention::default();
-    Request { id, age: Duration::ZERO, now: NOW, leads_since: NOW, unix: NOW, retention }
+    Request {
+        id,
+        age: Duration::ZERO,
+        after: None,
+        now: NOW,
+        leads_since: NOW,
+        unix: NOW,
+        retention,
+    }
 }
 
 fn again(id: u8) -> Request {

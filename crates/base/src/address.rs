@@ -112,6 +112,14 @@ pub fn check_listen(address: &str) -> Result<(), String> {
     Ok(())
 }
 
+/// Returns the host of an address, without brackets. A Unix socket has the host `localhost`.
+pub fn host(address: &str) -> &str {
+    match address.rsplit_once(':') {
+        Some((host, _)) if Kind::of(address) == Kind::Tcp => host.trim_matches(['[', ']']),
+        _ => "localhost",
+    }
+}
+
 /// True when the host is a name, which a name service must resolve.
 pub fn has_host_name(address: &str) -> bool {
     Kind::of(address) == Kind::Tcp && ip_of(address).is_none()

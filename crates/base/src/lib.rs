@@ -24,6 +24,7 @@ mod level;
 pub mod limits;
 #[cfg(feature = "node")]
 pub mod memory;
+mod permission;
 pub mod planted;
 pub mod quorum;
 pub mod sql;
@@ -44,6 +45,7 @@ pub use ids::{DatabaseId, DatabaseName, DeltaId, MemberInfo, NodeId, RequestId, 
 pub use level::{Freshness, ReadLevel};
 #[cfg(feature = "node")]
 pub use memory::Memory;
+pub use permission::Permission;
 
 /// Class of an error, which says what the caller can do. Each layer's error type returns its class
 /// from `fate()`.

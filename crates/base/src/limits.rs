@@ -436,6 +436,48 @@ pub const REQUESTS_AHEAD_MAX: usize = 64;
 /// Longest wait of the request Watch. The regular answers tell a client that the node still runs.
 pub const WATCH_WAIT_MAX: Duration = Duration::from_secs(2);
 
+/// Largest text or blob in a recorded change. A larger value is replaced by its size.
+pub const CHANGE_VALUE_BYTES_MAX: usize = 1 << 20;
+
+/// Size of a recorded change above which only its small values are recorded.
+pub const CHANGE_BYTES_MAX: usize = 4 << 20;
+
+/// Default time for which a database keeps its changes.
+pub const CHANGES_KEPT_FOR: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// Default size of the changes that a database keeps.
+pub const CHANGES_KEPT_BYTES: u64 = 256 << 20;
+
+/// Size limit of the head of an HTTP request.
+pub const HTTP_HEAD_BYTES_MAX: usize = 64 << 10;
+
+/// Time in which a new HTTP connection must send the head of its first request.
+pub const HTTP_FIRST_REQUEST_MAX: Duration = Duration::from_secs(10);
+
+/// Time after which an unused HTTP connection is closed.
+pub const HTTP_IDLE_MAX: Duration = Duration::from_secs(120);
+
+/// Time that an HTTP request waits for a leader.
+pub const HTTP_LEADER_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Deepest nesting of JSON in a request.
+pub const JSON_DEPTH_MAX: usize = 32;
+
+/// Limit of the Hrana streams that stay open between requests. One user gets three quarters.
+pub const STREAMS_MAX: usize = 1000;
+
+/// Time after which an unused Hrana stream ends.
+pub const STREAM_IDLE_MAX: Duration = Duration::from_secs(10);
+
+/// Limit of the requests in one Hrana pipeline.
+pub const PIPELINE_REQUESTS_MAX: usize = 1000;
+
+/// Time without a leader after which a member no longer trusts its copy of the users.
+pub const RULES_AGE_MAX: Duration = Duration::from_secs(60);
+
+/// Limit of the rows in each table of users, grants, tokens and invitations.
+pub const RULES_ROWS_MAX: usize = 10_000;
+
 /// Size up to which a temporary file of SQLite stays in memory.
 pub const TEMP_HEAP_BYTES_MAX: usize = 256 << 10;
 

@@ -64,6 +64,10 @@ impl Memory {
         Arc::new(Memory { bytes_max, used_bytes: AtomicU64::new(0) })
     }
 
+    pub fn bytes_max(&self) -> u64 {
+        self.bytes_max
+    }
+
     pub fn open_account(self: &Arc<Memory>) -> Arc<Account> {
         Arc::new(Account { memory: self.clone(), used_bytes: AtomicU64::new(0) })
     }

@@ -409,6 +409,7 @@ pub fn parameters(statement: &str) -> usize {
 /// that SQLite gives them. A repeated name has one number and is listed once.
 pub fn parameter_list(statement: &str) -> Vec<(&str, usize)> {
     let (mut at, mut highest, mut found) = (0, 0_usize, Vec::<(&str, usize)>::new());
+    let mut names = std::collections::BTreeSet::new();
     while let Some((kind, len)) = token(statement.get(at..).unwrap_or_default()) {
         let start = at;
         at += len;
@@ -430,7 +431,7 @@ pub fn parameter_list(statement: &str) -> Vec<(&str, usize)> {
             _ => continue,
         }
         let name = statement.get(start..at).unwrap_or_default();
-        if name == "?" || !found.iter().any(|(known, _)| *known == name) {
+        if name == "?" || names.insert(name) {
             highest = highest.max(number);
             found.push((name, number));
         }
@@ -447,6 +448,12 @@ pub fn operation(text: &str) -> &str {
 /// literals such as `12` and `'x'`. A literal of several tokens, such as `1.5` or `-1`, gives
 /// another hash than `12`.
 pub fn fingerprint(text: &str) -> u64 {
+    xxhash_rust::xxh3::xxh3_64(&without_literals(text))
+}
+
+/// Returns the tokens of a statement in lower case, each followed by a space. Numbers and strings
+/// become `?`, and comments are left out.
+pub fn without_literals(text: &str) -> Vec<u8> {
     let (mut at, mut kept) = (0, Vec::with_capacity(text.len() + 64));
     while let Some((found, len)) = token(text.get(at..).unwrap_or_default()) {
         let piece = text.as_bytes().get(at..at + len).unwrap_or_default();
@@ -459,7 +466,7 @@ pub fn fingerprint(text: &str) -> u64 {
         }
         kept.push(b' ');
     }
-    xxhash_rust::xxh3::xxh3_64(&kept)
+    kept
 }
 
 #[cfg(test)]

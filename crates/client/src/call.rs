@@ -311,8 +311,8 @@ impl Inner {
             Some(connection) => connection,
             None => {
                 let dialled = deadline.min(Instant::now() + self.options.dial_timeout);
-                let (dial, counters) = (&*self.options.dial, &self.counters);
-                let dialled = Connection::dial(dial, address, follower, counters, dialled).await;
+                let (options, counters) = (&self.options, &self.counters);
+                let dialled = Connection::dial(options, address, follower, counters, dialled).await;
                 dialled.map_err(AttemptError::Again)?
             }
         };

@@ -10,6 +10,7 @@
 //! statement are two requests that are sent together.
 
 use std::collections::VecDeque;
+use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,11 +23,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime;
 use tokio::time::{Instant, Sleep, sleep_until, timeout_at};
 
-use super::address::{Dial, Stream};
+use super::address::Stream;
 use super::attempt::Fault;
 use super::background::callers_runtime;
 use super::error::Outcome;
 use super::metrics::{Counters, OpenMark};
+use super::options::Options;
 use super::polling::Polling;
 use super::request_id::Sending;
 use crate::wire::request::{HELLO_FOLLOWER_READS, HELLO_NO_CREATE, HELLO_NO_TIME_LIMIT};
@@ -107,32 +109,54 @@ fn decode(frame: &Frame) -> Result<(Response, End), WireError> {
     Ok((response, end))
 }
 
+/// Connects to an address. Also returns the bytes that must be sent before the first request.
 pub(super) async fn open_stream(
-    dial: &dyn Dial,
+    options: &Options,
     address: &str,
     deadline: Instant,
-) -> Result<Box<dyn Stream>, Outcome> {
+) -> Result<(Box<dyn Stream>, BytesMut), Outcome> {
     let began = Instant::now();
-    match timeout_at(deadline, dial.dial(address)).await {
-        Ok(Ok(stream)) => Ok(stream),
-        Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
-            Err(Outcome::Refused)
+    let open = async {
+        let mut stream = options.dial.dial(address).await?;
+        let mut unsent = BytesMut::from(&Handshake::Current.bytes()[..]);
+        if let Some(token) = &options.token {
+            send_token(&mut *stream, unsent.split(), token).await?;
         }
+        Ok::<_, io::Error>((stream, unsent))
+    };
+    match timeout_at(deadline, open).await {
+        Ok(Ok(opened)) => Ok(opened),
+        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => Err(Outcome::Refused),
         Ok(Err(error)) => Err(Outcome::Unreachable(error.to_string())),
         Err(_) => Err(Outcome::TimedOut(deadline.saturating_duration_since(began))),
+    }
+}
+
+/// Sends `out` and the token. Fails if the server knows no tokens.
+async fn send_token(stream: &mut dyn Stream, mut out: BytesMut, token: &str) -> io::Result<()> {
+    Request::Auth { token: token.trim().into() }.encode(&mut out).map_err(io::Error::other)?;
+    stream.write_all(&out).await?;
+    stream.flush().await?;
+    let mut expected = BytesMut::new();
+    Response::Empty.encode(&mut expected).map_err(io::Error::other)?;
+    let mut answer = vec![0; expected.len()];
+    stream.read_exact(&mut answer).await?;
+    match answer == expected {
+        true => Ok(()),
+        false => Err(io::Error::other("the server knows no tokens: it runs an earlier version")),
     }
 }
 
 impl Connection {
     /// Connects to an address. The handshake is sent together with the first request.
     pub(super) async fn dial(
-        dial: &dyn Dial,
+        options: &Options,
         address: &Arc<str>,
         follower: bool,
         counters: &Counters,
         deadline: Instant,
     ) -> Result<Box<Connection>, Outcome> {
-        let stream = open_stream(dial, address, deadline).await?;
+        let (stream, out) = open_stream(options, address, deadline).await?;
         static DIALLED: AtomicU64 = AtomicU64::new(0);
         Ok(Box::new(Connection {
             number: DIALLED.fetch_add(1, Ordering::Relaxed),
@@ -140,7 +164,7 @@ impl Connection {
             runtime: callers_runtime().ok(),
             stream,
             decoder: FrameDecoder::new(limits::FRAME_BYTES_MAX),
-            out: BytesMut::from(&Handshake::Current.bytes()[..]),
+            out,
             pending_answers: 0,
             interruptible: false,
             answer_overdue: false,

@@ -22,8 +22,7 @@ use super::error::{Attempt, DriverError, Outcome};
 use super::leader::Backoff;
 use crate::wire::response::Digest;
 use crate::wire::{
-    FilesDecoder, FilesPiece, FrameDecoder, Handshake, Header, Request, Response, WireError,
-    response,
+    FilesDecoder, FilesPiece, FrameDecoder, Header, Request, Response, WireError, response,
 };
 
 const READ_BYTES: usize = 64 << 10;
@@ -93,10 +92,10 @@ impl Client {
     ) -> Result<Download, AttemptError> {
         let options = &self.inner.options;
         let dialled = deadline.min(Instant::now() + options.dial_timeout);
-        let stream = open_stream(&*options.dial, address, dialled);
-        let stream = stream.await.map_err(AttemptError::Again)?;
+        let opened = open_stream(options, address, dialled);
+        let (stream, out) = opened.await.map_err(AttemptError::Again)?;
         let asked = Instant::now();
-        let begun = timeout_at(deadline, Dump::begin(stream, request, options.call_timeout));
+        let begun = timeout_at(deadline, Dump::begin(stream, out, request, options.call_timeout));
         let late = |_| AttemptError::Again(Outcome::TimedOut(asked.elapsed()));
         begun.await.map_err(late)?
     }
@@ -106,12 +105,12 @@ impl Dump {
     /// Sends the request and reads the answer up to the database's first byte.
     async fn begin(
         mut stream: Box<dyn Stream>,
+        mut out: BytesMut,
         request: &Request,
         patience: Duration,
     ) -> Result<Download, AttemptError> {
         let broke = |error: std::io::Error| AttemptError::Again(Outcome::Broke(error.to_string()));
         let wrong = |_: WireError| AttemptError::Fail(unexpected("its files"));
-        let mut out = BytesMut::from(&Handshake::Current.bytes()[..]);
         request.encode(&mut out).map_err(wrong)?;
         stream.write_all(&out).await.map_err(broke)?;
         stream.flush().await.map_err(broke)?;

@@ -338,9 +338,8 @@ impl Leaders {
     async fn probe(&self, address: &Arc<str>, deadline: Instant) -> Probe {
         let now = Instant::now();
         let dialled = deadline.min(now + self.options.dial_timeout);
-        let dial = &*self.options.dial;
         let mut connection =
-            match Connection::dial(dial, address, false, &self.counters, dialled).await {
+            match Connection::dial(&self.options, address, false, &self.counters, dialled).await {
                 Ok(connection) => connection,
                 Err(outcome) => return Probe::Fails(outcome),
             };
@@ -402,8 +401,9 @@ impl Leaders {
         let (leaders, leader) = (self.clone(), leader.clone());
         self.background.spawn(async move {
             let dialled = Instant::now() + leaders.options.dial_timeout;
-            let dial = &*leaders.options.dial;
-            let dialled = Connection::dial(dial, &leader, false, &leaders.counters, dialled).await;
+            let dialled =
+                Connection::dial(&leaders.options, &leader, false, &leaders.counters, dialled)
+                    .await;
             if let Ok(connection) = dialled {
                 leaders.refresh(connection);
             }

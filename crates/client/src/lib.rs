@@ -28,6 +28,7 @@
 //! | `op`, `call` | a request, and a call with its retries |
 //! | `attempt` | decides which failed calls may be retried |
 //! | `polling` | busy-waits briefly for an answer within a transaction |
+//! | `tls` | connections with TLS (feature `tls`) |
 //! | `options` | settings of a client |
 //! | `spread` | reads served by members other than the leader |
 //! | `database`, `batch` | databases, statements, and batches of statements |
@@ -97,6 +98,8 @@ mod statements;
 pub mod store;
 #[cfg(test)]
 mod tests;
+#[cfg(feature = "tls")]
+mod tls;
 mod transaction;
 mod typed;
 mod value;
@@ -131,6 +134,8 @@ pub use store::SqliteStore;
 #[cfg(feature = "yaml")]
 pub use store::YamlStore;
 pub use store::{MemoryStore, Role, Server, ServerStore};
+#[cfg(feature = "tls")]
+pub use tls::TlsDial;
 pub use transaction::{Begin, Savepoint, Transaction};
 pub use typed::Row;
 

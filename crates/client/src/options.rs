@@ -29,6 +29,8 @@ pub struct Options {
     pub result_bytes_max: usize,
     /// The connector to servers: plain sockets, or for example TLS.
     pub dial: Arc<dyn Dial>,
+    /// Token of a user, for a cluster with access control. Blanks around it are ignored.
+    pub token: Option<String>,
     /// Gives a `RequestId` to each batch of a `Database`, and to each single statement that changes
     /// rows or the schema, except in `query_stream`. Such a write is retried when its answer is
     /// lost. Off by default: the server stores a table row for each id, and old servers do not
@@ -68,6 +70,7 @@ impl Default for Options {
             read_from: ReadFrom::Leader,
             result_bytes_max: 256 << 20,
             dial: Arc::new(PlainDial),
+            token: None,
             request_ids: false,
             create: true,
             random: Arc::new(SplitMix::from_system()),

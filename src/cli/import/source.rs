@@ -15,23 +15,10 @@ use bytes::Bytes;
 use rusqlite::backup::{Backup, StepResult};
 use rusqlite::{Connection, ErrorCode, OpenFlags};
 
+use crate::backup::sqlite_file::{self, FileHeader, HEADER_BYTES, SQLITE_MAGIC};
 use quire_base::limits::IMPORT_PIECE_BYTES;
 
 use super::dump;
-
-const SQLITE_MAGIC: &[u8] = b"SQLite format 3\0";
-const HEADER_BYTES: usize = 100;
-
-/// Offsets in SQLite's header: the versions for writing and reading, the number of reserved bytes
-/// in each page, the page count, and the format of the schema.
-const VERSIONS_AT: usize = 18;
-const RESERVED_AT: usize = 20;
-const PAGE_COUNT_AT: usize = 28;
-const SCHEMA_FORMAT_AT: usize = 44;
-
-/// Value of both versions in a file in WAL mode. It is the highest that SQLite knows.
-const VERSION_WAL: u8 = 2;
-const SCHEMA_FORMAT_MAX: u32 = 4;
 
 pub(super) struct Source {
     /// Holds the read transaction. Declared before `file`, because closing any descriptor of a file
@@ -75,14 +62,7 @@ impl Source {
 
     fn of_database(path: &Path, file: File, header: &[u8], copy: &Path) -> Result<Source> {
         let name = path.display();
-        ensure!(header.len() == HEADER_BYTES, "{name} is cut short: it ends in its header");
-        let number = |at: usize| header[at..][..4].iter().fold(0, |n, it| n << 8 | u32::from(*it));
-        ensure!(
-            header[VERSIONS_AT..][..2].iter().all(|version| *version <= VERSION_WAL)
-                && number(SCHEMA_FORMAT_AT) <= SCHEMA_FORMAT_MAX,
-            "{name} has a newer format than SQLite {} can read: import a `.dump` of it",
-            rusqlite::version()
-        );
+        let header = FileHeader::read(header).map_err(|why| anyhow!("{name} {why}"))?;
         ensure!(file.metadata()?.is_file(), "{name} is a pipe: name the SQLite file itself");
         let failed = |error: rusqlite::Error| match error.sqlite_error_code() {
             Some(ErrorCode::ReadOnly) if Path::new(&format!("{name}-journal")).exists() => {
@@ -95,7 +75,7 @@ impl Source {
         let path = path.canonicalize().with_context(|| format!("cannot read {name}"))?;
         let lock = Connection::open_with_flags(&path, FLAGS).map_err(failed)?;
         crate::sqlite::functions::register(&lock).map_err(failed)?;
-        if header[RESERVED_AT] != 0 {
+        if header.has_reserved_bytes {
             lock.execute("VACUUM INTO ?", [format!("{}?reserve=0", uri(copy))]).map_err(failed)?;
             return Source::open(copy, &copy.with_extension("2"));
         }
@@ -129,8 +109,7 @@ impl Source {
         }
         self.file.read_exact_at(&mut pages, self.offset)?;
         if self.offset == 0 {
-            pages[VERSIONS_AT..][..2].fill(1);
-            pages[PAGE_COUNT_AT..][..4].copy_from_slice(&self.pages.to_be_bytes());
+            sqlite_file::prepare_first_page(&mut pages, self.pages);
         }
         self.offset += pages.len() as u64;
         Ok(Some(pages.into()))

@@ -6,16 +6,16 @@
 
 use std::sync::Arc;
 
-use crate::sqlite::SqlError;
 use crate::sqlite::connection::Described;
+use crate::sqlite::{RowSink, SqlError};
 use quire_base::sql;
 
 use super::super::Failure;
-use super::super::database::Borrowed;
-use super::Session;
+use super::super::database::{Borrowed, Database};
 use super::debts::Debts;
 use super::route::{Kind, begins_writing};
 use super::work::Work;
+use super::{Session, only_statement};
 
 /// SQLite's description of a statement, or its reason to refuse the statement.
 type Prepared = Result<Described, SqlError>;
@@ -56,6 +56,44 @@ impl Session {
         self.follow_transaction(settled.is_err() || described.is_err());
         settled?;
         Ok((described?, bytes))
+    }
+
+    /// Gives the columns of the one statement in `sql` to `sink`, without running the statement.
+    pub async fn describe_columns<S: RowSink + Send + 'static>(
+        &mut self,
+        sql: &str,
+        mut sink: S,
+    ) -> Result<(Described, S), Failure> {
+        let statement: Arc<str> = only_statement(sql)?.into();
+        let (described, _) = self.describe(&statement).await?;
+        if described.columns == 0 {
+            return Ok((described, sink));
+        }
+        // A pooled reader knows neither temporary tables nor the schema of an open transaction.
+        let mut own = self.own.take_if(|own| {
+            let connection = &own.borrowed.connection;
+            connection.is_autocommit()
+                || connection.link().holds_version()
+                || described.needs_own_connection
+                || self.keeps
+        });
+        let borrow = if described.needs_own_connection { Database::own } else { Database::reader };
+        let pooled = own.is_none().then(|| borrow(&self.database, &self.account, self.permission));
+        let pooled = pooled.transpose()?;
+        let describe = move || {
+            let borrowed = own.as_ref().map(|own| &own.borrowed).or(pooled.as_ref());
+            let told = borrowed.map(|it| it.connection.describe_columns(&statement, &mut sink));
+            (told, sink, own.take(), pooled)
+        };
+        let (told, sink, own, pooled) = self.here_or_aside(describe).await?;
+        self.own = own.or(self.own.take());
+        match pooled {
+            Some(pooled) if described.needs_own_connection => self.database.return_own(pooled),
+            Some(pooled) => self.database.return_reader(pooled),
+            None => {}
+        }
+        told.transpose()?;
+        Ok((described, sink))
     }
 
     async fn describe_on_reader(&mut self, statement: &Arc<str>) -> Result<Described, Failure> {
@@ -109,7 +147,8 @@ impl Session {
         &mut self,
         statement: &Arc<str>,
     ) -> Result<(Prepared, Borrowed), Failure> {
-        let (reader, statement) = (self.database.reader(&self.account)?, statement.clone());
+        let reader = self.database.reader(&self.account, self.permission)?;
+        let statement = statement.clone();
         self.here_or_aside(move || (reader.connection.describe(&statement), reader)).await
     }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::sqlite::{Request, Retention, Stored};
 use quire_base::sql::{self, Verb};
-use quire_base::{RequestId, limits};
+use quire_base::{Permission, RequestId, limits};
 
 use super::super::Failure;
 use super::debts::Debts;
@@ -37,10 +37,20 @@ impl Session {
     /// Sets the request id of the next statement, or of the transaction that it begins. The request
     /// runs once, even if sent several times. The client first sent the request at most `age` ago.
     pub fn set_request(&mut self, id: RequestId, age: Duration) {
+        self.set_request_after(id, age, None);
+    }
+
+    /// Like [`Session::set_request`]. With `after`, a position of [`Request::after`] replaces `age`.
+    pub fn set_request_after(&mut self, id: RequestId, age: Duration, after: Option<i64>) {
+        // A reader changes nothing that must happen once, and may not store a result.
+        if self.permission == Permission::Read {
+            return;
+        }
         let clock = &self.member.env().clock;
         self.request = Some(Request {
             id,
             age,
+            after,
             now: clock.monotonic(),
             leads_since: Duration::from_millis(self.member.leads_since_ms.load(Ordering::Acquire)),
             unix: clock.unix(),

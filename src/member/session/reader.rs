@@ -30,7 +30,7 @@ impl Session {
         // statement, SQLite is first asked if the statement belongs on a reader.
         let is_select = work.verb == Verb::Select && work.request.is_none();
         if is_select {
-            let reader = self.database.reader(&self.account)?;
+            let reader = self.database.reader(&self.account, self.permission)?;
             match self.read_here(&mut work, &reader) {
                 Some(ran) => return self.answer_short(work, reader, ran),
                 None => self.database.return_reader(reader),

@@ -31,6 +31,7 @@ impl Config {
     pub fn validate(&self) -> Result<(), ConfigError> {
         self.check_identity()?;
         self.check_addresses()?;
+        self.check_tls()?;
         self.check_timeouts()?;
         self.check_limits()?;
         self.check_roles()?;
@@ -88,16 +89,28 @@ impl Config {
                 self.address
             ));
         }
-        for (key, address) in [("address", &*self.address), ("listen", self.listens_at())] {
-            if !self.insecure && !address::is_local(address) {
-                return wrong(format!(
-                    "{key}: {address} is not a loopback address, and there is no TLS yet: use a \
-                     loopback address, or allow plain text on the network with --insecure \
-                     (insecure = true)"
-                ));
-            }
-        }
         Ok(())
+    }
+
+    fn check_tls(&self) -> Check {
+        let peers = [&self.peer_cert_file, &self.peer_key_file, &self.peer_trusted_ca_file];
+        if peers.iter().any(|file| file.is_some() != self.peer_cert_file.is_some()) {
+            return wrong(
+                "peer_cert_file, peer_key_file, peer_trusted_ca_file: set all three, or none",
+            );
+        }
+        if self.cert_file.is_some() != self.key_file.is_some() {
+            return wrong("cert_file, key_file: set both, or none");
+        }
+        if self.invite_file.is_some() && self.join.is_empty() {
+            return wrong("invite_file: name a member to ask with --join ADDRESS");
+        }
+        let is_wrong =
+            |name: &&String| rustls::pki_types::ServerName::try_from(name.as_str()).is_err();
+        match self.extra_names.iter().find(is_wrong) {
+            Some(name) => wrong(format!("extra_names: \"{name}\" is no host name or IP address")),
+            None => Ok(()),
+        }
     }
 
     fn check_schema(&self) -> Check {
@@ -252,15 +265,6 @@ mod tests {
         }
     }
 
-    #[test]
-    fn an_address_off_loopback_is_refused_without_insecure() {
-        assert_eq!(
-            error(|c| c.address = "10.0.0.1:9001".into()),
-            "address: 10.0.0.1:9001 is not a loopback address, and there is no TLS yet: use a \
-             loopback address, or allow plain text on the network with --insecure (insecure = true)"
-        );
-    }
-
     /// A node in a container listens on a wildcard address. Other nodes dial its `address`.
     #[test]
     fn a_node_may_listen_elsewhere_than_it_says() {
@@ -272,11 +276,6 @@ mod tests {
         local.validate().unwrap();
         assert_eq!(local.listens_at(), "@inside");
         assert_eq!(Config::default().listens_at(), "127.0.0.1:9001");
-        assert_eq!(
-            error(|c| c.listen = Some("0.0.0.0:9001".into())),
-            "listen: 0.0.0.0:9001 is not a loopback address, and there is no TLS yet: use a \
-             loopback address, or allow plain text on the network with --insecure (insecure = true)"
-        );
         assert_eq!(
             error(|c| c.listen = Some("localhost".into())),
             "listen: \"localhost\" has no port: write host:port, the path of a Unix socket, or @name"

@@ -18,7 +18,15 @@ const PREFIX: &str = "QUIRE_";
 
 /// `QUIRE_` environment variables that are not configuration keys. Only the command line and the
 /// tests read them.
-const RESERVED: [&str; 4] = ["QUIRE_CONFIG", "QUIRE_SERVER", "QUIRE_BIN", "QUIRE_HISTORY"];
+const RESERVED: [&str; 7] = [
+    "QUIRE_CONFIG",
+    "QUIRE_SERVER",
+    "QUIRE_TOKEN_FILE",
+    "QUIRE_CA_FILE",
+    "QUIRE_CONTROL",
+    "QUIRE_BIN",
+    "QUIRE_HISTORY",
+];
 
 /// Prefixes of other variables that are not configuration keys. If a Kubernetes service is named
 /// `quire`, Kubernetes sets variables with the last two prefixes.

@@ -132,7 +132,7 @@ impl Node {
                     let mut preamble = [0; 8];
                     if stream.read_exact(&mut preamble).await.is_ok() {
                         assert_eq!(preamble, PREAMBLE);
-                        let _ = serve(stream, handler, |_| ()).await;
+                        let _ = serve(stream, handler, |_| Ok(()), |_| ()).await;
                     }
                 });
             }

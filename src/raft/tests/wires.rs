@@ -173,7 +173,7 @@ impl Dial for Pipes {
             let mut preamble = [0; 8];
             far.read_exact(&mut preamble).await.unwrap();
             assert_eq!(preamble, PREAMBLE);
-            let _ = serve(far, handler, |_| ()).await;
+            let _ = serve(far, handler, |_| Ok(()), |_| ()).await;
         });
         tokio::spawn(async move {
             match cut {

@@ -19,8 +19,8 @@ use quire_store::pages::{Point, Store};
 
 impl Client {
     pub(super) fn databases(&self) -> Response {
-        let names = self.member.catalog().all().into_iter().map(|store| store.name());
-        let names = names.filter(|name| !name.is_hidden()).map(|name| Text::from(name.as_str()));
+        let names = databases::readable(&self.member, &self.access, &self.caller).into_iter();
+        let names = names.map(|name| Text::from(name.as_str()));
         Response::DatabasesOk { names: names.collect() }
     }
 
@@ -35,8 +35,7 @@ impl Client {
         let member = &self.member;
         match request {
             Request::Catalog(action) => {
-                let gated = self.schema.as_ref().map(|gate| gate.database.as_str());
-                databases::change(member, &action, gated).await
+                databases::change(member, &self.access, self.schema.as_deref(), &action).await
             }
             Request::Import(action) => {
                 self.record.begin("(an import)");

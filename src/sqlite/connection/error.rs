@@ -28,6 +28,10 @@ impl SqlError {
         self.code & 0xff
     }
 
+    pub fn is_no_table(&self) -> bool {
+        self.code == ffi::SQLITE_ERROR && self.message.starts_with("no such table:")
+    }
+
     /// True when this error can make SQLite roll back the transaction, even in a statement that
     /// only reads.
     pub(super) fn undoes(&self) -> bool {

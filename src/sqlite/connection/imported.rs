@@ -5,6 +5,7 @@
 use rusqlite::ffi;
 
 use super::super::guard::{defines_reserved, is_reserved};
+use super::changes::CHANGES_TABLES;
 use super::once::COLUMNS;
 use super::{Cancel, Columns, Connection, RowSink, SqlError, Surplus, Value, ValueRef};
 
@@ -172,10 +173,11 @@ impl Connection {
 }
 
 impl Definition {
-    /// True unless the only use of a reserved name is the node's own table of requests. A backup
-    /// has that table.
+    /// True unless the only use of a reserved name is one of the node's own tables. A backup has
+    /// those tables.
     fn misuses_reserved(&self) -> bool {
-        let is_own_table = self.sql == format!("CREATE TABLE _quire_requests{COLUMNS}");
+        let mut own = CHANGES_TABLES.into_iter().chain([("_quire_requests", COLUMNS)]);
+        let is_own_table = own.any(|(name, of)| self.sql == format!("CREATE TABLE {name}{of}"));
         let is_own_index = self.name == "sqlite_autoindex__quire_requests_1" && self.sql.is_empty();
         let is_used = is_reserved(&self.name) || is_reserved(&self.table);
         (is_used || defines_reserved(&self.sql)) && !is_own_table && !is_own_index

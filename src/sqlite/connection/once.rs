@@ -78,6 +78,8 @@ pub struct Request {
     pub id: RequestId,
     /// Upper bound of the time since the client first sent the request.
     pub age: Duration,
+    /// End of the table at some time before the first sending. If set, `age` is not used.
+    pub after: Option<i64>,
     /// Time of arrival, on this node's monotonic clock.
     pub now: Duration,
     /// Time at which this node became leader, on the same clock.
@@ -307,7 +309,10 @@ impl Connection {
         match found {
             Ok(Some(result)) => Stored::decode(&result).map(Some).map_err(from_malformed),
             Ok(None) => self.check_not_forgotten(request).map(|()| None),
-            Err(error) if is_no_table(&error) => Ok(None),
+            Err(error) if error.is_no_table() => match request.after {
+                None | Some(0) => Ok(None),
+                Some(_) => Err(Request::forgotten()),
+            },
             Err(error) => Err(error),
         }
     }
@@ -317,6 +322,11 @@ impl Connection {
     /// delayed and arrive after the client's retry.
     fn check_not_forgotten(&self, request: &Request) -> Result<(), SqlError> {
         let Some((position, oldest)) = self.run_own_statement(FIRST, first)? else { return Ok(()) };
+        if let Some(after) = request.after {
+            let end = self.run_own_statement(LAST, last)?.map_or(0, |last| last.end());
+            let is_known = (position..=end).contains(&after);
+            return if is_known { Ok(()) } else { Err(Request::forgotten()) };
+        }
         if position == 0 {
             return Ok(());
         }
@@ -326,9 +336,7 @@ impl Connection {
         if self.time_of(request, last).saturating_sub(millis(age)) > oldest {
             return Ok(());
         }
-        let text = "this request is too old to know whether it was executed, and nothing was \
-                    executed now: check the data before you send it with a new id";
-        Err(SqlError::new(Request::FORGOTTEN, text))
+        Err(Request::forgotten())
     }
 
     fn time_of(&self, request: &Request, last: i64) -> i64 {
@@ -342,7 +350,7 @@ impl Connection {
         }
         let result = stored.encode()?;
         let before = match self.run_own_statement(LAST, last) {
-            Err(error) if is_no_table(&error) => {
+            Err(error) if error.is_no_table() => {
                 let create = format!("{MARK} CREATE TABLE main._quire_requests{COLUMNS}");
                 self.run_own_statement(&create, execute)?;
                 None
@@ -350,9 +358,7 @@ impl Connection {
             before => before?,
         };
         let overhead = i64::try_from(limits::REQUEST_OVERHEAD_BYTES).unwrap_or(i64::MAX);
-        let position = before.as_ref().map_or(0, |before| {
-            before.position.saturating_add(overhead).saturating_add(before.bytes)
-        });
+        let position = before.as_ref().map_or(0, Last::end);
         let at = self.time_of(request, before.map_or(millis(request.unix), |before| before.at));
         let inserted = self.run_own_statement(INSERT, |statement| {
             statement.execute(params![position, request.id.0.as_slice(), at, result])
@@ -419,7 +425,7 @@ impl Connection {
     }
 
     /// Runs a cached statement of the node itself.
-    fn run_own_statement<T>(
+    pub(super) fn run_own_statement<T>(
         &self,
         sql: &str,
         with: impl FnOnce(&mut Statement<'_>) -> rusqlite::Result<T>,
@@ -437,6 +443,12 @@ impl Connection {
 impl Request {
     /// Error code for a request that is so old that its stored result may have been deleted.
     pub const FORGOTTEN: i32 = 1101;
+
+    pub fn forgotten() -> SqlError {
+        let text = "this request is too old to know whether it was executed, and nothing was \
+                    executed now: check the data before you send it with a new id";
+        SqlError::new(Request::FORGOTTEN, text)
+    }
 }
 
 fn execute(statement: &mut Statement<'_>) -> rusqlite::Result<()> {
@@ -455,16 +467,20 @@ struct Last {
     bytes: i64,
 }
 
+impl Last {
+    /// Returns the position of the next row.
+    fn end(&self) -> i64 {
+        let overhead = limits::REQUEST_OVERHEAD_BYTES.cast_signed();
+        self.position.saturating_add(overhead).saturating_add(self.bytes)
+    }
+}
+
 fn last(statement: &mut Statement<'_>) -> rusqlite::Result<Option<Last>> {
     let mut rows = statement.query([])?;
     let read = |row: &rusqlite::Row<'_>| {
         Ok(Last { position: row.get(0)?, at: row.get(1)?, bytes: row.get(2)? })
     };
     rows.next()?.map(read).transpose()
-}
-
-fn is_no_table(error: &SqlError) -> bool {
-    error.code == ffi::SQLITE_ERROR && error.message.starts_with("no such table:")
 }
 
 fn answer_again(stored: Stored, fingerprint: u64, sink: &mut dyn RowSink) -> Result<Ran, SqlError> {

@@ -42,6 +42,8 @@ pub const TOOBIG: u64 = 18;
 /// SQLITE_CONSTRAINT: a constraint was violated. In an extended code, this value is the low byte,
 /// and the higher bits give the kind of constraint.
 pub const CONSTRAINT: u64 = 19;
+/// SQLITE_AUTH: the caller has no valid token, or its role does not allow the request.
+pub const AUTH: u64 = 23;
 /// dqlite's code for an unknown database in Dump.
 pub const DUMP_NOTFOUND: u64 = 1002;
 /// dqlite's code for an unknown request type, schema or format.

@@ -96,8 +96,10 @@ pub mod kind {
     pub const SCHEDULE: u8 = 144;
     /// Type of [`super::Request::Watch`].
     pub const WATCH: u8 = 145;
+    /// Type of [`super::Request::Auth`].
+    pub const AUTH: u8 = 146;
     /// Highest type of our own requests.
-    pub const LAST: u8 = WATCH;
+    pub const LAST: u8 = AUTH;
 }
 
 /// Flag of Hello: the connection may use Open and Query on a node that does not lead.
@@ -353,6 +355,12 @@ pub enum Request {
         /// Version that the client knows. With any other applied version, the answer comes at once.
         seen: DatabaseVersion,
     },
+    /// Names the token for all later requests. Answered by Empty, even if the token is wrong: each
+    /// later request is checked.
+    Auth {
+        /// The token.
+        token: Text,
+    },
 }
 
 impl Request {
@@ -396,6 +404,7 @@ impl Request {
             Request::Backup { .. } => kind::BACKUP,
             Request::Schedule(_) => kind::SCHEDULE,
             Request::Watch { .. } => kind::WATCH,
+            Request::Auth { .. } => kind::AUTH,
         }
     }
 
@@ -523,6 +532,7 @@ impl Request {
             kind::CATALOG => Request::Catalog(CatalogAction::read(reader)?),
             kind::IMPORT => Request::Import(ImportAction::read(&frame.body, reader)?),
             kind::BACKUP => Request::Backup { name: text(reader, "a database name")? },
+            kind::AUTH => Request::Auth { token: text(reader, "a token")? },
             kind::SCHEDULE => Request::Schedule(ScheduleAction::read(reader)?),
             kind::WATCH => Request::Watch {
                 database: reader.u64("a database id")?,
@@ -592,7 +602,9 @@ impl Request {
                     out.put_u64_le(*role);
                 }
             }
-            Request::Dump { name } | Request::Backup { name } => put_text(out, name.as_bytes()),
+            Request::Dump { name } | Request::Backup { name } | Request::Auth { token: name } => {
+                put_text(out, name.as_bytes())
+            }
             Request::Catalog(action) => action.put(out),
             Request::Import(action) => action.put(out),
             Request::Schedule(action) => action.put(out),
@@ -656,6 +668,7 @@ impl Request {
             | Request::Connect { address: name, .. }
             | Request::Dump { name }
             | Request::Backup { name }
+            | Request::Auth { token: name }
             | Request::Digest { database: name, .. }
             | Request::Checkpoint { database: name } => text(name),
             Request::Import(ImportAction::Pages { pages, .. }) => len_u64(pages.len()),

@@ -485,6 +485,7 @@ fn database_request() -> impl Strategy<Value = Request> {
         import.prop_map(Request::Import),
         text().prop_map(|name| Request::Backup { name }),
         schedule.prop_map(Request::Schedule),
+        text().prop_map(|token| Request::Auth { token }),
         (any::<u64>(), version()).prop_map(|(database, seen)| Request::Watch { database, seen }),
     ]
 }

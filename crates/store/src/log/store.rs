@@ -41,7 +41,7 @@ impl Default for LogOptions {
 }
 
 /// Counters since the log was opened.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct LogMetrics {
     /// Number of written groups. A group is the records that share one write and one sync.
     pub groups: AtomicU64,
@@ -54,7 +54,11 @@ pub struct LogMetrics {
     pub spare_failures: AtomicU64,
     /// True while creating the next segment fails. The log can only fill its current segment.
     pub lacks_spare: AtomicBool,
+    /// Function that is called with the duration of each sync, and the clock that measures it.
+    pub on_sync: std::sync::OnceLock<(Arc<dyn quire_base::Clock>, OnSync)>,
 }
+
+type OnSync = Box<dyn Fn(std::time::Duration) + Send + Sync>;
 
 /// Raft log of one node. Clones share it. It stops with the last clone or by [`Log::stop`].
 #[derive(Clone)]

@@ -442,11 +442,16 @@ impl Writer {
     fn sync_group(&mut self, records: u64) -> io::Result<()> {
         let unsynced = planted(Bug::AckBeforeSync)
             || planted(Bug::VoteNotSynced) && self.building.changes.is_empty();
+        let timed =
+            self.metrics.on_sync.get().map(|(clock, tell)| (clock.monotonic(), clock, tell));
         if !unsynced
             && let Err(error) = self.segment.file.sync()
             && !planted(Bug::SyncErrorIgnored)
         {
             return Err(error);
+        }
+        if let Some((began, clock, tell)) = timed {
+            tell(clock.monotonic().saturating_sub(began));
         }
         self.group += 1;
         let metrics = &self.metrics;

@@ -85,6 +85,7 @@ fn database_requests() -> Vec<(&'static str, Request)> {
         ("> Import, finish without a digest", import(finish(None))),
         ("> Import, cancel", import(ImportAction::Cancel(258))),
         ("> Backup", Request::Backup { name: name() }),
+        ("> Auth", Request::Auth { token: "qt_a_b".into() }),
         (
             "> Watch",
             Request::Watch { database: 1, seen: DatabaseVersion { database: 2, version: 3 } },

@@ -1,0 +1,84 @@
+//! A caller: the proof that it has shown, and where it comes from.
+//!
+//! A proof is not a verdict. [`Rules`](super::Rules) judge it at each request, so a removed token
+//! stops working on connections that are already open.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::tls::random_text;
+
+/// Starts of a token and of an invitation. Scanners of repositories can look for them.
+pub(super) const TOKEN: &str = "qt";
+pub(super) const INVITATION: &str = "qi";
+
+/// SHA-256 of a token or an invitation.
+pub(super) type Hash = [u8; 32];
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Caller {
+    pub(super) proof: Proof,
+    /// Address or process of the caller, for operators.
+    pub from: Arc<str>,
+    /// True when the caller uses plain text on a network, and this node forbids that.
+    pub is_exposed: bool,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) enum Proof {
+    None,
+    /// A member, the control socket, or the application that embeds the node. It is an admin.
+    Trusted(Arc<str>),
+    Token {
+        id: String,
+        hash: Hash,
+    },
+    /// A password that matched the stored `hash`.
+    Password {
+        user: String,
+        hash: String,
+    },
+    /// A verified certificate for this user.
+    Certificate(Arc<str>),
+}
+
+impl Caller {
+    pub(crate) fn stranger(from: &str) -> Caller {
+        Caller { proof: Proof::None, from: from.into(), is_exposed: false }
+    }
+
+    pub(crate) fn trust(&mut self, name: &str) {
+        self.proof = Proof::Trusted(name.into());
+    }
+
+    pub(crate) fn is_trusted(&self) -> bool {
+        matches!(self.proof, Proof::Trusted(_))
+    }
+
+    pub(crate) fn show_certificate(&mut self, user: &str) {
+        self.proof = Proof::Certificate(user.into());
+    }
+
+    pub(crate) fn show_token(&mut self, token: &str) {
+        let (id, hash) = id_and_hash(token);
+        self.proof = Proof::Token { id, hash };
+    }
+
+    pub(crate) fn is_token(text: &str) -> bool {
+        text.split_once('_').is_some_and(|(start, _)| start == TOKEN)
+    }
+}
+
+/// Makes a token or an invitation: `KIND_ID_SECRET`.
+pub(super) fn draw(kind: &str) -> String {
+    format!("{kind}_{}_{}", random_text(4), random_text(32))
+}
+
+/// Returns the public part of a token or an invitation, and the hash that is stored.
+pub(super) fn id_and_hash(text: &str) -> (String, Hash) {
+    let id = text.split('_').nth(1).filter(|id| id.len() == 8).unwrap_or_default();
+    let mut hash = Hash::default();
+    hash.copy_from_slice(ring::digest::digest(&ring::digest::SHA256, text.as_bytes()).as_ref());
+    (id.to_owned(), hash)
+}

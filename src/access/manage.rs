@@ -1,0 +1,381 @@
+//! On the leader: changes the rules of access. Each change is one transaction.
+//!
+//! *Invariant*: when a change returns, the leader's own rules have it. The last admin stays.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Deserialize;
+
+use crate::member::{Failure, Session};
+use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
+use crate::tls::join::{JoinReply, JoinRequest};
+use quire_base::{DatabaseName, NodeId, Permission, address, limits};
+use quire_client::wire::code;
+use quire_disk::Disk;
+
+use super::Access;
+use super::caller::{self, Caller, INVITATION, TOKEN, id_and_hash};
+use super::rules::{ALL, Rules};
+
+const TABLES: [&str; 6] = [
+    "settings(key TEXT PRIMARY KEY, value)",
+    "users(name TEXT PRIMARY KEY, password TEXT)",
+    "grants(user TEXT, database TEXT, role TEXT, PRIMARY KEY(user, database))",
+    "tokens(id TEXT PRIMARY KEY, hash BLOB, user TEXT, database TEXT, role TEXT, expires INTEGER)",
+    "invitations(id TEXT PRIMARY KEY, hash BLOB, expires INTEGER, used_by TEXT)",
+    "members(node INTEGER PRIMARY KEY, certificate TEXT)",
+];
+
+/// The user that a new cluster gets, and the file in the data directory with its token.
+const FIRST_ADMIN: &str = "admin";
+const TOKEN_FILE: &str = "admin.token";
+
+const INVITATION_VALID_FOR: Duration = Duration::from_secs(24 * 3600);
+
+const PASSWORD_BYTES: std::ops::RangeInclusive<usize> = 8..=1024;
+
+/// Change of a user. A missing field stays as it is.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct UserChange {
+    password: Option<String>,
+    /// Role by database. It replaces all earlier roles.
+    pub roles: Option<BTreeMap<String, String>>,
+}
+
+/// Limits of a new token. Without any, the token may do all that its user may do.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct TokenScope {
+    database: Option<String>,
+    role: Option<String>,
+    valid_for_seconds: Option<u32>,
+}
+
+fn statement<const N: usize>(sql: &str, params: [Value; N]) -> BatchStatement {
+    BatchStatement { sql: sql.to_owned(), params: params.into(), changes: None, may_return: true }
+}
+
+fn refuse<T>(why: impl ToString) -> Result<T, Failure> {
+    Err(Failure::Refused(why.to_string()))
+}
+
+fn check_database(name: &str) -> Result<(), Failure> {
+    if name == ALL { Ok(()) } else { DatabaseName::new(name).map(drop).or_else(refuse) }
+}
+
+fn check_count(count: usize, of: &str) -> Result<(), Failure> {
+    if count < limits::RULES_ROWS_MAX {
+        return Ok(());
+    }
+    refuse(format!("a cluster has at most {} {of}: remove some", limits::RULES_ROWS_MAX))
+}
+
+/// Fails if `user` is the only admin of the cluster.
+fn check_other_admin(rules: &Rules, user: &str) -> Result<(), Failure> {
+    let users = rules.tables().users.iter();
+    let admins = users.filter(|(_, it)| it.grants.get(ALL) == Some(&Permission::Admin));
+    match admins.map(|(name, _)| name).eq([user]) {
+        true => refuse(format!("{user} is the last admin: add another one first")),
+        false => Ok(()),
+    }
+}
+
+fn add_token(token: &str, user: &str, scope: &TokenScope, now: i64) -> BatchStatement {
+    let ((id, hash), TokenScope { database, role, valid_for_seconds }) =
+        (id_and_hash(token), scope);
+    let expires = valid_for_seconds.map(|seconds| now + i64::from(seconds));
+    let row = [id.into(), hash.into(), user.into(), database.into(), role.into(), expires.into()];
+    statement("INSERT INTO tokens VALUES(?, ?, ?, ?, ?, ?)", row)
+}
+
+fn set_access(value: &str) -> BatchStatement {
+    statement("REPLACE INTO settings VALUES('access', ?)", [value.into()])
+}
+
+fn add_first_admin(token: &str) -> [BatchStatement; 3] {
+    [
+        statement("INSERT OR IGNORE INTO users(name) VALUES(?)", [FIRST_ADMIN.into()]),
+        statement("REPLACE INTO grants VALUES(?, '*', 'admin')", [FIRST_ADMIN.into()]),
+        add_token(token, FIRST_ADMIN, &TokenScope::default(), 0),
+    ]
+}
+
+impl Access {
+    fn now(&self) -> i64 {
+        self.member.env().clock.unix().as_secs().cast_signed()
+    }
+
+    /// Runs the statements that `plan` makes from the present rules.
+    async fn change(
+        &self,
+        plan: impl FnOnce(&Rules) -> Result<Vec<BatchStatement>, Failure>,
+    ) -> Result<(), Failure> {
+        let _one_at_a_time = self.changing.lock().await;
+        self.member.confirm_by_quorum().await?;
+        self.has_caught_up.store(true, std::sync::atomic::Ordering::Release);
+        self.refresh().await;
+        let planned = plan(&self.rules())?;
+        if planned.is_empty() {
+            return Ok(());
+        }
+        let create = |table| statement(&format!("CREATE TABLE IF NOT EXISTS {table}"), []);
+        let statements = TABLES.into_iter().map(create).chain(planned).collect();
+        let database = self.member.open_system_database().await?;
+        let mut session = Session::new(self.member.clone(), database);
+        session.batch(statements, &Cancel::default(), AllRows::default()).await?;
+        self.refresh().await;
+        Ok(())
+    }
+
+    /// Turns access control on or off. If the cluster had no admin, returns the token of a new one.
+    pub(crate) async fn turn(&self, is_on: bool) -> Result<Option<String>, Failure> {
+        self.member.check_builds(|said| said.checks_access).await?;
+        let mut token = None;
+        self.change(|rules| {
+            let mut statements = vec![set_access(if is_on { "users" } else { "open" })];
+            let mut users = rules.tables().users.values();
+            if is_on && !users.any(|user| user.grants.get(ALL) == Some(&Permission::Admin)) {
+                statements.extend(add_first_admin(token.insert(caller::draw(TOKEN))));
+            }
+            Ok(statements)
+        })
+        .await?;
+        Ok(token)
+    }
+
+    /// Adds a user, or changes one.
+    pub(crate) async fn put_user(&self, name: &str, change: &UserChange) -> Result<(), Failure> {
+        if DatabaseName::new(name).is_err() {
+            return refuse("a user's name has letters, digits, '_', '.' and '-', at most 128");
+        }
+        let mut statements =
+            vec![statement("INSERT OR IGNORE INTO users(name) VALUES(?)", [name.into()])];
+        if let Some(password) = &change.password {
+            if !PASSWORD_BYTES.contains(&password.len()) || Caller::is_token(password) {
+                return refuse("a password has 8 to 1,024 bytes, and does not begin with qt_");
+            }
+            let hash = self.passwords.hash(self.member.env().executor, password.clone()).await;
+            let row = [hash.ok_or(Failure::NotLeader)?.into(), name.into()];
+            statements.push(statement("UPDATE users SET password = ? WHERE name = ?", row));
+        }
+        self.change(|rules| {
+            let others = || rules.tables().users.iter().filter(|(other, _)| *other != name);
+            check_count(others().count(), "users")?;
+            let Some(roles) = &change.roles else { return Ok(statements) };
+            check_count(
+                others().map(|(_, it)| it.grants.len()).sum::<usize>() + roles.len(),
+                "roles",
+            )?;
+            if roles.get(ALL).is_none_or(|role| role != Permission::Admin.name()) {
+                check_other_admin(rules, name)?;
+            }
+            statements.push(statement("DELETE FROM grants WHERE user = ?", [name.into()]));
+            for (database, role) in roles {
+                check_database(database)?;
+                role.parse::<Permission>().or_else(refuse)?;
+                let row = [name.into(), database.into(), role.into()];
+                statements.push(statement("INSERT INTO grants VALUES(?, ?, ?)", row));
+            }
+            Ok(statements)
+        })
+        .await
+    }
+
+    /// Removes a user with its roles and tokens.
+    pub(crate) async fn remove_user(&self, name: &str) -> Result<(), Failure> {
+        self.change(|rules| {
+            check_user(rules, name)?;
+            check_other_admin(rules, name)?;
+            let rows = ["users WHERE name", "grants WHERE user", "tokens WHERE user"];
+            Ok(rows.map(|rows| statement(&format!("DELETE FROM {rows} = ?"), [name.into()])).into())
+        })
+        .await
+    }
+
+    /// Makes a token for a user. Only the caller ever sees it.
+    pub(crate) async fn add_token(
+        &self,
+        user: &str,
+        scope: &TokenScope,
+    ) -> Result<String, Failure> {
+        scope
+            .database
+            .iter()
+            .try_for_each(|name| DatabaseName::new(name).map(drop).or_else(refuse))?;
+        scope
+            .role
+            .iter()
+            .try_for_each(|role| role.parse::<Permission>().map(drop).or_else(refuse))?;
+        let (token, now) = (caller::draw(TOKEN), self.now());
+        self.change(|rules| {
+            check_user(rules, user)?;
+            check_count(rules.tables().tokens.len(), "tokens")?;
+            let forget = statement("DELETE FROM tokens WHERE expires < ?", [now.into()]);
+            Ok(vec![forget, add_token(&token, user, scope, now)])
+        })
+        .await?;
+        Ok(token)
+    }
+
+    pub(crate) async fn remove_token(&self, id: &str) -> Result<(), Failure> {
+        self.change(|rules| match rules.tables().tokens.contains_key(id) {
+            true => Ok(vec![statement("DELETE FROM tokens WHERE id = ?", [id.into()])]),
+            false => refuse("there is no token with this id: see `quire user list`"),
+        })
+        .await
+    }
+
+    /// Moves the roles and tokens of a database to its new name, or removes them. So a later
+    /// database with the old name belongs to no user.
+    pub(crate) async fn move_grants(&self, from: &str, to: Option<&str>) -> Result<(), Failure> {
+        if self.rules().tables().users.is_empty() {
+            return Ok(());
+        }
+        let change = |table| match to {
+            None => statement(&format!("DELETE FROM {table} WHERE database = ?"), [from.into()]),
+            Some(to) => {
+                let sql = format!("UPDATE OR REPLACE {table} SET database = ? WHERE database = ?");
+                statement(&sql, [to.into(), from.into()])
+            }
+        };
+        self.change(|_| Ok(["grants", "tokens"].map(change).into())).await
+    }
+
+    /// Sets the name that a member's certificate must have.
+    pub(crate) async fn rename_certificate(&self, id: NodeId, name: &str) -> Result<(), Failure> {
+        if self.member.core().view().members.iter().all(|member| member.id != id) {
+            return refuse(format!("node {id} is no member"));
+        }
+        if name.is_empty() || name.len() > 253 {
+            return refuse("a certificate's name is a DNS name");
+        }
+        self.change(|_| Ok(vec![note_certificate(id, &name.to_ascii_lowercase())])).await
+    }
+
+    /// Makes an invitation, with which one new node gets the cluster's secret.
+    pub(crate) async fn invite(&self) -> Result<String, Failure> {
+        let secret = self.tls.as_ref().and_then(|tls| tls.secret());
+        let Some(authority) = secret.and_then(|it| it.fingerprints().into_iter().next()) else {
+            return refuse("this cluster has no secret, so a new node needs no invitation");
+        };
+        let (invitation, now) = (format!("{}_{authority}", caller::draw(INVITATION)), self.now());
+        let (id, hash) = id_and_hash(&invitation);
+        let row =
+            [id.into(), hash.into(), (now + INVITATION_VALID_FOR.as_secs().cast_signed()).into()];
+        let forget = format!(
+            "DELETE FROM invitations WHERE expires < ? \
+             OR rowid <= (SELECT max(rowid) FROM invitations) - {}",
+            limits::RULES_ROWS_MAX
+        );
+        let add = statement("INSERT INTO invitations VALUES(?, ?, ?, NULL)", row);
+        self.change(|_| Ok(vec![statement(&forget, [now.into()]), add])).await?;
+        Ok(invitation)
+    }
+
+    /// Answers an invited node. The invitation is marked as used before the secret is sent.
+    pub(crate) async fn redeem(&self, request: &JoinRequest, caller: &Caller) -> JoinReply {
+        let leader = self.member.leadership().leader.filter(|(id, _)| *id != self.member.id());
+        let ask_leader = address::for_members(&leader.unwrap_or_default().1).to_owned();
+        if self.member.leading_term().is_err() {
+            return JoinReply::AskLeader(ask_leader);
+        }
+        let refused = || {
+            let why =
+                "the invitation is wrong, used or expired: make one with `quire cluster invite`";
+            JoinReply::Refused(why.to_owned())
+        };
+        let (id, hash) = id_and_hash(&request.invitation);
+        // The check in memory keeps strangers away from SQL and from consensus.
+        if !self.rules().tables().has_invitation(&hash) {
+            return refused();
+        }
+        let sql = "UPDATE invitations SET used_by = ?1 \
+                   WHERE hash = ?2 AND expires > ?3 AND coalesce(used_by, ?1) = ?1";
+        let mark = statement(sql, [request.run.as_str().into(), hash.into(), self.now().into()]);
+        let marked = self.change(|_| Ok(vec![BatchStatement { changes: Some(1), ..mark }])).await;
+        match (marked, self.tls.as_ref().and_then(|tls| tls.secret())) {
+            (Ok(()), Some(secret)) => {
+                self.audit(caller, format_args!("use the invitation {id}"));
+                JoinReply::Secret(secret.text().to_owned())
+            }
+            (Err(Failure::Sql(error)), _) if error.code as u64 == code::WRONG_ROW_COUNT => {
+                refused()
+            }
+            _ => JoinReply::AskLeader(ask_leader),
+        }
+    }
+
+    /// Does the leader's duties. `first_token` is the token that this process has written to
+    /// [`TOKEN_FILE`], until it is known whether the cluster has it.
+    pub(super) async fn lead(
+        &self,
+        disk: &Arc<dyn Disk>,
+        first_token: &mut Option<String>,
+    ) -> Result<(), Failure> {
+        let (rules, executor) = (self.rules(), self.member.env().executor);
+        if let Some(token) = first_token.take_if(|_| rules.tables().is_on.is_some()) {
+            if rules.tables().tokens.contains_key(&id_and_hash(&token).0) {
+                tracing::info!(
+                    "access control is on: the token of the user {FIRST_ADMIN} is in the file \
+                     {TOKEN_FILE} of this node's data directory"
+                );
+            } else {
+                // Another leader was faster.
+                let disk = disk.clone();
+                executor.blocking(move || disk.remove(TOKEN_FILE)).await;
+            }
+        }
+        if self.member.leading_term().is_err() {
+            return Ok(());
+        }
+        if self.is_on_by_default && rules.tables().is_on.is_none() && self.is_new().await? {
+            let token = first_token.get_or_insert_with(|| caller::draw(TOKEN)).clone();
+            let (disk, line) = (disk.clone(), format!("{token}\n"));
+            let write = move || quire_disk::replace(&*disk, TOKEN_FILE, line.as_bytes());
+            executor.blocking(write).await.ok_or(Failure::NotLeader)?.or_else(refuse)?;
+            let first = [set_access("users")].into_iter().chain(add_first_admin(&token));
+            self.change(|rules| Ok(first.filter(|_| rules.tables().is_on.is_none()).collect()))
+                .await?;
+        }
+        match self.new_certificates(&rules).is_empty() {
+            true => Ok(()),
+            false => self.change(|rules| Ok(self.new_certificates(rules))).await,
+        }
+    }
+
+    /// True when the cluster has no setting for access, as a quorum confirms.
+    async fn is_new(&self) -> Result<bool, Failure> {
+        self.member.confirm_by_quorum().await?;
+        self.refresh().await;
+        Ok(self.rules().tables().is_on.is_none())
+    }
+
+    /// Returns the statements that note the certificates of new members, and forget old members.
+    fn new_certificates(&self, rules: &Rules) -> Vec<BatchStatement> {
+        let Some(own) = self.tls.as_ref().and_then(|tls| tls.own_name()) else { return Vec::new() };
+        let (members, noted) = (self.member.core().view().members, &rules.tables().certificates);
+        let mut seen = self.seen.lock();
+        seen.insert(self.member.id(), own);
+        let new = members.iter().filter(|member| !noted.contains_key(&member.id));
+        let new = new.filter_map(|member| Some(note_certificate(member.id, seen.get(&member.id)?)));
+        let gone = noted.keys().filter(|id| members.iter().all(|member| member.id != **id));
+        let forget = |id: &NodeId| {
+            statement("DELETE FROM members WHERE node = ?", [id.cast_signed().into()])
+        };
+        new.chain(gone.map(forget)).collect()
+    }
+}
+
+fn note_certificate(id: NodeId, name: &str) -> BatchStatement {
+    statement("REPLACE INTO members VALUES(?, ?)", [id.cast_signed().into(), name.into()])
+}
+
+fn check_user(rules: &Rules, name: &str) -> Result<(), Failure> {
+    match rules.tables().users.contains_key(name) {
+        true => Ok(()),
+        false => refuse(format!("there is no user {name}: see `quire user list`")),
+    }
+}

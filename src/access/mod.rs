@@ -1,0 +1,210 @@
+//! Who may do what. Every request of every protocol is decided here, by [`Rules::check`].
+//!
+//! The rules are rows in the node's own database, so they are replicated like all data. Each member
+//! keeps a copy in memory, and reads it again when that database changes.
+//!
+//! | file | content |
+//! |---|---|
+//! | `caller` | the proof that a client has shown; tokens |
+//! | `rules` | the copy in memory, and the decision |
+//! | `manage` | on the leader: changes of users, tokens and invitations |
+//! | `passwords` | the slow check of a password, and its limits |
+//!
+//! The rules for single SQL statements are in `sqlite::guard`. It gets a permission from here.
+//!
+//! *Invariant*: a check reads only memory. A member that cannot know the present rules lets only
+//! trusted callers use data. No token or password is stored or logged.
+
+mod caller;
+mod manage;
+mod passwords;
+mod rules;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use crate::member::Member;
+use crate::metrics::series;
+use crate::tls::Tls;
+use quire_base::{DatabaseName, Freshness, NodeId, Permission, limits};
+use quire_disk::Disk;
+
+pub(crate) use caller::Caller;
+pub(crate) use manage::{TokenScope, UserChange};
+pub(crate) use rules::{Denied, Need, Rules};
+
+/// Longest time between two looks at the node's own database.
+const LOOK: Duration = Duration::from_millis(200);
+
+/// Longest wait for newer rules before a token is refused. The leader may have just made the token.
+const NEW_TOKEN_WAIT_MAX: Duration = Duration::from_millis(300);
+
+/// Limit of the peers in [`Access::seen`].
+const SEEN_MAX: usize = 1024;
+
+pub struct Access {
+    member: Arc<Member>,
+    tls: Option<Arc<Tls>>,
+    /// True when a cluster without a stored setting has access control.
+    is_on_by_default: bool,
+    rules: watch::Sender<Arc<Rules>>,
+    /// Number of changes of `rules`. Reading it is cheaper than reading the rules.
+    generation: AtomicU64,
+    /// Set once this member has had all that the leader had committed.
+    has_caught_up: AtomicBool,
+    /// Held while the rules are read, so that older rules never replace newer ones.
+    reading: tokio::sync::Mutex<()>,
+    /// Held while the leader changes the rules.
+    changing: tokio::sync::Mutex<()>,
+    passwords: passwords::Passwords,
+    /// Name in the certificate that each peer has shown last.
+    seen: Mutex<BTreeMap<NodeId, String>>,
+}
+
+impl Access {
+    /// Reads the rules as they were at the last checkpoint.
+    pub(crate) async fn open(
+        member: Arc<Member>,
+        tls: Option<Arc<Tls>>,
+        is_on_by_default: bool,
+    ) -> Arc<Access> {
+        let access = Arc::new(Access {
+            member,
+            tls,
+            is_on_by_default,
+            rules: watch::Sender::new(Arc::new(Rules::unknown())),
+            generation: AtomicU64::new(0),
+            has_caught_up: AtomicBool::new(false),
+            reading: tokio::sync::Mutex::default(),
+            changing: tokio::sync::Mutex::default(),
+            passwords: passwords::Passwords::default(),
+            seen: Mutex::default(),
+        });
+        access.refresh().await;
+        access
+    }
+
+    pub(crate) fn rules(&self) -> Arc<Rules> {
+        self.rules.borrow().clone()
+    }
+
+    #[inline]
+    pub(crate) fn generation(&self) -> u64 {
+        self.generation.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn watch(&self) -> watch::Receiver<Arc<Rules>> {
+        self.rules.subscribe()
+    }
+
+    /// Returns the caller's permission for what it needs. Waits a moment if newer rules could let
+    /// the caller in.
+    pub(crate) async fn admit(
+        &self,
+        caller: &Caller,
+        need: Need<'_>,
+    ) -> Result<Permission, Denied> {
+        let checked = self.rules.borrow().check(caller, need);
+        let patience = match checked {
+            Ok(permission) => return Ok(permission),
+            Err(Denied::Outdated) => limits::OPEN_WAIT_MAX,
+            Err(Denied::Invalid) => NEW_TOKEN_WAIT_MAX,
+            Err(_) => Duration::ZERO,
+        };
+        if !patience.is_zero() {
+            let mut rules = self.watch();
+            let admitted = rules.wait_for(|rules| rules.check(caller, need).is_ok());
+            // The check below gives the reason after a timeout.
+            let _ = Box::pin(tokio::time::timeout(patience, admitted)).await;
+        }
+        self.check(caller, need)
+    }
+
+    /// Like [`Access::admit`], without the wait.
+    pub(crate) fn check(&self, caller: &Caller, need: Need<'_>) -> Result<Permission, Denied> {
+        self.rules.borrow().check(caller, need).inspect_err(|denied| {
+            series(&self.member.metrics().access_denied, &[("reason", denied.reason())]).inc();
+        })
+    }
+
+    /// Logs an administrative act before it is carried out.
+    pub(crate) fn audit(&self, caller: &Caller, act: impl std::fmt::Display) {
+        let (rules, act) = (self.rules(), act.to_string());
+        let who = rules.name_of(caller).unwrap_or("anonymous");
+        let act = &act[..act.floor_char_boundary(1000)];
+        tracing::info!(target: "quire::audit", who, from = %caller.from, act, "audit");
+    }
+
+    /// Checks that the peer `id` shows the certificate that it showed when it joined.
+    pub(crate) fn check_peer(&self, id: NodeId, name: &str) -> Result<(), String> {
+        if let Some(noted) = self.rules().certificate_of(id).filter(|noted| *noted != name) {
+            return Err(format!(
+                "node {id} must show a certificate for {noted}, not for {name}: if the new name is \
+                 right, run `quire cluster rename-certificate {id} {name}`"
+            ));
+        }
+        let mut seen = self.seen.lock();
+        if seen.len() >= SEEN_MAX {
+            seen.clear();
+        }
+        seen.insert(id, name.to_owned());
+        Ok(())
+    }
+
+    /// Reads the rules again if they may have changed.
+    async fn refresh(&self) {
+        let _one_at_a_time = self.reading.lock().await;
+        // Judged first: the rules that are read afterwards are at least this fresh.
+        let is_fresh = self.has_caught_up.load(Ordering::Acquire)
+            && self.member.status().heard.is_some_and(|age| age < limits::RULES_AGE_MAX);
+        let present = self.rules();
+        let tables = match present.tables().read_newer(&self.member).await {
+            Ok(newer) => newer.map_or_else(|| present.tables().clone(), Arc::new),
+            // The member repairs a damaged copy. Meanwhile the last good rules count.
+            Err(error) => return tracing::debug!(%error, "cannot read the users"),
+        };
+        let next = Rules::new(tables, self.is_on_by_default, is_fresh);
+        if !next.is_same(&present) {
+            self.rules.send_replace(Arc::new(next));
+            self.generation.fetch_add(1, Ordering::AcqRel);
+        }
+    }
+
+    /// Keeps the rules fresh. On the leader, also sets up a new cluster and notes certificates.
+    pub(crate) async fn keep(self: Arc<Access>, disk: Arc<dyn Disk>) {
+        let mut leadership = self.member.watch_leadership();
+        let (mut first_token, mut last_leader) = (None, None);
+        loop {
+            let leader = leadership.borrow_and_update().leader.as_ref().map(|(id, _)| *id);
+            if leader.is_some() && std::mem::replace(&mut last_leader, leader) != leader {
+                self.member.metrics().leader_changes_seen.inc();
+            }
+            let database = self.member.find_database(&DatabaseName::system());
+            let changed = database.map(|database| database.next_version());
+            let is_guarded = self.is_on_by_default || !self.rules().is_open();
+            if is_guarded && leader.is_some() && !self.has_caught_up.load(Ordering::Acquire) {
+                let caught_up = self.member.check_level(Freshness::default()).await.is_ok();
+                self.has_caught_up.store(caught_up, Ordering::Release);
+            }
+            self.refresh().await;
+            if let Err(error) = self.lead(&disk, &mut first_token).await {
+                tracing::debug!(%error, "cannot write the rules of access now");
+                tokio::time::sleep(LOOK).await;
+            }
+            tokio::select! {
+                biased;
+                Some(()) = futures::future::OptionFuture::from(changed) => {
+                    // A damaged database ends the wait again and again.
+                    tokio::time::sleep(Duration::from_millis(1)).await;
+                }
+                _ = leadership.changed() => {}
+                () = tokio::time::sleep(LOOK) => {}
+            }
+        }
+    }
+}

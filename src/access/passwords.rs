@@ -1,0 +1,139 @@
+//! Passwords, for HTTP Basic. They are stored as Argon2id hashes. Checking one takes 20 ms and
+//! 19 MiB, so a good password is remembered for a minute.
+//!
+//! *Invariant*: two checks run at a time. One address gets at most five wrong guesses a second.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use argon2::password_hash::SaltString;
+use argon2::{Argon2, PasswordHash, PasswordHasher as _, PasswordVerifier as _};
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+use crate::tls::random_text;
+use quire_base::{Executor, limits};
+
+use super::Access;
+use super::caller::{Caller, Hash, Proof, id_and_hash};
+
+const CHECKS_MAX: usize = 2;
+const FAILURE_TAKES: Duration = Duration::from_millis(200);
+const REMEMBERED_FOR: Duration = Duration::from_secs(60);
+const REMEMBERED_MAX: usize = 1024;
+
+/// Number of queues. The addresses of callers are spread over them.
+const QUEUES: usize = 64;
+
+pub(super) struct Passwords {
+    checks: Arc<Semaphore>,
+    queues: [tokio::sync::Mutex<()>; QUEUES],
+    /// Time of the last good check, by the hash of `salt`, the stored hash and the password.
+    good: Mutex<BTreeMap<Hash, Instant>>,
+    salt: String,
+}
+
+impl Default for Passwords {
+    fn default() -> Passwords {
+        Passwords {
+            checks: Arc::new(Semaphore::new(CHECKS_MAX)),
+            queues: std::array::from_fn(|_| tokio::sync::Mutex::default()),
+            good: Mutex::default(),
+            salt: random_text(16),
+        }
+    }
+}
+
+impl Passwords {
+    /// Returns the hash to store for a new password.
+    pub(super) async fn hash(&self, executor: Executor, password: String) -> Option<String> {
+        let salt = SaltString::from_b64(&random_text(16)).ok()?;
+        let hash = move || {
+            Some(Argon2::default().hash_password(password.as_bytes(), &salt).ok()?.to_string())
+        };
+        self.slowly(executor, hash).await?
+    }
+
+    async fn slowly<T: Send + 'static>(
+        &self,
+        executor: Executor,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        // The thread holds the permit, because a caller that leaves does not stop the thread.
+        let permit = self.checks.clone().acquire_owned().await.ok()?;
+        executor.blocking(move || (work(), permit).0).await
+    }
+
+    fn is_remembered(&self, key: &Hash) -> bool {
+        self.good.lock().get(key).is_some_and(|at| at.elapsed() < REMEMBERED_FOR)
+    }
+
+    fn remember(&self, key: Hash) {
+        let mut good = self.good.lock();
+        if good.len() >= REMEMBERED_MAX {
+            good.clear();
+        }
+        good.insert(key, Instant::now());
+    }
+}
+
+impl Access {
+    /// Gives `caller` the proof of a password. Returns false if too many checks are waiting.
+    pub(crate) async fn show_password(
+        self: &Arc<Access>,
+        caller: &mut Caller,
+        from: Option<IpAddr>,
+        (user, password): (&str, &str),
+    ) -> bool {
+        let stored = self.rules().tables().users.get(user).and_then(|it| it.password.clone());
+        let stored = stored.unwrap_or_default();
+        let key = id_and_hash(&format!("{} {stored} {password}", self.passwords.salt)).1;
+        let mut is_good = self.passwords.is_remembered(&key);
+        if !is_good {
+            // In a task of its own, so that a caller cannot skip the pause by leaving.
+            let check = self.clone().check_password(from, key, stored.clone(), password.to_owned());
+            match tokio::spawn(check).await {
+                Ok(Some(verdict)) => is_good = verdict,
+                _ => return false,
+            }
+        }
+        // No stored hash is empty, so the proof of a wrong password is invalid.
+        let hash = if is_good { stored } else { String::new() };
+        caller.proof = Proof::Password { user: user.to_owned(), hash };
+        true
+    }
+
+    async fn check_password(
+        self: Arc<Access>,
+        from: Option<IpAddr>,
+        key: Hash,
+        stored: String,
+        password: String,
+    ) -> Option<bool> {
+        let passwords = &self.passwords;
+        let address = from.map(|address| address.to_string()).unwrap_or_default();
+        let queue = usize::from(id_and_hash(&(address + &passwords.salt)).1[0]) % QUEUES;
+        let turn = tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, passwords.queues[queue].lock());
+        let (_turn, began) = (turn.await.ok()?, Instant::now());
+        if passwords.is_remembered(&key) {
+            return Some(true);
+        }
+        let verify = move || {
+            let stored = PasswordHash::new(&stored);
+            stored
+                .and_then(|it| Argon2::default().verify_password(password.as_bytes(), &it))
+                .is_ok()
+        };
+        let is_good = passwords.slowly(self.member.env().executor, verify).await?;
+        if is_good {
+            passwords.remember(key);
+        } else {
+            // The fixed time also hides whether the user exists.
+            tokio::time::sleep_until(began + FAILURE_TAKES).await;
+        }
+        Some(is_good)
+    }
+}

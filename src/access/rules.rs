@@ -1,0 +1,315 @@
+//! The rules of access in memory, and the one function that applies them.
+//!
+//! *Invariant*: a value of [`Rules`] never changes. Its tables are of one version of the database.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::Serialize;
+use subtle::ConstantTimeEq as _;
+
+use crate::member::{Failure, Member};
+use crate::sqlite::{AllRows, Cancel, Surplus, Value};
+use quire_base::{DatabaseId, DatabaseName, NodeId, Permission};
+
+use super::caller::{Caller, Proof};
+
+/// Name in a grant that stands for all databases, and for the cluster itself.
+pub(super) const ALL: &str = "*";
+
+/// Reads all tables with one statement, so that all rows are of one version.
+const READ: &str = "SELECT 'setting', key, value, NULL, NULL, NULL, NULL FROM settings \
+    UNION ALL SELECT 'user', name, password, NULL, NULL, NULL, NULL FROM users \
+    UNION ALL SELECT 'grant', user, database, role, NULL, NULL, NULL FROM grants \
+    UNION ALL SELECT 'token', id, user, database, role, hash, expires FROM tokens \
+    UNION ALL SELECT 'invitation', NULL, NULL, NULL, NULL, hash, NULL FROM invitations \
+    UNION ALL SELECT 'member', certificate, NULL, NULL, NULL, NULL, node FROM members";
+
+/// What a request needs.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Need<'a> {
+    /// Any role on any database: enough to see the state of the cluster.
+    AnyRole,
+    /// A role on one database, or with [`ALL`] on the cluster.
+    On(&'a str, Permission),
+}
+
+impl Need<'_> {
+    pub(crate) const ADMIN: Need<'static> = Need::On(ALL, Permission::Admin);
+}
+
+/// Reason why a request is refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Denied {
+    #[error("this node refuses plain text from other machines: connect with TLS")]
+    PlainText,
+    #[error("this cluster needs a token, a password or a client certificate")]
+    Anonymous,
+    #[error("the token, password or certificate is wrong, has expired, or was removed")]
+    Invalid,
+    #[error("not authorized: {0}")]
+    Lacks(String),
+    #[error("this node has no contact with a leader, so it cannot check users: try another member")]
+    Outdated,
+}
+
+impl Denied {
+    /// Returns the label for metrics.
+    pub(super) fn reason(&self) -> &'static str {
+        match self {
+            Denied::PlainText => "plain_text",
+            Denied::Anonymous => "anonymous",
+            Denied::Invalid => "invalid",
+            Denied::Lacks(_) => "role",
+            Denied::Outdated => "outdated",
+        }
+    }
+}
+
+pub(crate) struct Rules {
+    tables: Arc<Tables>,
+    /// True when every caller is an admin.
+    is_open: bool,
+    /// True when newer rules may exist that this member cannot know.
+    is_outdated: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Tables {
+    /// Id and version of the database that was read. `None` before the first reading.
+    version: Option<(DatabaseId, u64)>,
+    /// Stored setting: true for access control. `None` if the cluster has no setting.
+    pub is_on: Option<bool>,
+    pub users: BTreeMap<String, User>,
+    /// Tokens that had not expired at the time of reading.
+    pub tokens: BTreeMap<String, Token>,
+    /// Hashes of the invitations.
+    invitations: BTreeSet<Vec<u8>>,
+    pub certificates: BTreeMap<NodeId, String>,
+    /// Unix time at which the next token expires.
+    next_expiry: Option<i64>,
+}
+
+#[derive(Default)]
+pub(super) struct User {
+    pub password: Option<String>,
+    pub grants: BTreeMap<String, Permission>,
+}
+
+pub(super) struct Token {
+    pub user: String,
+    hash: Vec<u8>,
+    /// Limits of the token, within the grants of its user.
+    database: Option<String>,
+    role: Option<Permission>,
+    expires: Option<i64>,
+}
+
+/// A user as operators see it.
+#[derive(Serialize)]
+pub(crate) struct ListedUser<'a> {
+    name: &'a str,
+    has_password: bool,
+    roles: BTreeMap<&'a str, &'static str>,
+    tokens: Vec<ListedToken<'a>>,
+}
+
+#[derive(Serialize)]
+struct ListedToken<'a> {
+    id: &'a str,
+    database: Option<&'a str>,
+    role: Option<&'static str>,
+    expires: Option<i64>,
+}
+
+impl Rules {
+    /// Returns the rules of a member that has read none yet.
+    pub(super) fn unknown() -> Rules {
+        Rules { tables: Arc::default(), is_open: false, is_outdated: true }
+    }
+
+    pub(super) fn new(tables: Arc<Tables>, is_on_by_default: bool, is_fresh: bool) -> Rules {
+        let is_open = !tables.is_on.unwrap_or(is_on_by_default);
+        // A node that is open by its configuration does not depend on a leader for that.
+        let is_known = is_fresh && tables.is_on.is_some() || is_open && !is_on_by_default;
+        Rules { tables, is_open, is_outdated: !is_known }
+    }
+
+    pub(super) fn is_same(&self, other: &Rules) -> bool {
+        Arc::ptr_eq(&self.tables, &other.tables)
+            && (self.is_open, self.is_outdated) == (other.is_open, other.is_outdated)
+    }
+
+    pub(super) fn tables(&self) -> &Arc<Tables> {
+        &self.tables
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.is_open
+    }
+
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.is_outdated
+    }
+
+    /// Decides a request. Returns the caller's permission on the database of `need`.
+    pub(crate) fn check(&self, caller: &Caller, need: Need<'_>) -> Result<Permission, Denied> {
+        if caller.is_exposed {
+            return Err(Denied::PlainText);
+        }
+        if caller.is_trusted() {
+            return Ok(Permission::Admin);
+        }
+        // Operators must see the state of a cluster without a leader. Old rules are enough for that.
+        if self.is_outdated && !matches!(need, Need::AnyRole) {
+            return Err(Denied::Outdated);
+        }
+        if self.is_open {
+            return Ok(Permission::Admin);
+        }
+        let (name, user, token) = match self.identify(caller) {
+            Err(Denied::Invalid) if self.is_outdated => return Err(Denied::Outdated),
+            identified => identified?,
+        };
+        let on = |database: &str| {
+            let granted = user.grants.get(database).max(user.grants.get(ALL)).copied()?;
+            let Some(token) = token else { return Some(granted) };
+            let is_for = token.database.as_ref().is_none_or(|only| only == database);
+            is_for.then(|| granted.min(token.role.unwrap_or(granted)))
+        };
+        let who = || if token.is_some() { format!("this token of {name}") } else { name.into() };
+        match need {
+            Need::AnyRole => {
+                let only = token.and_then(|token| token.database.as_ref());
+                let any = user.grants.keys().chain(only).find_map(|database| on(database));
+                any.ok_or_else(|| Denied::Lacks(format!("{} has no role", who())))
+            }
+            Need::On(database, needed) => {
+                on(database).filter(|it| *it >= needed).ok_or_else(|| {
+                    let place = if database == ALL { "all databases" } else { database };
+                    Denied::Lacks(format!("{} lacks the role {needed} on {place}", who()))
+                })
+            }
+        }
+    }
+
+    fn identify(&self, caller: &Caller) -> Result<(&str, &User, Option<&Token>), Denied> {
+        let user = |name: &str| self.tables.users.get_key_value(name).ok_or(Denied::Invalid);
+        let ((name, user), token) = match &caller.proof {
+            Proof::None | Proof::Trusted(_) => return Err(Denied::Anonymous),
+            Proof::Certificate(name) => (user(name)?, None),
+            Proof::Token { id, hash } => {
+                let token = self.tables.tokens.get(id).filter(|it| it.hash.ct_eq(hash).into());
+                (user(&token.ok_or(Denied::Invalid)?.user)?, token)
+            }
+            Proof::Password { user: name, hash } => match user(name)? {
+                found if found.1.password.as_ref() == Some(hash) => (found, None),
+                _ => return Err(Denied::Invalid),
+            },
+        };
+        Ok((name, user, token))
+    }
+
+    /// Returns the name of a caller with a valid proof.
+    pub(crate) fn name_of<'a>(&'a self, caller: &'a Caller) -> Option<&'a str> {
+        match &caller.proof {
+            Proof::Trusted(name) => Some(name),
+            _ => self.identify(caller).ok().map(|(name, ..)| name),
+        }
+    }
+
+    /// Returns the user of a caller. Callers that are no user share the empty name.
+    pub(crate) fn user_of(&self, caller: &Caller) -> &str {
+        self.identify(caller).map_or("", |(name, ..)| name)
+    }
+
+    pub(crate) fn certificate_of(&self, member: NodeId) -> Option<&str> {
+        self.tables.certificates.get(&member).map(String::as_str)
+    }
+
+    pub(crate) fn users(&self) -> Vec<ListedUser<'_>> {
+        let mut tokens: BTreeMap<&str, Vec<ListedToken<'_>>> = BTreeMap::new();
+        for (id, Token { user, database, role, expires, .. }) in &self.tables.tokens {
+            let (database, role) = (database.as_deref(), role.map(Permission::name));
+            tokens.entry(user).or_default().push(ListedToken {
+                id,
+                database,
+                role,
+                expires: *expires,
+            });
+        }
+        let users = self.tables.users.iter().map(|(name, user)| ListedUser {
+            name,
+            has_password: user.password.is_some(),
+            roles: user.grants.iter().map(|(on, role)| (on.as_str(), role.name())).collect(),
+            tokens: tokens.remove(name.as_str()).unwrap_or_default(),
+        });
+        users.collect()
+    }
+}
+
+impl Tables {
+    /// Reads the tables from this member's copy. Returns `None` if they are the same as `self`.
+    pub(super) async fn read_newer(&self, member: &Member) -> Result<Option<Tables>, Failure> {
+        let now = member.env().clock.unix().as_secs().cast_signed();
+        let database = member.find_database(&DatabaseName::system());
+        let store = database.as_ref().map(|database| database.store());
+        let version = Some(store.map_or((0, 0), |store| (store.id(), store.applied().version)));
+        if version == self.version && self.next_expiry.is_none_or(|expiry| now < expiry) {
+            return Ok(None);
+        }
+        let mut tables = Tables { version, ..Tables::default() };
+        let Some(database) = database else {
+            // A snapshot may be replacing the database. It is never dropped.
+            let was_there = self.version.is_some_and(|(id, _)| id != 0);
+            return Ok((!was_there).then_some(tables));
+        };
+        let account = member.memory().open_account();
+        // A session would wait for a leader after a restart. A plain reader does not.
+        let read = move || {
+            let (reader, mut rows) =
+                (database.reader(&account, Permission::Admin)?, AllRows::default());
+            let ran =
+                reader.connection.run(READ, &[], Surplus::Refused, &Cancel::default(), &mut rows);
+            database.return_reader(reader);
+            ran.map(|_| rows.0)
+        };
+        match member.env().executor.blocking(read).await.ok_or(Failure::NotLeader)? {
+            Ok(rows) => rows.iter().for_each(|row| _ = tables.add(row, now)),
+            Err(error) if error.is_no_table() => {}
+            Err(error) => return Err(error.into()),
+        }
+        Ok(Some(tables))
+    }
+
+    pub(super) fn has_invitation(&self, hash: &[u8]) -> bool {
+        self.invitations.contains(hash)
+    }
+
+    /// Adds a row of [`READ`]. A row that this build does not understand grants nothing.
+    fn add(&mut self, row: &[Value], now: i64) -> Option<()> {
+        let text = |at: usize| match row.get(at)? {
+            Value::Text(text) => text.as_str().map(str::to_owned),
+            _ => None,
+        };
+        let number = if let Value::Integer(number) = row.get(6)? { Some(*number) } else { None };
+        let hash = if let Value::Blob(hash) = row.get(5)? { Some(hash.to_vec()) } else { None };
+        match text(0)?.as_str() {
+            "setting" if text(1)? == "access" => self.is_on = Some(text(2)? != "open"),
+            "user" => self.users.entry(text(1)?).or_default().password = text(2),
+            "grant" => {
+                _ = self.users.get_mut(&text(1)?)?.grants.insert(text(2)?, text(3)?.parse().ok()?)
+            }
+            "member" => _ = self.certificates.insert(number?.cast_unsigned(), text(1)?),
+            "invitation" => _ = self.invitations.insert(hash?),
+            "token" if number.is_none_or(|expires| now < expires) => {
+                let role = text(4).map(|role| role.parse()).transpose().ok()?;
+                let (user, hash, database) = (text(2)?, hash?, text(3));
+                self.tokens.insert(text(1)?, Token { user, hash, database, role, expires: number });
+                self.next_expiry = self.next_expiry.into_iter().chain(number).min();
+            }
+            _ => {}
+        }
+        Some(())
+    }
+}

@@ -1,0 +1,124 @@
+//! How a session gets the right to write: first room in the run-ahead window, then the write slot.
+//!
+//! *Invariant*: a session with the permission `Read` never gets the slot.
+
+use rusqlite::ffi;
+
+use crate::sqlite::{Cancel, SqlError};
+use quire_base::sql::Verb;
+use quire_base::{Permission, limits};
+
+use super::super::Failure;
+use super::super::write::SlotGuard;
+use super::Session;
+use super::debts::Debts;
+use super::route::begins_writing;
+use super::work::Work;
+
+impl Session {
+    /// Gives the session its own connection. If the statement will write, also waits for room in
+    /// the run-ahead window and for the write slot. Returns true if the statement will write.
+    pub(super) async fn prepare_own<S>(
+        &mut self,
+        work: &Work<S>,
+        debts: &mut Debts,
+    ) -> Result<bool, Failure> {
+        let only_reads = self.permission == Permission::Read;
+        if only_reads && work.verb == Verb::Begin && begins_writing(&work.sql) {
+            let why = "not authorized: a transaction that writes needs the role write";
+            return Err(SqlError::new(ffi::SQLITE_AUTH, why).into());
+        }
+        if self.own.is_none() && work.verb == Verb::Begin && begins_writing(&work.sql) {
+            self.begins_with_slot = false;
+            return self.take_slot(work.verb, &work.cancel, debts).await.map(|()| true);
+        }
+        self.pin()?;
+        let writes = self.will_write(work).await?;
+        let Some(own) = &self.own else { return Err(Failure::NotLeader) };
+        let after_refusal = work.verb == Verb::Begin && std::mem::take(&mut self.begins_with_slot);
+        // The retry after `SQLITE_BUSY_SNAPSHOT` takes the slot at BEGIN. If the disks are full, it
+        // begins without the slot instead of failing, because it might only read.
+        let takes_slot = writes || after_refusal && self.member.check_room().is_ok();
+        let takes_slot = takes_slot && !only_reads;
+        // An overtaken transaction reads a version below the head. SQLite refuses its writes, so
+        // waiting for the slot would be useless.
+        if takes_slot && own.slot.is_none() && !own.borrowed.connection.link().is_overtaken() {
+            self.take_slot(work.verb, &work.cancel, debts).await?;
+        }
+        Ok(writes)
+    }
+
+    /// Waits for room in the run-ahead window and for the write slot. A session without an own
+    /// connection takes one from the pool only after that wait. By then the previous writer has
+    /// returned its connection, which has an up-to-date page cache, and this session gets it.
+    async fn take_slot(
+        &mut self,
+        verb: Verb,
+        cancel: &Cancel,
+        debts: &mut Debts,
+    ) -> Result<(), Failure> {
+        self.room(cancel).await?;
+        let slot = self.wait_for_slot(cancel);
+        // Checking the read level may need an answer from a quorum. The check runs during the wait
+        // for the slot, so that it delays other sessions as little as possible.
+        let checked = async {
+            match verb {
+                Verb::Begin => debts.check_level(&self.member, self.level).await,
+                _ => Ok(()),
+            }
+        };
+        let (slot, checked) = tokio::join!(slot, checked);
+        let slot = slot?;
+        checked?;
+        self.pin()?;
+        if let Some(own) = &mut self.own {
+            own.borrowed.connection.link().allow_write(true);
+            own.slot = Some(slot);
+        }
+        Ok(())
+    }
+
+    /// Waits for the write slot. The future does not borrow the session's connection.
+    pub(super) fn wait_for_slot<'a>(
+        &'a self,
+        cancel: &'a Cancel,
+    ) -> impl Future<Output = Result<SlotGuard, Failure>> + 'a {
+        let (clock, metrics) = (&self.member.env().clock, self.member.metrics());
+        let slot = self.database.take_slot(self.number, self.busy_timeout, cancel);
+        async move {
+            let began = clock.monotonic();
+            let slot = slot.await;
+            let waited = clock.monotonic().saturating_sub(began);
+            metrics.write_slot_wait_seconds.observe(waited.as_secs_f64());
+            if matches!(slot, Err(Failure::Busy)) {
+                metrics.busy.inc();
+            }
+            slot
+        }
+    }
+
+    pub(super) async fn room(&mut self, cancel: &Cancel) -> Result<(), Failure> {
+        self.member.leading_term()?;
+        self.member.check_room()?;
+        let (store, options) = (self.database.store(), self.member.options());
+        loop {
+            let (versions, bytes) = store.run_ahead();
+            let all_bytes_max =
+                options.run_ahead_bytes_max.saturating_mul(limits::RUN_AHEAD_SHARES);
+            let is_far_ahead = versions >= options.run_ahead_transactions_max
+                || bytes >= options.run_ahead_bytes_max
+                || versions > 0 && store.node_run_ahead_bytes() >= all_bytes_max;
+            if !is_far_ahead {
+                return Ok(());
+            }
+            let oldest = store.applied().version + 1;
+            let waiting = store.wait_applied(oldest, store.epoch());
+            tokio::select! {
+                biased;
+                _ = waiting.resolved() => {}
+                () = cancel.cancelled() => return Err(Failure::Interrupted),
+                () = tokio::time::sleep(self.busy_timeout) => return Err(Failure::Busy),
+            }
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! The metrics of a node, for Prometheus. docs/metrics.md explains each.
+//!
+//! Counters and histograms change where their event happens. Gauges are set when Prometheus asks.
+//!
+//! *Invariant*: no label holds a user, an address or SQL. The number of series is bounded.
+
+use std::sync::atomic::AtomicU64;
+
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::{counter, gauge, histogram};
+use prometheus_client::registry::Registry;
+
+pub(crate) type Counter = counter::Counter;
+pub(crate) type Gauge = gauge::Gauge<f64, AtomicU64>;
+pub(crate) type Histogram = histogram::Histogram;
+
+/// Series of one metric, by the names and values of their labels.
+pub(crate) type Series<M> = Family<Vec<(&'static str, String)>, M, fn() -> M>;
+
+fn seconds() -> Histogram {
+    Histogram::new([1e-4, 2.5e-4, 1e-3, 2.5e-3, 0.01, 0.025, 0.1, 0.25, 1.0, 2.5, 10.0, 60.0])
+}
+
+fn sizes() -> Histogram {
+    Histogram::new(histogram::exponential_buckets(1.0, 2.0, 10))
+}
+
+fn counters() -> Series<Counter> {
+    Family::new_with_constructor(Counter::default)
+}
+
+fn gauges() -> Series<Gauge> {
+    Family::new_with_constructor(Gauge::default)
+}
+
+fn durations() -> Series<Histogram> {
+    Family::new_with_constructor(seconds)
+}
+
+/// Returns the series with these labels. A caller on a busy path keeps the result.
+pub(crate) fn series<M: Clone>(of: &Series<M>, labels: &[(&'static str, &str)]) -> M {
+    let labels = labels.iter().map(|(name, value)| (*name, (*value).to_owned())).collect();
+    of.get_or_create(&labels).clone()
+}
+
+/// Defines [`Metrics`]. A field's name is the metric's name, without `quire_` and `_total`.
+macro_rules! metrics {
+    ($($name:ident: $type:ty = $new:expr, $help:literal;)*) => {
+        pub struct Metrics {
+            $(pub(crate) $name: $type,)*
+            registry: Registry,
+        }
+
+        impl Metrics {
+            pub const NAMES: &[&str] = &[$(stringify!($name)),*];
+        }
+
+        impl Default for Metrics {
+            fn default() -> Metrics {
+                let mut registry = Registry::with_prefix("quire");
+                $(
+                    let $name: $type = $new();
+                    registry.register(stringify!($name), $help, $name.clone());
+                )*
+                Metrics { $($name,)* registry }
+            }
+        }
+    };
+}
+
+metrics! {
+    build_info: Series<Gauge> = gauges, "Version of the program";
+    ready: Gauge = Gauge::default, "1 if the node can serve clients";
+    has_leader: Gauge = Gauge::default, "1 if the node knows a leader";
+    is_leader: Gauge = Gauge::default, "1 if the node leads";
+    leader_changes_seen: Counter = Counter::default, "New leaders that the node has seen";
+    proposals_committed: Counter = Counter::default, "Log entries that are committed";
+    proposals_applied: Counter = Counter::default, "Log entries that are applied";
+    proposals_pending: Gauge = Gauge::default, "Log entries that are not committed yet";
+    proposals_failed: Counter = Counter::default, "Proposed entries that failed";
+    apply_lag_entries: Gauge = Gauge::default, "Committed entries that are not applied yet";
+    member_lag_entries: Series<Gauge> = gauges, "Entries that a member lacks";
+    member_answered_seconds: Series<Gauge> = gauges, "Time since a member answered the leader";
+    log_fsync_duration_seconds: Histogram = seconds, "Time of one sync of the log";
+    commit_duration_seconds: Histogram = seconds, "Time from a proposal until it is applied";
+    group_commit_transactions: Histogram = sizes, "Transactions in one log entry";
+    checkpoint_duration_seconds: Histogram = seconds, "Time of one checkpoint";
+    pages_overlay_bytes: Gauge = Gauge::default, "Pages that wait for a checkpoint";
+    disk_free_bytes: Gauge = Gauge::default, "Free space above the reserve of the node";
+    memory_bytes: Series<Gauge> = gauges, "Memory for clients";
+    sessions: Gauge = Gauge::default, "Sessions of clients";
+    transactions_open: Gauge = Gauge::default, "Open transactions of clients";
+    busy: Counter = Counter::default, "Writers that waited in full for the write slot, and failed";
+    write_slot_wait_seconds: Histogram = seconds, "Time that a writer waited for the write slot";
+    statement_duration_seconds: Series<Histogram> = durations, "Time of one statement";
+    slow_statements: Counter = Counter::default, "Statements above log.slow_statement";
+    request_duration_seconds: Series<Histogram> = durations, "Time until an answer begins";
+    connections: Series<Gauge> = gauges, "Open connections";
+    handshakes: Series<Counter> = counters, "Incoming TLS handshakes";
+    refused: Series<Counter> = counters, "Connections and requests that were not served";
+    access_denied: Series<Counter> = counters, "Requests without a valid token or role";
+    tls_certificate_expiry_seconds: Series<Gauge> = gauges, "Unix time at which a certificate ends";
+    tls_reload_failures: Counter = Counter::default, "Changed certificate files that were wrong";
+    streams: Gauge = Gauge::default, "Open Hrana streams";
+    streams_ended: Series<Counter> = counters, "Hrana streams that ended";
+    forwarded: Counter = Counter::default, "HTTP requests that went to another member";
+    changes_consumers: Gauge = Gauge::default, "Open streams of changes";
+    changes_forgotten: Counter = Counter::default, "Consumers of changes that came too late";
+    backup_last_success_timestamp_seconds: Series<Gauge> = gauges, "Last scheduled backup";
+    import_bytes: Counter = Counter::default, "Imported bytes";
+}
+
+impl Metrics {
+    /// Returns all metrics in the OpenMetrics text format.
+    pub(crate) fn text(&self) -> String {
+        let mut text = String::new();
+        // Writing to a string cannot fail.
+        let _ = prometheus_client::encoding::text::encode(&mut text, &self.registry);
+        text
+    }
+}

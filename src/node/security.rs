@@ -1,0 +1,223 @@
+//! Sets up the security of a node: its secret, its TLS, and its control socket.
+//!
+//! *Invariant*: a node that can be reached from other machines starts only with TLS between peers,
+//! or with `insecure`. Only the node's own user and root can use the control socket.
+
+use std::io;
+use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustix::fs::{Mode, OFlags};
+use tokio::net::{UnixListener, UnixStream};
+
+use crate::member::Member;
+use crate::raft::connection::NodeDial;
+use crate::tls::join::{self, JoinReply, JoinRequest};
+use crate::tls::{Files, Secret, Tls, random_text};
+use quire_base::{address, limits};
+use quire_disk::Disk;
+
+use super::config::{Config, PeerTls};
+use super::error::{NodeError, failed};
+
+/// Files in the data directory: a secret that the node drew or was sent, and the control socket.
+pub const SECRET_FILE: &str = "secret";
+pub const CONTROL_SOCKET: &str = "control.sock";
+
+/// Interval at which the node looks for changed certificate files.
+const RELOAD_EVERY: Duration = Duration::from_secs(5);
+
+/// Returns the first address of the node that other machines can reach, with its key.
+fn public_address(config: &Config) -> Option<(&'static str, &str)> {
+    let addresses = [("address", &*config.address), ("listen", config.listens_at())];
+    addresses.into_iter().find(|(_, address)| !address::is_local(address))
+}
+
+fn has_peer_files(config: &Config) -> bool {
+    config.secret_file.is_some() || config.peer_cert_file.is_some()
+}
+
+/// True when the node founds a cluster alone, on a network. It then draws a secret.
+fn draws_secret(config: &Config) -> bool {
+    let is_new = !config.data_dir.join("node.toml").exists();
+    config.bootstrap
+        && config.cluster.is_empty()
+        && !config.insecure
+        && is_new
+        && public_address(config).is_some()
+}
+
+/// Checks the files of TLS, and refuses plain text on a network. Writes nothing.
+pub(super) fn check(config: &Config) -> Result<(), NodeError> {
+    load(config)?;
+    let has_secret = config.data_dir.join(SECRET_FILE).exists() || config.invite_file.is_some();
+    let has_tls = has_peer_files(config) || has_secret || draws_secret(config);
+    let Some((key, address)) = public_address(config).filter(|_| !config.insecure) else {
+        return Ok(());
+    };
+    Err(NodeError::Configuration(match (has_tls, config.peer_tls) {
+        (true, PeerTls::Demand) => return Ok(()),
+        (true, PeerTls::Accept) => {
+            "peer_tls: `accept` allows plain text on the network: add --insecure".to_owned()
+        }
+        (false, _) => format!(
+            "{key}: {address} is not a loopback address, so this node needs TLS: give all members \
+             the same --secret-file (`quire cert secret FILE` makes one), or allow plain text on \
+             the network with --insecure (insecure = true)"
+        ),
+    }))
+}
+
+/// Gives a node without files for its peers the secret in its data directory. A founder draws that
+/// secret, and an invited node fetches it.
+pub(super) async fn with_secret(config: Config, disk: &dyn Disk) -> Result<Config, NodeError> {
+    if has_peer_files(&config) {
+        return Ok(config);
+    }
+    if !disk.exists(SECRET_FILE).map_err(failed(SECRET_FILE))? {
+        let secret = match &config.invite_file {
+            Some(file) => fetch_secret(&config, file).await?,
+            None if draws_secret(&config) => Secret::draw(),
+            None => return Ok(config),
+        };
+        quire_disk::replace(disk, SECRET_FILE, secret.as_bytes()).map_err(failed(SECRET_FILE))?;
+    }
+    Ok(Config { secret_file: Some(config.data_dir.join(SECRET_FILE)), ..config })
+}
+
+/// Asks the members of `join` for the secret, until one of them answers.
+async fn fetch_secret(config: &Config, file: &Path) -> Result<String, NodeError> {
+    let wrong =
+        |why: String| NodeError::Configuration(format!("invite_file {}: {why}", file.display()));
+    let invitation = std::fs::read_to_string(file).map_err(|error| wrong(error.to_string()))?;
+    let request = JoinRequest { invitation: invitation.trim().to_owned(), run: random_text(16) };
+    if !request.invitation.starts_with("qi_") {
+        return Err(wrong("it has no invitation: make one with `quire cluster invite`".to_owned()));
+    }
+    let (mut known, mut leader, mut said) = (config.join.iter().cycle(), None, String::new());
+    while let Some(address) = leader.take().or_else(|| known.next().cloned()) {
+        let asked =
+            tokio::time::timeout(limits::JOIN_TIMEOUT, join::ask(&NodeDial, &address, &request));
+        match asked.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+            Ok(JoinReply::Secret(secret)) => {
+                return Secret::parse(&secret).map(|_| secret).map_err(wrong);
+            }
+            Ok(JoinReply::Refused(why)) => return Err(wrong(why)),
+            Ok(JoinReply::AskLeader(at)) => leader = Some(at).filter(|at| !at.is_empty()),
+            Err(error) if std::mem::replace(&mut said, error.to_string()) != said => {
+                tracing::warn!(address, %error, "waiting for a member that accepts the invitation");
+            }
+            Err(_) => {}
+        }
+        tokio::time::sleep(limits::JOIN_PAUSE).await;
+    }
+    Err(wrong("an invited node needs --join ADDRESS".to_owned()))
+}
+
+/// Returns the host names and addresses under which clients reach the node.
+pub(super) fn names(config: &Config) -> Vec<String> {
+    let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    let is_name = |name: &String| rustls::pki_types::ServerName::try_from(name.as_str()).is_ok();
+    let own =
+        config.advertise.iter().chain([&config.address]).map(|it| address::host(it).to_owned());
+    let local = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
+    let all = own.chain([machine]).chain(local).chain(config.extra_names.iter().cloned());
+    all.filter(is_name).collect::<std::collections::BTreeSet<_>>().into_iter().collect()
+}
+
+/// Reads the files of TLS. `None` if the node has none.
+pub(super) fn load(config: &Config) -> Result<Option<Arc<Tls>>, NodeError> {
+    if !has_peer_files(config) && config.cert_file.is_none() {
+        return Ok(None);
+    }
+    let files = Files {
+        secret: config.secret_file.clone(),
+        cert: config.cert_file.clone(),
+        key: config.key_file.clone(),
+        trusted_ca: config.trusted_ca_file.clone(),
+        peer_cert: config.peer_cert_file.clone(),
+        peer_key: config.peer_key_file.clone(),
+        peer_trusted_ca: config.peer_trusted_ca_file.clone(),
+    };
+    let tls = Tls::load(files, names(config), config.peer_tls == PeerTls::Demand);
+    Ok(Some(Arc::new(tls.map_err(NodeError::Configuration)?)))
+}
+
+/// Reads the files of TLS again, and logs the result. Blocks.
+pub(super) fn reload(tls: &Tls, member: &Member) {
+    match tls.reload() {
+        Ok(true) => tracing::info!("new connections use new certificates"),
+        Ok(false) => {}
+        Err(why) => {
+            member.metrics().tls_reload_failures.inc();
+            tracing::error!("{why}; the old certificates stay in use");
+        }
+    }
+}
+
+pub(super) async fn keep_reloading(tls: Arc<Tls>, member: Arc<Member>) {
+    loop {
+        tokio::time::sleep(RELOAD_EVERY).await;
+        let (tls, of) = (tls.clone(), member.clone());
+        member.env().executor.blocking(move || reload(&tls, &of)).await;
+    }
+}
+
+/// Warns if other machines can reach a node that does not protect itself.
+pub(super) fn warn_if_open(config: &Config, is_open: bool) {
+    if public_address(config).is_some() && config.insecure {
+        tracing::warn!(
+            "this node allows plain text on the network (insecure): see docs/security.md"
+        );
+    }
+    if public_address(config).is_some() && is_open {
+        tracing::warn!(
+            "every client that reaches this node is an admin: `quire access on` ends that"
+        );
+    }
+}
+
+/// Returns a short path to a socket, and the directory that must stay open while it is used. The
+/// path of a socket has at most 107 bytes, and the path of a data directory may have more.
+fn short_path(socket: &Path) -> io::Result<(PathBuf, rustix::fd::OwnedFd)> {
+    let dir = socket.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let dir =
+        rustix::fs::open(dir, OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
+    if socket.as_os_str().len() < 100 {
+        return Ok((socket.to_owned(), dir));
+    }
+    let short = Path::new("/proc/self/fd").join(dir.as_raw_fd().to_string());
+    Ok((short.join(socket.file_name().unwrap_or_default()), dir))
+}
+
+/// Removes the control socket's file when it is dropped.
+pub(super) struct ControlFile(PathBuf);
+
+impl Drop for ControlFile {
+    fn drop(&mut self) {
+        // A file that stays is removed at the next start.
+        let _ = std::fs::remove_file(&self.0);
+    }
+}
+
+/// Binds the control socket. The caller has locked the directory. A node also runs without one.
+pub(super) fn bind_control(dir: &Path) -> Option<(UnixListener, ControlFile)> {
+    let path = dir.join(CONTROL_SOCKET);
+    drop(ControlFile(path.clone()));
+    let bound = short_path(&path).and_then(|(short, _dir)| UnixListener::bind(short));
+    let private = |listener| {
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).map(|()| listener)
+    };
+    let bound = bound.and_then(private);
+    let listener =
+        bound.inspect_err(|error| tracing::warn!(%error, "this node has no control socket"));
+    Some((listener.ok()?, ControlFile(path)))
+}
+
+pub async fn connect_control(socket: &Path) -> io::Result<UnixStream> {
+    let (short, _dir) = short_path(socket)?;
+    UnixStream::connect(short).await
+}

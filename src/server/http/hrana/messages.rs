@@ -1,0 +1,156 @@
+//! The requests of Hrana. Unknown fields are ignored, as the protocol demands.
+//!
+//! The types are flat structs with optional fields. serde would copy a tagged enum twice.
+
+use base64::Engine as _;
+use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use serde::Deserialize;
+
+use crate::sqlite::Value;
+
+/// Clients send blobs with and without padding.
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &base64::alphabet::STANDARD,
+    GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
+
+#[derive(Deserialize)]
+pub(super) struct Pipeline {
+    pub baton: Option<String>,
+    pub requests: Vec<StreamRequest>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Cursor {
+    pub baton: Option<String>,
+    pub batch: Batch,
+}
+
+#[derive(Deserialize)]
+pub(super) struct StreamRequest {
+    #[serde(rename = "type")]
+    pub kind: RequestKind,
+    pub stmt: Option<Stmt>,
+    pub batch: Option<Batch>,
+    pub sql: Option<String>,
+    pub sql_id: Option<i32>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum RequestKind {
+    Execute,
+    Batch,
+    Sequence,
+    Describe,
+    StoreSql,
+    CloseSql,
+    GetAutocommit,
+    Close,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Stmt {
+    pub sql: Option<String>,
+    pub sql_id: Option<i32>,
+    pub args: Option<Vec<Argument>>,
+    pub named_args: Option<Vec<NamedArgument>>,
+    pub want_rows: Option<bool>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct NamedArgument {
+    pub name: String,
+    pub value: Argument,
+}
+
+#[derive(Deserialize)]
+#[serde(try_from = "TypedValue")]
+pub(super) struct Argument(pub Value);
+
+#[derive(Deserialize)]
+struct TypedValue {
+    #[serde(rename = "type")]
+    kind: ValueKind,
+    value: Option<serde_json::Value>,
+    base64: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum ValueKind {
+    Null,
+    Integer,
+    Float,
+    Text,
+    Blob,
+}
+
+impl TryFrom<TypedValue> for Argument {
+    type Error = &'static str;
+
+    fn try_from(typed: TypedValue) -> Result<Argument, &'static str> {
+        use serde_json::Value::{Number, String};
+        let value = match (typed.kind, typed.value) {
+            (ValueKind::Null, _) => Some(Value::Null),
+            (ValueKind::Integer, Some(String(digits))) => digits.parse().ok().map(Value::Integer),
+            (ValueKind::Integer, Some(Number(number))) => number.as_i64().map(Value::Integer),
+            (ValueKind::Float, Some(Number(number))) => number.as_f64().map(Value::Float),
+            (ValueKind::Text, Some(String(text))) => Some(text.into()),
+            (ValueKind::Blob, _) => {
+                typed.base64.and_then(|it| BASE64.decode(it).ok()).map(Value::from)
+            }
+            _ => None,
+        };
+        value.map(Argument).ok_or("a value does not fit its type")
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct Batch {
+    pub steps: Vec<Step>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Step {
+    pub condition: Option<Condition>,
+    pub stmt: Stmt,
+}
+
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub(super) enum Condition {
+    Ok { step: usize },
+    Error { step: usize },
+    Not { cond: Box<Condition> },
+    And { conds: Vec<Condition> },
+    Or { conds: Vec<Condition> },
+    IsAutocommit,
+}
+
+impl Condition {
+    /// True when the condition names only steps before the step `at`.
+    pub(super) fn looks_back_from(&self, at: usize) -> bool {
+        match self {
+            Condition::Ok { step } | Condition::Error { step } => *step < at,
+            Condition::Not { cond } => cond.looks_back_from(at),
+            Condition::And { conds } | Condition::Or { conds } => {
+                conds.iter().all(|cond| cond.looks_back_from(at))
+            }
+            Condition::IsAutocommit => true,
+        }
+    }
+
+    /// Evaluates the condition. `succeeded` has `None` for each step that was skipped.
+    pub(super) fn holds(&self, succeeded: &[Option<bool>], is_autocommit: bool) -> bool {
+        let holds = |cond: &Condition| cond.holds(succeeded, is_autocommit);
+        match self {
+            Condition::Ok { step } => succeeded.get(*step) == Some(&Some(true)),
+            Condition::Error { step } => succeeded.get(*step) == Some(&Some(false)),
+            Condition::Not { cond } => !holds(cond),
+            Condition::And { conds } => conds.iter().all(holds),
+            Condition::Or { conds } => conds.iter().any(holds),
+            Condition::IsAutocommit => is_autocommit,
+        }
+    }
+}

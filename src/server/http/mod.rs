@@ -1,0 +1,149 @@
+//! HTTP/1.1 and HTTP/2 on the node's port. docs/http.md describes the routes for users.
+//!
+//! | file | content |
+//! |---|---|
+//! | `routes` | the table of routes |
+//! | `call` | one request: its caller, its body, and the way to the leader |
+//! | `forward` | a follower passes a request on to the leader |
+//! | `problem` | errors as answers |
+//! | `output` | an answer that is sent while it is made |
+//! | `statement`, `sink` | runs one statement, and writes its rows as JSON |
+//! | `query`, `once` | SQL for curl, and its `Idempotency-Key` |
+//! | `hrana` | the protocol of libSQL's clients |
+//! | `changes` | changed rows as server-sent events |
+//! | `files` | imports, restores and backups |
+//! | `admin` | databases, users and tokens |
+//! | `state` | health, members and metrics |
+//!
+//! *Invariant*: no body is read before its caller is known. A request that uses a database counts
+//! as one client for `limits.connections`. No answer is held in memory as a whole, unless its
+//! statement writes.
+
+mod admin;
+mod call;
+mod changes;
+mod files;
+mod forward;
+mod hrana;
+mod once;
+mod output;
+mod problem;
+mod query;
+mod routes;
+mod sink;
+mod state;
+mod statement;
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use axum::response::IntoResponse as _;
+use hyper::service::{Service as _, service_fn};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto::Builder;
+use hyper_util::service::TowerToHyperService;
+use tokio::sync::watch;
+
+use crate::metrics::{Histogram, series};
+use quire_base::limits;
+
+use super::context::ConnectionContext;
+use super::sockets::CLOSED_FOR_ANOTHER;
+use super::visit::{Counted, Origin, Visit};
+use call::{HttpConnection, Services};
+
+/// Bytes of a request that a client of HTTP/2 may send before the node reads them.
+const WINDOW_BYTES: u32 = 256 << 10;
+
+/// Limit of the requests that one connection of HTTP/2 has at a time.
+const REQUESTS_MAX: u32 = 128;
+
+pub(super) struct Http {
+    services: Arc<Services>,
+    router: TowerToHyperService<axum::Router>,
+    /// Durations of requests that run SQL, and of all others.
+    durations: [Histogram; 2],
+}
+
+impl Http {
+    pub(super) fn new(context: ConnectionContext, stopping: watch::Receiver<bool>) -> Arc<Http> {
+        let durations = &context.member.metrics().request_duration_seconds;
+        let durations =
+            ["sql", "other"].map(|kind| series(durations, &[("door", "http"), ("kind", kind)]));
+        let router = TowerToHyperService::new(routes::router(&context.member));
+        Arc::new(Http { services: Services::new(context, stopping), router, durations })
+    }
+
+    /// Serves one connection until it ends.
+    pub(super) async fn serve(self: Arc<Http>, visit: Visit) -> Option<()> {
+        let Visit { stream, place, caller, origin } = visit;
+        let (context, state) = (&self.services.context, place.state().clone());
+        let _counted = Counted::connection(&context.member, "http");
+        state.keep(origin == Origin::Member);
+        let connection =
+            Arc::new(HttpConnection { services: self.services.clone(), place, caller, origin });
+        let has_asked = AtomicBool::new(false);
+        let service = service_fn(|request| {
+            has_asked.store(true, Ordering::Relaxed);
+            self.clone().answer(connection.clone(), request)
+        });
+        let builder = builder(origin);
+        let mut serving = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service));
+        let is_too_slow = async {
+            tokio::time::sleep(limits::HTTP_FIRST_REQUEST_MAX).await;
+            !has_asked.load(Ordering::Relaxed)
+        };
+        // In a task of its own, so that requests do not poll the signal that all connections share.
+        let mut stopping = self.services.stopping.clone();
+        let stop = tokio::spawn(async move { drop(stopping.wait_for(|stop| *stop).await) });
+        let stop = tokio_util::task::AbortOnDropHandle::new(stop);
+        tokio::select! {
+            biased;
+            served = &mut serving => return served.ok(),
+            () = state.closed() => context.closings.note(CLOSED_FOR_ANOTHER),
+            true = is_too_slow => context.closings.note("the head of an HTTP request did not arrive in time"),
+            _ = stop => {
+                serving.as_mut().graceful_shutdown();
+                return serving.await.ok();
+            }
+        }
+        None
+    }
+
+    async fn answer(
+        self: Arc<Http>,
+        connection: Arc<HttpConnection>,
+        mut request: hyper::Request<hyper::body::Incoming>,
+    ) -> Result<axum::response::Response, Infallible> {
+        let clock = &self.services.context.member.env().clock;
+        let began = clock.monotonic();
+        if let Err(problem) = routes::skip_empty_parts(request.uri_mut()) {
+            return Ok(problem.into_response());
+        }
+        let is_sql = routes::runs_sql(request.uri().path());
+        request.extensions_mut().insert(connection);
+        let response = self.router.call(request).await;
+        let took = clock.monotonic().saturating_sub(began);
+        self.durations[usize::from(!is_sql)].observe(took.as_secs_f64());
+        response
+    }
+}
+
+fn builder(origin: Origin) -> Builder<TokioExecutor> {
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder.http1().timer(TokioTimer::new()).header_read_timeout(limits::HTTP_IDLE_MAX);
+    builder.http1().max_buf_size(limits::HTTP_HEAD_BYTES_MAX);
+    let mut http2 = builder.http2();
+    http2.timer(TokioTimer::new()).keep_alive_interval(Duration::from_secs(60));
+    http2.initial_stream_window_size(WINDOW_BYTES);
+    if origin == Origin::Member {
+        // One connection carries the requests of all clients of a follower.
+        http2.max_concurrent_streams(None).initial_connection_window_size(forward::WINDOW_BYTES);
+        http2.max_pending_accept_reset_streams(usize::MAX);
+    } else {
+        http2.max_concurrent_streams(REQUESTS_MAX).initial_connection_window_size(WINDOW_BYTES);
+    }
+    builder
+}

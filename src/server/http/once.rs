@@ -1,0 +1,108 @@
+//! Positions, and the header `Idempotency-Key`.
+//!
+//! A key becomes a request id, which `sqlite::connection::once` executes once. But a node cannot
+//! tell a new key from one that it has forgotten. So each answer names the *position* of the
+//! remembered requests, and a key may begin with such a position. The node then knows whether it
+//! still remembers all that came later.
+//!
+//! *Invariant*: a position fits only the database, and the cluster, that it came from.
+
+use std::fmt;
+use std::time::Duration;
+
+use crate::member::Session;
+use crate::sqlite::{AllRows, Cancel, Request, Value};
+use quire_base::{DatabaseId, DatabaseName, ReadLevel, RequestId, limits};
+
+use super::call::{Call, KEY_HEADER};
+use super::problem::Problem;
+
+pub(super) const POSITION_HEADER: &str = "quire-position";
+
+const KEY_BYTES_MAX: usize = 255;
+
+const END: &str =
+    "SELECT position + ? + length(result) FROM _quire_requests ORDER BY position DESC LIMIT 1";
+
+/// A place in a table that only grows at its end. As text: `HISTORY-OFFSET`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Position {
+    /// Changes when offsets begin again: after a restore, an import or a recovery.
+    pub history: u64,
+    pub offset: i64,
+}
+
+impl Position {
+    pub(super) fn new(call: &Call, database: DatabaseId, recording: i64, offset: i64) -> Position {
+        let parts = [call.context().peers.identity.cluster(), database, recording.cast_unsigned()];
+        // The hash is cut from SHA-256, because it must not reveal the cluster's id.
+        let [a, b, c, d, e, f, g, h, ..] = hash(parts.map(u64::to_le_bytes).as_flattened());
+        Position { history: u64::from_le_bytes([a, b, c, d, e, f, g, h]), offset }
+    }
+
+    pub(super) fn parse(text: &str) -> Option<Position> {
+        let (history, offset) = text.split_once('-').filter(|(history, _)| history.len() == 16)?;
+        Some(Position {
+            history: u64::from_str_radix(history, 16).ok()?,
+            offset: offset.parse().ok()?,
+        })
+    }
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}-{}", self.history, self.offset)
+    }
+}
+
+/// Returns the first half of SHA-256.
+pub(super) fn hash(bytes: &[u8]) -> [u8; 16] {
+    let digest = ring::digest::digest(&ring::digest::SHA256, bytes);
+    digest.as_ref().first_chunk().copied().unwrap_or_default()
+}
+
+pub(super) struct Key {
+    id: RequestId,
+    after: Option<Position>,
+}
+
+impl Key {
+    pub(super) fn of(call: &Call) -> Result<Option<Key>, Problem> {
+        let Some(key) = call.head.headers.get(KEY_HEADER) else { return Ok(None) };
+        let key = key.to_str().unwrap_or_default().trim_matches('"');
+        if !(1..=KEY_BYTES_MAX).contains(&key.len()) {
+            return Err(Problem::bad(
+                "KEY_INVALID",
+                "an Idempotency-Key has 1 to 255 characters of ASCII",
+            ));
+        }
+        // The user is part of the id, because a repeat gets the stored answer.
+        let id = format!("{}\0{key}", call.context().access.rules().user_of(&call.caller));
+        let after = key.split_once('.').and_then(|(position, _)| Position::parse(position));
+        Ok(Some(Key { id: RequestId(hash(id.as_bytes())), after }))
+    }
+
+    /// Gives the key to the session's next statement.
+    pub(super) fn give_to(&self, call: &Call, session: &mut Session) -> Result<(), Problem> {
+        let history = || Position::new(call, session.database_id(), 0, 0).history;
+        if self.after.is_some_and(|after| after.history != history()) {
+            return Err(Request::forgotten().into());
+        }
+        session.set_request_after(self.id, Duration::ZERO, self.after.map(|after| after.offset));
+        Ok(())
+    }
+}
+
+/// Returns the end of the remembered requests, as this member has applied them.
+pub(super) async fn position(call: &Call, name: &DatabaseName) -> Option<Position> {
+    let mut session = Session::new(call.member().clone(), call.member().find_database(name)?);
+    session.set_level(ReadLevel::Local);
+    let overhead = vec![Value::Integer(limits::REQUEST_OVERHEAD_BYTES.cast_signed())];
+    let rows = session.query(END, overhead, &Cancel::default(), AllRows::default()).await;
+    // The table does not exist before the first key. An earlier position is always safe.
+    let offset = match rows.map(|rows| rows.into_sink().0.concat()).as_deref() {
+        Ok([Value::Integer(end)]) => *end,
+        _ => 0,
+    };
+    Some(Position::new(call, session.database_id(), 0, offset))
+}

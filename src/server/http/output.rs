@@ -1,0 +1,103 @@
+//! An answer that is sent while it is made. A short answer is sent in one piece, and its work may
+//! still choose an error as the answer. A long one is sent as the client reads it.
+//!
+//! *Invariant*: if the work fails after the first piece, the connection breaks. So no client takes
+//! a part of an answer for the whole.
+
+use std::io;
+use std::time::Duration;
+
+use axum::body::Body;
+use bytes::Bytes;
+use tokio::sync::mpsc;
+
+use quire_base::limits;
+
+use super::problem::{Answer, Problem, typed};
+
+/// Size of the pieces of a long answer.
+pub(super) const PIECE_BYTES: usize = 64 << 10;
+
+/// Pause before a broken answer ends its connection, so that the last piece can leave first.
+const BREAK_AFTER: Duration = Duration::from_millis(50);
+
+pub(super) struct Output {
+    /// Bytes that are not sent yet.
+    pub bytes: Vec<u8>,
+    /// An empty piece means that the answer is complete.
+    pieces: mpsc::Sender<Bytes>,
+    has_begun: bool,
+}
+
+impl Output {
+    #[inline]
+    pub(super) fn put(&mut self, text: &str) {
+        self.bytes.extend_from_slice(text.as_bytes());
+    }
+
+    /// True once the status 200 is sent.
+    pub(super) fn has_begun(&self) -> bool {
+        self.has_begun
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.bytes.len() >= PIECE_BYTES
+    }
+
+    /// Sends all bytes. Waits while the client does not read.
+    pub(super) async fn flush(&mut self) -> Result<(), Problem> {
+        let mut bytes = Bytes::from(std::mem::take(&mut self.bytes));
+        while !bytes.is_empty() {
+            self.send(bytes.split_to(bytes.len().min(PIECE_BYTES))).await?;
+        }
+        Ok(())
+    }
+
+    async fn send(&mut self, piece: Bytes) -> Result<(), Problem> {
+        self.has_begun = true;
+        let sent = self.pieces.send_timeout(piece, limits::WRITE_STALL_MAX).await;
+        sent.map_err(|_| Problem::not_read())
+    }
+
+    /// Waits until the client has gone.
+    pub(super) async fn closed(&self) {
+        self.pieces.closed().await;
+    }
+}
+
+/// Answers with what `work` writes. `work` returns its output when it is done.
+pub(super) async fn respond<F>(content_type: &'static str, work: impl FnOnce(Output) -> F) -> Answer
+where
+    F: Future<Output = Result<Output, Problem>> + Send + 'static,
+{
+    let (pieces, mut received) = mpsc::channel(1);
+    let work = work(Output { bytes: Vec::with_capacity(512), pieces, has_begun: false });
+    let mut work = Box::pin(async move {
+        let mut output = work.await?;
+        if output.has_begun {
+            output.flush().await?;
+            output.send(Bytes::new()).await?;
+        }
+        Ok(output.bytes)
+    });
+    let first = tokio::select! {
+        biased;
+        // Work that has sent a piece cannot succeed here: its last, empty piece would find no room.
+        done = &mut work => return done.map(|whole| typed(content_type, whole)),
+        Some(first) = received.recv() => first,
+    };
+    tokio::spawn(work);
+    let rest = futures::stream::unfold(Some(received), async |received| {
+        let mut received = received?;
+        match received.recv().await {
+            Some(piece) if piece.is_empty() => None,
+            Some(piece) => Some((Ok(piece), Some(received))),
+            None => {
+                tokio::time::sleep(BREAK_AFTER).await;
+                Some((Err(io::Error::other("the answer is incomplete")), None))
+            }
+        }
+    });
+    let pieces = futures::StreamExt::chain(futures::stream::iter([Ok(first)]), rest);
+    Ok(typed(content_type, Body::from_stream(pieces)))
+}

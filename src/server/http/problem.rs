@@ -1,0 +1,164 @@
+//! An error as an HTTP answer: `{"code": .., "message": ..}`.
+//!
+//! *Invariant*: status 503 means that nothing was executed. Status 504 means that it is unknown.
+
+use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::{IntoResponse, Response};
+use rusqlite::ffi;
+use serde::Serialize;
+
+use crate::access::Denied;
+use crate::member::Failure;
+use crate::sqlite::{Request, SqlError};
+use quire_base::memory::Exhausted;
+
+/// libSQL's clients read an error only with exactly this content type.
+pub(super) const JSON: &str = "application/json";
+
+/// Header with the code of an error, for a member that forwards the answer.
+pub(super) const CODE_HEADER: &str = "quire-error";
+
+pub(super) const NOT_LEADER: &str = "NOT_LEADER";
+pub(super) const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";
+pub(super) const TRANSACTION_LOST: &str = "TRANSACTION_LOST";
+
+/// Names of SQLite's primary codes, from 1 on.
+const SQLITE_CODES: &str = "SQLITE_ERROR SQLITE_INTERNAL SQLITE_PERM SQLITE_ABORT SQLITE_BUSY \
+    SQLITE_LOCKED SQLITE_NOMEM SQLITE_READONLY SQLITE_INTERRUPT SQLITE_IOERR SQLITE_CORRUPT \
+    SQLITE_NOTFOUND SQLITE_FULL SQLITE_CANTOPEN SQLITE_PROTOCOL SQLITE_EMPTY SQLITE_SCHEMA \
+    SQLITE_TOOBIG SQLITE_CONSTRAINT SQLITE_MISMATCH SQLITE_MISUSE SQLITE_NOLFS SQLITE_AUTH \
+    SQLITE_FORMAT SQLITE_RANGE SQLITE_NOTADB";
+
+pub(super) type Answer = Result<Response, Problem>;
+
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Problem {
+    #[serde(skip)]
+    pub status: StatusCode,
+    pub code: &'static str,
+    pub message: String,
+}
+
+impl Problem {
+    pub(super) fn new(status: StatusCode, code: &'static str, message: impl ToString) -> Problem {
+        Problem { status, code, message: message.to_string() }
+    }
+
+    pub(super) fn bad(code: &'static str, message: impl ToString) -> Problem {
+        Problem::new(StatusCode::BAD_REQUEST, code, message)
+    }
+
+    /// The request was not executed, and may succeed later or on another member.
+    pub(super) fn unavailable(code: &'static str, message: impl ToString) -> Problem {
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, code, message)
+    }
+
+    pub(super) fn not_leader() -> Problem {
+        Problem::unavailable(NOT_LEADER, "there is no leader now, and nothing was done: try again")
+    }
+
+    pub(super) fn unknown(why: impl std::fmt::Display) -> Problem {
+        let message = format!("it is unknown whether the request was executed: {why}");
+        Problem::new(StatusCode::GATEWAY_TIMEOUT, OUTCOME_UNKNOWN, message)
+    }
+
+    /// The client has gone, or does not read its answer.
+    pub(super) fn not_read() -> Problem {
+        Problem::new(StatusCode::REQUEST_TIMEOUT, "TIMEOUT", "the client does not read its answer")
+    }
+}
+
+impl From<SqlError> for Problem {
+    fn from(error: SqlError) -> Problem {
+        if error.code == Request::FORGOTTEN {
+            return Problem::new(StatusCode::GONE, "KEY_FORGOTTEN", error);
+        }
+        let status = match error.primary() {
+            ffi::SQLITE_AUTH => StatusCode::FORBIDDEN,
+            ffi::SQLITE_CONSTRAINT => StatusCode::CONFLICT,
+            ffi::SQLITE_TOOBIG => StatusCode::PAYLOAD_TOO_LARGE,
+            ffi::SQLITE_BUSY | ffi::SQLITE_NOMEM => StatusCode::SERVICE_UNAVAILABLE,
+            ffi::SQLITE_FULL => StatusCode::INSUFFICIENT_STORAGE,
+            ffi::SQLITE_IOERR | ffi::SQLITE_CORRUPT => StatusCode::INTERNAL_SERVER_ERROR,
+            _ => StatusCode::BAD_REQUEST,
+        };
+        let at = usize::try_from(error.primary() - 1).unwrap_or(0);
+        Problem::new(status, SQLITE_CODES.split(' ').nth(at).unwrap_or("SQLITE_ERROR"), error)
+    }
+}
+
+impl From<Failure> for Problem {
+    fn from(failure: Failure) -> Problem {
+        let (status, code) = match failure {
+            Failure::Sql(error) => return error.into(),
+            Failure::NotLeader => return Problem::not_leader(),
+            Failure::LeadershipLost => return Problem::unknown("the leader has changed"),
+            Failure::TransactionEnded(_) => (StatusCode::SERVICE_UNAVAILABLE, TRANSACTION_LOST),
+            Failure::Busy => (StatusCode::SERVICE_UNAVAILABLE, "SQLITE_BUSY"),
+            Failure::Damaged(_) | Failure::Stopped(_) => {
+                (StatusCode::SERVICE_UNAVAILABLE, "UNAVAILABLE")
+            }
+            Failure::NoDatabase(_) | Failure::Departed(_) => (StatusCode::NOT_FOUND, "NO_DATABASE"),
+            Failure::Refused(_) | Failure::TooManyDatabases(_) => {
+                (StatusCode::BAD_REQUEST, "REFUSED")
+            }
+            Failure::BindParameters => (StatusCode::BAD_REQUEST, "ARGS_INVALID"),
+            Failure::EmptyStatement => (StatusCode::BAD_REQUEST, "SQL_NO_STATEMENT"),
+            Failure::NonemptyTail => {
+                return Problem::bad("SQL_MANY_STATEMENTS", "the text has more than one statement");
+            }
+            Failure::Interrupted => (StatusCode::BAD_REQUEST, "SQLITE_INTERRUPT"),
+            Failure::Once(_) | Failure::AlreadyExecuted { .. } => {
+                (StatusCode::UNPROCESSABLE_ENTITY, "KEY_INVALID")
+            }
+        };
+        Problem::new(status, code, failure)
+    }
+}
+
+impl From<Denied> for Problem {
+    fn from(denied: Denied) -> Problem {
+        let (status, code) = match denied {
+            Denied::PlainText => (StatusCode::FORBIDDEN, "TLS_REQUIRED"),
+            Denied::Anonymous | Denied::Invalid => (StatusCode::UNAUTHORIZED, "UNAUTHORIZED"),
+            Denied::Lacks(_) => (StatusCode::FORBIDDEN, "FORBIDDEN"),
+            Denied::Outdated => (StatusCode::SERVICE_UNAVAILABLE, "UNAVAILABLE"),
+        };
+        Problem::new(status, code, denied)
+    }
+}
+
+impl From<Exhausted> for Problem {
+    fn from(exhausted: Exhausted) -> Problem {
+        Problem::unavailable("SQLITE_NOMEM", exhausted)
+    }
+}
+
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        let mut response = json(&self);
+        *response.status_mut() = self.status;
+        let (headers, text) = (response.headers_mut(), HeaderValue::from_static);
+        headers.insert(CODE_HEADER, text(self.code));
+        match self.status {
+            StatusCode::SERVICE_UNAVAILABLE => headers.insert(RETRY_AFTER, text("1")),
+            StatusCode::UNAUTHORIZED => {
+                headers.insert(WWW_AUTHENTICATE, text("Basic realm=\"quire\""))
+            }
+            _ => None,
+        };
+        response
+    }
+}
+
+/// Makes an answer with status 200.
+pub(super) fn typed(content_type: &'static str, body: impl Into<axum::body::Body>) -> Response {
+    let mut response = Response::new(body.into());
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}
+
+pub(super) fn json(value: &impl Serialize) -> Response {
+    typed(JSON, serde_json::to_string(value).unwrap_or_default() + "\n")
+}

@@ -1,0 +1,162 @@
+//! Writes rows from SQLite straight into JSON. It is the twin of `server::sink` for HTTP.
+//!
+//! *Invariant*: the memory for a row is charged to the client before the row is written.
+
+use std::sync::Arc;
+
+use rusqlite::ffi;
+
+use crate::sqlite::{Columns, Delivery, RowSink, SqlError, ValueRef, json};
+use quire_base::memory::{Account, Held};
+
+use super::super::sink::{BYTES_FREE, HELD_BYTES_MAX, too_large_to_hold};
+use super::output::PIECE_BYTES;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum RowForm {
+    /// No rows are wanted.
+    None,
+    /// `[1,"a"],[2,"b"]`
+    Arrays,
+    /// `{"id":1,"name":"a"}`, one on each line.
+    Objects,
+    /// Like `Arrays`, with Hrana's values.
+    Hrana,
+    /// Hrana's entries of a cursor, one on each line.
+    Cursor,
+}
+
+pub(super) struct JsonSink {
+    form: RowForm,
+    /// The columns, with commas between them: names for `Arrays`, and objects for Hrana.
+    pub columns: Vec<u8>,
+    /// Each column's name as the key of an object.
+    keys: Vec<Vec<u8>>,
+    /// Rows that the caller has not taken yet.
+    pub rows: Vec<u8>,
+    has_rows: bool,
+    delivery: Delivery,
+    held: Held,
+}
+
+impl JsonSink {
+    pub(super) fn new(form: RowForm, account: &Arc<Account>) -> JsonSink {
+        let (columns, keys, rows, held) =
+            (Vec::new(), Vec::new(), Vec::new(), account.hold_nothing());
+        JsonSink { form, columns, keys, rows, has_rows: false, delivery: Delivery::Hold, held }
+    }
+
+    /// Takes all further rows of the statement, without a pause.
+    pub(super) fn begin_holding(&mut self) {
+        self.delivery = Delivery::Hold;
+    }
+
+    fn make_room(&mut self, more: usize) -> Result<(), SqlError> {
+        let bytes = self.columns.len() + self.rows.len() + more;
+        if bytes <= BYTES_FREE || bytes as u64 <= self.held.bytes() {
+            return Ok(());
+        }
+        let resized = self.held.resize(bytes.next_multiple_of(PIECE_BYTES) as u64);
+        resized.map_err(|exhausted| SqlError::new(ffi::SQLITE_NOMEM, &exhausted.to_string()))
+    }
+}
+
+/// Returns the most bytes that a value needs as JSON.
+fn json_bytes_max(value: &ValueRef<'_>) -> usize {
+    let escaped =
+        |text: &[u8]| text.iter().filter(|byte| **byte < b' ' || b"\"\\".contains(byte)).count();
+    match value {
+        ValueRef::Text(text) if text.len() > BYTES_FREE => 48 + text.len() + 5 * escaped(text),
+        ValueRef::Text(bytes) | ValueRef::Blob(bytes) => 48 + bytes.len() / 3 * 4,
+        _ => 48,
+    }
+}
+
+fn put_hrana_value(out: &mut Vec<u8>, value: ValueRef<'_>) {
+    match value.stored() {
+        // An integer is a string, because JavaScript's numbers have only 53 bits.
+        ValueRef::Integer(integer) => {
+            out.extend_from_slice(br#"{"type":"integer","value":""#);
+            json::put(out, &integer);
+            out.push(b'"');
+        }
+        ValueRef::Float(float) => {
+            out.extend_from_slice(br#"{"type":"float","value":"#);
+            json::put_float(out, float);
+        }
+        ValueRef::Text(text) => {
+            out.extend_from_slice(br#"{"type":"text","value":"#);
+            json::put_text(out, text);
+        }
+        ValueRef::Blob(blob) => {
+            out.extend_from_slice(br#"{"type":"blob","base64":"#);
+            json::put_base64(out, blob);
+        }
+        _ => out.extend_from_slice(br#"{"type":"null""#),
+    }
+    out.push(b'}');
+}
+
+impl RowSink for JsonSink {
+    fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
+        self.make_room(columns.names().map(str::len).sum())?;
+        let JsonSink { form, columns: out, keys, .. } = self;
+        let put = |column: crate::sqlite::connection::Column<'_>| {
+            out.extend((!out.is_empty()).then_some(b','));
+            if let RowForm::Arrays | RowForm::Objects = form {
+                let start = out.len();
+                json::put(out, column.name);
+                keys.extend((*form == RowForm::Objects).then(|| [&out[start..], b":"].concat()));
+                return;
+            }
+            out.extend_from_slice(b"{\"name\":");
+            json::put(out, column.name);
+            out.extend_from_slice(b",\"decltype\":");
+            json::put(out, &column.declared);
+            out.push(b'}');
+        };
+        columns.each(put).for_each(drop);
+        Ok(())
+    }
+
+    fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
+        let (start, end): (&[u8], &[u8]) = match self.form {
+            RowForm::None => return Ok(()),
+            RowForm::Arrays | RowForm::Hrana if self.has_rows => (b",[", b"]"),
+            RowForm::Arrays | RowForm::Hrana => (b"[", b"]"),
+            RowForm::Objects => (b"{", b"}\n"),
+            RowForm::Cursor => (br#"{"type":"row","row":["#, b"]}\n"),
+        };
+        self.make_room(self.columns.len() + values.iter().map(json_bytes_max).sum::<usize>())?;
+        self.has_rows = true;
+        self.rows.extend_from_slice(start);
+        for (at, value) in values.iter().enumerate() {
+            self.rows.extend((at > 0).then_some(b','));
+            self.rows.extend_from_slice(self.keys.get(at).map_or(&[], Vec::as_slice));
+            match self.form {
+                RowForm::Hrana | RowForm::Cursor => put_hrana_value(&mut self.rows, *value),
+                _ => json::put_value(&mut self.rows, *value),
+            }
+        }
+        self.rows.extend_from_slice(end);
+        match self.delivery {
+            Delivery::Quick if self.is_full() => {
+                Err(SqlError::new(ffi::SQLITE_INTERRUPT, "too many rows"))
+            }
+            Delivery::Hold if self.rows.len() > HELD_BYTES_MAX => Err(too_large_to_hold()),
+            _ => Ok(()),
+        }
+    }
+
+    fn begin(&mut self, delivery: Delivery) -> bool {
+        self.columns.clear();
+        self.keys.clear();
+        self.rows.clear();
+        (self.has_rows, self.delivery) = (false, delivery);
+        true
+    }
+
+    fn is_full(&self) -> bool {
+        self.delivery != Delivery::Hold && self.rows.len() >= PIECE_BYTES
+    }
+}

@@ -1,0 +1,291 @@
+//! Records the changed rows of a database that asks for it. A database asks by having the tables of
+//! [`CHANGES_TABLES`]. Each statement writes its changes there, in its own transaction. So a change
+//! exists if and only if its transaction is committed, and ROLLBACK TO needs no care.
+//!
+//! A change's `position` is the number of bytes of all changes up to and including this one. So a
+//! reader can prove that it has missed none, and the size of the table is known without a scan.
+//!
+//! *Invariant*: a statement that cannot record its changes is undone. The newest change is never
+//! removed.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rusqlite::{OptionalExtension as _, ffi, params};
+
+use super::super::json;
+use super::super::preupdate::{self, Collector, Record, Records};
+use super::{Connection, Ran, RefusalNotingSink, RowSink, SqlError, Statement, Verb, View};
+use quire_base::Permission;
+
+/// Names and columns of the two tables. The second has one row: a random number that tells this
+/// recording from earlier ones, and how many changes are kept.
+pub const CHANGES_TABLES: [(&str, &str); 2] = [
+    ("_quire_changes", "(position INTEGER PRIMARY KEY, at INTEGER NOT NULL, change TEXT NOT NULL)"),
+    ("_quire_changes_kept", "(recording INTEGER, seconds INTEGER, bytes INTEGER)"),
+];
+
+const STATE: &str = "/* quire */ SELECT unixepoch(), seconds, bytes, \
+    (SELECT coalesce(max(position), 0) FROM main._quire_changes) FROM main._quire_changes_kept";
+const INSERT: &str = "/* quire */ INSERT INTO main._quire_changes VALUES(?1, ?2, ?3)";
+const FIRST: &str =
+    "/* quire */ SELECT position, at FROM main._quire_changes ORDER BY position LIMIT 1";
+const FORGET: &str = "/* quire */ DELETE FROM main._quire_changes WHERE position = ?1";
+const COLUMNS: &str = "/* quire */ SELECT c.name, c.pk, c.hidden FROM pragma_table_list(?1) AS t, \
+    pragma_table_xinfo(?1, 'main') AS c WHERE t.schema = 'main' AND t.type = 'table' ORDER BY c.cid";
+const SCHEMA_VERSION: &str = "/* quire */ PRAGMA main.schema_version";
+
+/// Value of `hidden` in `pragma_table_xinfo` for a virtual column.
+const VIRTUAL: i64 = 2;
+
+/// Number of old changes that a statement may remove beyond the number that it adds.
+const FORGOTTEN_MORE: usize = 4;
+
+/// Limit of the tables in [`Recorder::tables`].
+const TABLES_MAX: usize = 256;
+
+#[derive(Default)]
+pub(super) struct Recorder {
+    /// In a box, because SQLite has its address.
+    collector: Box<Collector>,
+    is_on: Cell<bool>,
+    /// Cleared when another connection may have turned the recording on or off.
+    is_checked: Cell<bool>,
+    /// Columns by table. They are empty for the inner tables of FTS and R-tree.
+    tables: RefCell<BTreeMap<String, Arc<[TableColumn]>>>,
+    /// Set while a rollback could undo a change of the schema, and make `tables` wrong.
+    may_undo_schema: Cell<bool>,
+}
+
+struct TableColumn {
+    /// Name as a JSON string.
+    name: Vec<u8>,
+    is_key: bool,
+    is_virtual: bool,
+}
+
+/// State of the table while one statement appends to it.
+struct Appending {
+    now: i64,
+    seconds_kept: i64,
+    bytes_kept: i64,
+    position: i64,
+    added: usize,
+}
+
+impl Recorder {
+    pub(super) fn note_other_writer(&self) {
+        self.is_checked.set(false);
+    }
+
+    pub(super) fn forget_tables(&self) {
+        self.tables.borrow_mut().clear();
+    }
+}
+
+fn changes_rows(verb: Verb) -> bool {
+    verb.counts_changes() || matches!(verb, Verb::Create | Verb::Alter | Verb::Other)
+}
+
+impl Connection {
+    /// Sets or removes the hook, before `sql` is prepared.
+    #[inline]
+    pub(super) fn follow_recording(&self, sql: &str) -> Result<(), SqlError> {
+        let recorder = &self.recorder;
+        if self.guard.permission() == Permission::Node {
+            // This statement may turn the recording on or off.
+            recorder.is_checked.set(false);
+            return Ok(());
+        }
+        if recorder.is_checked.get() || self.link.view() != View::Head {
+            return Ok(());
+        }
+        if !changes_rows(Verb::of(sql)) {
+            return Ok(());
+        }
+        let exists = || self.raw.table_exists(Some("main"), CHANGES_TABLES[0].0);
+        let is_on = self.stop.uncounted(|| self.unjudged(exists))?;
+        if is_on && !preupdate::IS_BUILT_IN {
+            let why = "this database records its changes, but this node was built without \
+                       SQLite's preupdate hook: see docs/http.md";
+            return Err(SqlError::new(ffi::SQLITE_ERROR, why));
+        }
+        if recorder.is_on.replace(is_on) != is_on {
+            recorder.collector.hook(&self.raw, is_on);
+            self.statements.borrow_mut().clear();
+        }
+        recorder.is_checked.set(true);
+        Ok(())
+    }
+
+    #[inline]
+    pub(super) fn records(&self, sql: &str) -> bool {
+        self.recorder.is_on.get()
+            && self.guard.permission() != Permission::Node
+            && changes_rows(Verb::of(sql))
+    }
+
+    /// Runs a statement that writes, and records its changes, in one savepoint.
+    pub(super) fn step_recorded(
+        &self,
+        sql: &str,
+        statement: &mut Statement,
+        sink: &mut dyn RowSink,
+    ) -> Result<Ran, SqlError> {
+        let recorder = &self.recorder;
+        if self.is_autocommit() && recorder.may_undo_schema.replace(false) {
+            recorder.forget_tables();
+        }
+        let changes_schema = !Verb::of(sql).counts_changes();
+        let mut sink = RefusalNotingSink { sink, refused: false };
+        self.in_savepoint(|| {
+            let schema = match changes_schema.then(|| self.read_schema_version()).transpose() {
+                Ok(schema) => schema,
+                Err(error) => return (Err(error), true),
+            };
+            recorder.collector.begin();
+            let ran = self.step_writing(sql, statement, &mut sink);
+            let records = recorder.collector.take();
+            // A statement with OR FAIL keeps the rows that it changed before its error. Only then
+            // is `changes()` above 0. `total_changes()` also counts undone rows of triggers.
+            let keeps_rows = |error: &SqlError| {
+                error.primary() == ffi::SQLITE_CONSTRAINT
+                    && !self.is_autocommit()
+                    && !changes_schema
+                    && self.raw.changes() > 0
+            };
+            if sink.refused || ran.as_ref().is_err_and(|error| !keeps_rows(error)) {
+                return (ran, true);
+            }
+            let counters = self.counters();
+            let recorded = records.map_err(not_recorded).and_then(|it| self.record(&it, schema));
+            self.seed(&counters);
+            match recorded {
+                Ok(()) => (ran, false),
+                Err(error) => (Err(error), true),
+            }
+        })
+    }
+
+    /// Writes the changes of a statement. `schema` is the schema's version before the statement, if
+    /// the statement may have changed the schema.
+    fn record(&self, records: &Records, schema: Option<i64>) -> Result<(), SqlError> {
+        let has_new_schema = schema.is_some() && schema != Some(self.read_schema_version()?);
+        self.recorder.may_undo_schema.update(|was| was || has_new_schema);
+        if self.recorder.may_undo_schema.get() {
+            self.recorder.forget_tables();
+        }
+        let mut appending = None;
+        records.each(not_recorded, |record| {
+            let columns = self.columns_of(record.table)?;
+            match columns.is_empty() {
+                true => Ok(()),
+                false => self.append(&mut appending, &describe(&record, &columns)),
+            }
+        })?;
+        if has_new_schema {
+            self.append(&mut appending, br#"{"kind":"schema"}"#)?;
+        }
+        appending.map_or(Ok(()), |appending| self.forget_changes(&appending))
+    }
+
+    fn read_schema_version(&self) -> Result<i64, SqlError> {
+        self.run_own_statement(SCHEMA_VERSION, |it| it.query_row([], |row| row.get(0)))
+    }
+
+    fn columns_of(&self, table: &str) -> Result<Arc<[TableColumn]>, SqlError> {
+        if let Some(known) = self.recorder.tables.borrow().get(table) {
+            return Ok(known.clone());
+        }
+        let column = |row: &rusqlite::Row<'_>| {
+            let mut name = Vec::new();
+            json::put_text(&mut name, row.get_ref(0)?.as_bytes()?);
+            let (key, hidden): (i64, i64) = (row.get(1)?, row.get(2)?);
+            Ok(TableColumn { name, is_key: key > 0, is_virtual: hidden == VIRTUAL })
+        };
+        let columns: Arc<[_]> =
+            self.run_own_statement(COLUMNS, |it| it.query_map([table], column)?.collect())?;
+        let mut tables = self.recorder.tables.borrow_mut();
+        if tables.len() == TABLES_MAX {
+            tables.clear();
+        }
+        tables.insert(table.to_owned(), columns.clone());
+        Ok(columns)
+    }
+
+    fn append(&self, appending: &mut Option<Appending>, change: &[u8]) -> Result<(), SqlError> {
+        let read = |row: &rusqlite::Row<'_>| {
+            let (now, seconds_kept, bytes_kept, position) = row.try_into()?;
+            Ok(Appending { now, seconds_kept, bytes_kept, position, added: 0 })
+        };
+        let state = match appending {
+            Some(state) => state,
+            None => appending.insert(self.run_own_statement(STATE, |it| it.query_row([], read))?),
+        };
+        state.position = state.position.saturating_add(change.len() as i64);
+        state.added += 1;
+        let change = String::from_utf8_lossy(change);
+        let row = params![state.position, state.now, change];
+        self.run_own_statement(INSERT, |it| it.execute(row)).map(drop)
+    }
+
+    fn forget_changes(&self, state: &Appending) -> Result<(), SqlError> {
+        let is_old = |(position, at): &(i64, i64)| {
+            *position < state.position
+                && (state.position.saturating_sub(*position) > state.bytes_kept
+                    || state.now.saturating_sub(*at) > state.seconds_kept)
+        };
+        for _ in 0..state.added + FORGOTTEN_MORE {
+            let first = self
+                .run_own_statement(FIRST, |it| it.query_row([], |row| row.try_into()).optional())?;
+            let Some((position, _)) = first.filter(is_old) else { break };
+            self.run_own_statement(FORGET, |it| it.execute([position]))?;
+        }
+        Ok(())
+    }
+}
+
+fn not_recorded(code: i32) -> SqlError {
+    SqlError::new(code, "there is no memory or disk space to record the changes of the statement")
+}
+
+/// Returns a change as JSON. The key is the row's primary key before the change, or its rowid.
+fn describe(record: &Record<'_>, columns: &[TableColumn]) -> Vec<u8> {
+    let Record { table, rowid, before, after } = record;
+    let (kind, keyed) = match (before.is_empty(), after.is_empty()) {
+        (true, _) => ("insert", after),
+        (_, true) => ("delete", before),
+        _ => ("update", before),
+    };
+    let mut out = format!(r#"{{"kind":"{kind}","table":"#).into_bytes();
+    json::put(&mut out, table);
+    out.extend_from_slice(b",\"key\":");
+    if columns.iter().any(|column| column.is_key) {
+        put_row(&mut out, keyed, columns, |column| column.is_key);
+    } else {
+        out.extend([b"{\"rowid\":", *rowid, b"}"].concat());
+    }
+    for (name, values) in [(&b",\"before\":"[..], before), (b",\"after\":", after)] {
+        out.extend_from_slice(name);
+        put_row(&mut out, values, columns, |column| !column.is_virtual);
+    }
+    out.push(b'}');
+    out
+}
+
+fn put_row(
+    out: &mut Vec<u8>,
+    values: &[&[u8]],
+    columns: &[TableColumn],
+    is_wanted: fn(&TableColumn) -> bool,
+) {
+    let mut opener = b'{';
+    for (column, value) in columns.iter().zip(values).filter(|(column, _)| is_wanted(column)) {
+        out.push(std::mem::replace(&mut opener, b','));
+        out.extend_from_slice(&column.name);
+        out.push(b':');
+        out.extend_from_slice(value);
+    }
+    out.extend_from_slice(if opener == b'{' { b"null" } else { b"}" });
+}

@@ -1,0 +1,48 @@
+//! SQLite's values as JSON, for answers over HTTP and for recorded changes.
+//!
+//! *Invariant*: the output is valid JSON without control characters, so it fits on one line.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use super::ValueRef;
+
+/// Appends a value in its natural form. A blob is `{"base64":"..."}`.
+pub(crate) fn put_value(out: &mut Vec<u8>, value: ValueRef<'_>) {
+    match value.stored() {
+        ValueRef::Integer(integer) => put(out, &integer),
+        ValueRef::Float(float) => put_float(out, float),
+        ValueRef::Text(text) => put_text(out, text),
+        ValueRef::Blob(blob) => {
+            out.extend_from_slice(b"{\"base64\":");
+            put_base64(out, blob);
+            out.push(b'}');
+        }
+        _ => out.extend_from_slice(b"null"),
+    }
+}
+
+pub(crate) fn put(out: &mut Vec<u8>, value: &(impl serde::Serialize + ?Sized)) {
+    // Writing numbers, texts and plain structs to a vector cannot fail.
+    let _ = serde_json::to_writer(out, value);
+}
+
+/// Appends a number. JSON has no infinity, so it is a number that is too large, as in SQLite.
+pub(crate) fn put_float(out: &mut Vec<u8>, float: f64) {
+    match float {
+        f64::INFINITY => out.extend_from_slice(b"9e999"),
+        f64::NEG_INFINITY => out.extend_from_slice(b"-9e999"),
+        _ => put(out, &float),
+    }
+}
+
+/// Appends a string. Bytes that are not UTF-8 become U+FFFD.
+pub(crate) fn put_text(out: &mut Vec<u8>, text: &[u8]) {
+    put(out, &String::from_utf8_lossy(text));
+}
+
+pub(crate) fn put_base64(out: &mut Vec<u8>, blob: &[u8]) {
+    out.push(b'"');
+    out.extend_from_slice(STANDARD.encode(blob).as_bytes());
+    out.push(b'"');
+}

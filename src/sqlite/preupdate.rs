@@ -1,0 +1,224 @@
+//! SQLite's preupdate hook. It collects the rows that one statement changes in the database `main`.
+//!
+//! The hook must not use its connection, so it cannot know the names of columns. It only writes a
+//! *record* for each row: the table's name, the rowid, the old values and the new values. The
+//! fields are JSON, except for the name. [`super::connection`] makes changes of the records.
+//!
+//! *Invariant*: if a row could not be collected, [`Collector::take`] fails.
+#![allow(unsafe_code)]
+#![cfg_attr(not(preupdate_hook), allow(dead_code, unused_imports, unused_variables))]
+
+use std::ffi::{CStr, c_char, c_int, c_void};
+
+use parking_lot::Mutex;
+use rusqlite::ffi;
+
+use super::temp::TempFile;
+use super::{ValueRef, json};
+use quire_base::limits;
+
+/// Separators of a record's fields, and of the values in a field. JSON has neither byte.
+const FIELD: u8 = 0x1E;
+const VALUE: u8 = 0x1F;
+
+/// Bytes of records that are kept in memory. More go to a temporary file.
+const BUFFER_BYTES: usize = 256 << 10;
+
+/// Largest value that is recorded once its record has reached [`limits::CHANGE_BYTES_MAX`].
+const SMALL_VALUE_BYTES_MAX: usize = 256;
+
+/// True if this build has the hook: see `build.rs`.
+pub(crate) const IS_BUILT_IN: bool = cfg!(preupdate_hook);
+
+#[derive(Default)]
+pub(super) struct Collector(Mutex<Option<Records>>);
+
+/// Records of one statement, each after its length. The older ones are in `file`.
+#[derive(Default)]
+pub(super) struct Records {
+    file: Option<TempFile>,
+    buffer: Vec<u8>,
+    /// SQLite's code for the first failure to collect a row.
+    failure: Option<c_int>,
+}
+
+/// One changed row. `before` is empty for an insert, and `after` for a delete.
+pub(super) struct Record<'a> {
+    pub table: &'a str,
+    pub rowid: &'a [u8],
+    pub before: Vec<&'a [u8]>,
+    pub after: Vec<&'a [u8]>,
+}
+
+impl Collector {
+    /// Sets or removes the hook. SQLite must prepare statements again afterwards: without a hook,
+    /// `DELETE FROM t` visits no rows. The collector must outlive the connection, and not move.
+    pub(super) fn hook(&self, connection: &rusqlite::Connection, is_on: bool) {
+        #[cfg(preupdate_hook)]
+        // SAFETY: the connection is open. `Connection` keeps the collector in a box, and drops it
+        // after the connection is closed.
+        unsafe {
+            let context = std::ptr::from_ref(self).cast_mut().cast();
+            ffi::sqlite3_preupdate_hook(connection.handle(), is_on.then_some(collect), context);
+        }
+    }
+
+    /// Collects the rows of the next statement. Rows outside of `begin` and `take` are ignored.
+    pub(super) fn begin(&self) {
+        *self.0.lock() = Some(Records::default());
+    }
+
+    pub(super) fn take(&self) -> Result<Records, c_int> {
+        let records = self.0.lock().take().unwrap_or_default();
+        records.failure.map_or(Ok(records), Err)
+    }
+}
+
+impl Records {
+    /// Calls `visit` for each record in order. `failed` makes the error of a failed read.
+    pub(super) fn each<E>(
+        &self,
+        failed: impl Fn(c_int) -> E,
+        mut visit: impl FnMut(Record<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let (mut offset, mut piece) = (0, Vec::new());
+        while let Some(file) = self.file.as_ref().filter(|file| offset < file.size()) {
+            let mut length = [0; 4];
+            file.read(offset, &mut length).map_err(&failed)?;
+            piece.resize(u32::from_le_bytes(length) as usize, 0);
+            file.read(offset + 4, &mut piece).map_err(&failed)?;
+            offset += 4 + piece.len() as i64;
+            visit(Record::parse(&piece))?;
+        }
+        let mut rest = &self.buffer[..];
+        while let Some((length, after)) = rest.split_first_chunk() {
+            let (record, next) = after.split_at(u32::from_le_bytes(*length) as usize);
+            visit(Record::parse(record))?;
+            rest = next;
+        }
+        Ok(())
+    }
+
+    /// Appends the record that `write` writes.
+    fn push(
+        &mut self,
+        write: impl FnOnce(&mut Vec<u8>, usize) -> Result<(), c_int>,
+    ) -> Result<(), c_int> {
+        let start = self.buffer.len() + 4;
+        self.buffer.extend([0; 4]);
+        write(&mut self.buffer, start)?;
+        let length = u32::try_from(self.buffer.len() - start).map_err(|_| ffi::SQLITE_TOOBIG)?;
+        self.buffer[start - 4..start].copy_from_slice(&length.to_le_bytes());
+        if self.buffer.len() > BUFFER_BYTES {
+            let file = self.file.get_or_insert_with(|| TempFile::new(0));
+            file.write(file.size(), &self.buffer)?;
+            self.buffer.clear();
+        }
+        Ok(())
+    }
+}
+
+impl<'a> Record<'a> {
+    fn parse(bytes: &'a [u8]) -> Record<'a> {
+        // The name comes last, because it may contain a separator.
+        let mut fields = bytes.splitn(4, |byte| *byte == FIELD);
+        let mut next = || fields.next().unwrap_or_default();
+        let values = |field: &'a [u8]| field.split(|byte| *byte == VALUE).skip(1).collect();
+        let (rowid, before, after) = (next(), values(next()), values(next()));
+        Record { rowid, before, after, table: str::from_utf8(next()).unwrap_or_default() }
+    }
+}
+
+/// # Safety
+/// Only SQLite may call this, as the hook that [`Collector::hook`] has set.
+#[cfg(preupdate_hook)]
+unsafe extern "C" fn collect(
+    context: *mut c_void,
+    db: *mut ffi::sqlite3,
+    operation: c_int,
+    database: *const c_char,
+    table: *const c_char,
+    old_rowid: i64,
+    new_rowid: i64,
+) {
+    // SAFETY: `context` is the collector. SQLite passes two C strings that outlive this call.
+    let (collector, database, table) =
+        unsafe { (&*context.cast::<Collector>(), CStr::from_ptr(database), CStr::from_ptr(table)) };
+    let mut records = collector.0.lock();
+    let Some(records) = records.as_mut().filter(|it| database == c"main" && it.failure.is_none())
+    else {
+        return;
+    };
+    let (has_old, has_new) = (operation != ffi::SQLITE_INSERT, operation != ffi::SQLITE_DELETE);
+    let pushed = records.push(|out, start| {
+        json::put(out, if has_old { &old_rowid } else { &new_rowid });
+        // SAFETY: this runs inside the hook, and reads only the values that the operation has.
+        unsafe {
+            let old = has_old.then_some(ffi::sqlite3_preupdate_old as ReadValue);
+            let new = has_new.then_some(ffi::sqlite3_preupdate_new as ReadValue);
+            for read in [old, new] {
+                out.push(FIELD);
+                let Some(read) = read else { continue };
+                for column in 0..ffi::sqlite3_preupdate_count(db) {
+                    out.push(VALUE);
+                    put_bounded(out, start, value_of(db, read, column)?);
+                }
+            }
+        }
+        out.push(FIELD);
+        out.extend_from_slice(table.to_bytes());
+        Ok(())
+    });
+    records.failure = pushed.err();
+}
+
+/// Appends a value to the record that begins at `start`. A large value is `{"omitted":BYTES}`.
+fn put_bounded(out: &mut Vec<u8>, start: usize, value: ValueRef<'_>) {
+    let is_full = out.len() - start > limits::CHANGE_BYTES_MAX;
+    let bytes_max = if is_full { SMALL_VALUE_BYTES_MAX } else { limits::CHANGE_VALUE_BYTES_MAX };
+    match value {
+        ValueRef::Text(bytes) | ValueRef::Blob(bytes) if bytes.len() > bytes_max => {
+            json::put(out, &serde_json::json!({ "omitted": bytes.len() }));
+        }
+        value => json::put_value(out, value),
+    }
+}
+
+type ReadValue =
+    unsafe extern "C" fn(*mut ffi::sqlite3, c_int, *mut *mut ffi::sqlite3_value) -> c_int;
+
+/// # Safety
+/// Only inside the hook. The value is valid until the hook returns.
+unsafe fn value_of<'a>(
+    db: *mut ffi::sqlite3,
+    read: ReadValue,
+    column: c_int,
+) -> Result<ValueRef<'a>, c_int> {
+    let mut value = std::ptr::null_mut();
+    // SAFETY: by the contract above. Text and blob are read before their length, as SQLite demands.
+    unsafe {
+        match read(db, column, &raw mut value) {
+            ffi::SQLITE_OK => {}
+            // A virtual column has no stored value.
+            ffi::SQLITE_RANGE | ffi::SQLITE_MISUSE => return Ok(ValueRef::Null),
+            code => return Err(code),
+        }
+        let bytes = |start: *const u8| match usize::try_from(ffi::sqlite3_value_bytes(value))
+            .unwrap_or(0)
+        {
+            0 => Ok(&[][..]),
+            _ if start.is_null() => Err(ffi::SQLITE_NOMEM),
+            len => Ok(std::slice::from_raw_parts(start, len)),
+        };
+        Ok(match ffi::sqlite3_value_type(value) {
+            ffi::SQLITE_INTEGER => ValueRef::Integer(ffi::sqlite3_value_int64(value)),
+            ffi::SQLITE_FLOAT => ValueRef::Float(ffi::sqlite3_value_double(value)),
+            ffi::SQLITE_TEXT => match ffi::sqlite3_value_text(value) {
+                start if start.is_null() => return Err(ffi::SQLITE_NOMEM),
+                start => ValueRef::Text(bytes(start)?),
+            },
+            ffi::SQLITE_BLOB => ValueRef::Blob(bytes(ffi::sqlite3_value_blob(value).cast())?),
+            _ => ValueRef::Null,
+        })
+    }
+}

@@ -1,0 +1,219 @@
+//! Makes the configurations of rustls from a node's files: one for each kind of visitor.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use rustls::crypto::{CryptoProvider, ring};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
+
+use super::names;
+use super::secret::Secret;
+
+pub(super) const ALPN_PEER: &[u8] = b"quire-peer/1";
+pub(super) const ALPN_JOIN: &[u8] = b"quire-join/1";
+pub(super) const HTTP_ALPNS: [&[u8]; 2] = [b"h2", b"http/1.1"];
+const ALPN_BINARY: &[u8] = b"quire/1";
+
+/// Paths of a node's files. Each field is the setting of its name with `_file`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Files {
+    pub secret: Option<PathBuf>,
+    pub cert: Option<PathBuf>,
+    pub key: Option<PathBuf>,
+    pub trusted_ca: Option<PathBuf>,
+    pub peer_cert: Option<PathBuf>,
+    pub peer_key: Option<PathBuf>,
+    pub peer_trusted_ca: Option<PathBuf>,
+}
+
+/// Contents of the [`Files`], in their order.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Contents([Option<Content>; 7]);
+
+#[derive(Clone, PartialEq, Eq)]
+struct Content {
+    /// Name of the file in errors.
+    name: String,
+    text: String,
+}
+
+impl Contents {
+    pub(super) fn read(files: &Files) -> Result<Contents, String> {
+        let read = |key: &str, path: &Option<PathBuf>| {
+            let Some(path) = path else { return Ok(None) };
+            let name = format!("{key}_file {}", path.display());
+            let text = std::fs::read_to_string(path).map_err(|error| format!("{name}: {error}"))?;
+            Ok::<_, String>(Some(Content { name, text }))
+        };
+        Ok(Contents([
+            read("secret", &files.secret)?,
+            read("cert", &files.cert)?,
+            read("key", &files.key)?,
+            read("trusted_ca", &files.trusted_ca)?,
+            read("peer_cert", &files.peer_cert)?,
+            read("peer_key", &files.peer_key)?,
+            read("peer_trusted_ca", &files.peer_trusted_ca)?,
+        ]))
+    }
+}
+
+impl Content {
+    fn wrong(&self, why: impl std::fmt::Display) -> String {
+        format!("{}: {why}", self.name)
+    }
+
+    fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, String> {
+        let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(self.text.as_bytes()).collect();
+        let all = all.ok().filter(|all| !all.is_empty());
+        all.ok_or_else(|| self.wrong("it has no certificate in PEM form"))
+    }
+
+    fn add_to(&self, roots: &mut RootCertStore) -> Result<(), String> {
+        let mut all = self.certificates()?.into_iter();
+        all.try_for_each(|certificate| roots.add(certificate)).map_err(|error| self.wrong(error))
+    }
+}
+
+pub(super) struct Configs {
+    pub contents: Contents,
+    pub made: SystemTime,
+    pub secret: Option<Secret>,
+    /// Asks for no certificate, because a browser would show a dialogue.
+    pub http: Arc<ServerConfig>,
+    /// Asks for a certificate, but does not demand one.
+    pub binary: Arc<ServerConfig>,
+    pub joiners: Option<Arc<ServerConfig>>,
+    pub peers: Option<PeerConfigs>,
+    pub expiries: Vec<(&'static str, i64)>,
+}
+
+pub(super) struct PeerConfigs {
+    pub server: Arc<ServerConfig>,
+    pub client: Arc<ClientConfig>,
+    /// First DNS name of this node's certificate. `None` if the certificate is from the secret.
+    pub own_name: Option<String>,
+}
+
+// rustls prefers its other provider, which takes minutes to build.
+#[allow(deprecated)]
+pub(super) fn provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
+}
+
+impl Configs {
+    pub(super) fn new(contents: Contents, hosts: &[String]) -> Result<Configs, String> {
+        let [secret, cert, key, trusted_ca, peer_cert, peer_key, peer_trusted_ca] = &contents.0;
+        let parse = |file: &Content| Secret::parse(&file.text).map_err(|why| file.wrong(why));
+        let secret = secret.as_ref().map(parse).transpose()?;
+        let issued = secret.as_ref().map(|secret| issue(secret, hosts)).transpose()?;
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(secret.iter().flat_map(Secret::authorities).cloned());
+        let given_peer = certified(peer_cert, peer_key)?;
+        let peers = match (&given_peer, peer_cert.as_ref().zip(peer_trusted_ca.as_ref()), &issued) {
+            (Some(own), Some((file, trusted)), _) => {
+                let name = own.cert.first().and_then(names::host);
+                let name = name.ok_or_else(|| file.wrong("it has no DNS name"))?;
+                let mut roots = RootCertStore::empty();
+                trusted.add_to(&mut roots)?;
+                Some(PeerConfigs::new(own, roots, Some(name))?)
+            }
+            (_, _, Some(own)) => Some(PeerConfigs::new(own, roots.clone(), None)?),
+            _ => None,
+        };
+        let for_peers = given_peer.as_ref().or(issued.as_ref());
+        let given = certified(cert, key)?;
+        let for_clients = given.as_ref().or(issued.as_ref()).or(for_peers);
+        let for_clients = for_clients.ok_or("there is neither a certificate nor a secret")?;
+        trusted_ca.iter().try_for_each(|trusted| trusted.add_to(&mut roots))?;
+        let none = WebPkiClientVerifier::no_client_auth;
+        let asks = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
+        // Without any CA, no certificate of a client could be accepted.
+        let asks = asks.allow_unauthenticated().build().unwrap_or_else(|_| none());
+        let end = |(name, own): (_, Option<&Arc<CertifiedKey>>)| {
+            Some((name, names::expiry(own?.cert.first()?)?))
+        };
+        let uses = [("clients", Some(for_clients)), ("peers", for_peers)];
+        Ok(Configs {
+            http: server(for_clients, none(), &HTTP_ALPNS)?,
+            binary: server(for_clients, asks, &[ALPN_BINARY])?,
+            joiners: issued.as_ref().map(|own| server(own, none(), &[ALPN_JOIN])).transpose()?,
+            expiries: uses.into_iter().filter_map(end).collect(),
+            made: SystemTime::now(),
+            contents,
+            secret,
+            peers,
+        })
+    }
+}
+
+impl PeerConfigs {
+    fn new(
+        own: &Arc<CertifiedKey>,
+        roots: RootCertStore,
+        own_name: Option<String>,
+    ) -> Result<PeerConfigs, String> {
+        let roots = Arc::new(roots);
+        let demands = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider());
+        let server = server(own, demands.build().map_err(failed)?, &[ALPN_PEER])?;
+        let client = ClientConfig::builder_with_provider(provider());
+        let client = client.with_protocol_versions(&[&rustls::version::TLS13]).map_err(failed)?;
+        let own = Arc::new(SingleCertAndKey::from(own.clone()));
+        let mut client = client.with_root_certificates(roots).with_client_cert_resolver(own);
+        client.alpn_protocols = vec![ALPN_PEER.to_vec()];
+        // Each connection between peers checks both certificates again.
+        client.resumption = rustls::client::Resumption::disabled();
+        Ok(PeerConfigs { server, client: Arc::new(client), own_name })
+    }
+}
+
+fn failed(error: impl std::fmt::Display) -> String {
+    format!("TLS: {error}")
+}
+
+/// Issues the node's own certificate. Its chain includes the CA, which an invited node needs.
+fn issue(secret: &Secret, hosts: &[String]) -> Result<Arc<CertifiedKey>, String> {
+    let issued = secret.issue_member(hosts)?;
+    let leaf = CertificateDer::from_pem_slice(issued.certificate.as_bytes()).map_err(failed)?;
+    let chain = [leaf].into_iter().chain(secret.authorities().take(1).cloned()).collect();
+    let key = PrivateKeyDer::from_pem_slice(issued.key.as_bytes()).map_err(failed)?;
+    CertifiedKey::from_der(chain, key, &provider()).map(Arc::new).map_err(failed)
+}
+
+fn certified(
+    certificate: &Option<Content>,
+    key: &Option<Content>,
+) -> Result<Option<Arc<CertifiedKey>>, String> {
+    let (Some(certificate), Some(key)) = (certificate, key) else { return Ok(None) };
+    let private = PrivateKeyDer::from_pem_slice(key.text.as_bytes());
+    let private = private.map_err(|_| key.wrong("it has no private key in PEM form"))?;
+    match CertifiedKey::from_der(certificate.certificates()?, private, &provider()) {
+        Ok(certified) => Ok(Some(Arc::new(certified))),
+        Err(error) => Err(key.wrong(format!("it does not fit {} ({error})", certificate.name))),
+    }
+}
+
+fn server(
+    own: &Arc<CertifiedKey>,
+    verifier: Arc<dyn ClientCertVerifier>,
+    alpns: &[&[u8]],
+) -> Result<Arc<ServerConfig>, String> {
+    let is_anonymous = !verifier.offer_client_auth();
+    let builder = ServerConfig::builder_with_provider(provider());
+    let builder = builder.with_safe_default_protocol_versions().map_err(failed)?;
+    let own = Arc::new(SingleCertAndKey::from(own.clone()));
+    let mut config = builder.with_client_cert_verifier(verifier).with_cert_resolver(own);
+    config.alpn_protocols = alpns.iter().map(|name| name.to_vec()).collect();
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    // A ticket saves the signature of the next handshake. It would also let an expired certificate
+    // of a client live on, so only connections without one get a ticket.
+    if is_anonymous {
+        config.ticketer = ring::Ticketer::new().map_err(failed)?;
+    }
+    Ok(Arc::new(config))
+}

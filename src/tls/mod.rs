@@ -1,0 +1,177 @@
+//! TLS of a node, for clients and for peers on the one port.
+//!
+//! A node gets its certificates from files, or issues them to itself from the cluster's
+//! [`Secret`]. The ALPN name in a ClientHello says what the other side wants to be, and so which
+//! certificate it must show.
+//!
+//! | file | content |
+//! |---|---|
+//! | `secret` | the cluster's CA, derived from one secret, and the certificates that it issues |
+//! | `configs` | the configurations of rustls, made from the files |
+//! | `names` | names and expiry of a certificate |
+//! | `join` | the call with which an invited node gets the secret |
+//!
+//! This module does not know users or members. It only reports the names in a certificate.
+//!
+//! *Invariant*: wrong files never replace working ones. A user's certificate is never a peer's.
+
+mod configs;
+pub(crate) mod join;
+mod names;
+mod secret;
+
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use futures::future::BoxFuture;
+use parking_lot::RwLock;
+use rustls::pki_types::ServerName;
+use rustls::server::Acceptor;
+use tokio_rustls::server::TlsStream;
+use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
+
+use quire_base::address;
+use quire_client::{Dial, Stream};
+
+pub use configs::Files;
+use configs::{ALPN_JOIN, ALPN_PEER, Configs, Contents, HTTP_ALPNS};
+pub use secret::{Issued, Secret, random_text};
+
+/// Age at which a node issues a new certificate to itself.
+const RENEW_AFTER: Duration = Duration::from_secs(10 * 24 * 3600);
+
+pub struct Tls {
+    files: Files,
+    /// Host names and addresses for a certificate that the node issues to itself.
+    names: Vec<String>,
+    /// False while peers may also use plain text, during a rolling change to TLS.
+    demands_peers: bool,
+    configs: RwLock<Arc<Configs>>,
+    /// Last error of [`Tls::reload`], so that it is reported once.
+    last_error: RwLock<String>,
+}
+
+/// The other side of a connection, as its handshake shows it.
+pub(crate) enum Visitor {
+    /// A node. `name` is the first DNS name of its certificate, unless that is from the secret.
+    Peer { name: Option<String> },
+    /// A node with an invitation.
+    Joiner,
+    /// A client. `user` is the user that its certificate names, if it has shown one.
+    Client { user: Option<String> },
+}
+
+impl Tls {
+    /// Reads the files. The error names the file that is wrong.
+    pub fn load(files: Files, names: Vec<String>, demands_peers: bool) -> Result<Tls, String> {
+        let configs = RwLock::new(Arc::new(Configs::new(Contents::read(&files)?, &names)?));
+        Ok(Tls { files, names, demands_peers, configs, last_error: RwLock::default() })
+    }
+
+    /// Reads the files again, and renews the node's own certificate in time. Returns true if new
+    /// connections get other certificates now. Returns each error only once. Blocks.
+    pub(crate) fn reload(&self) -> Result<bool, String> {
+        let present = self.configs();
+        let is_old =
+            SystemTime::now().duration_since(present.made).map_or(true, |age| age > RENEW_AFTER);
+        let loaded = Contents::read(&self.files).and_then(|contents| {
+            let is_due = is_old || contents != present.contents;
+            is_due.then(|| Configs::new(contents, &self.names)).transpose()
+        });
+        // Files that stay wrong must not let the node's own certificate expire.
+        let renewed = || Configs::new(present.contents.clone(), &self.names).ok();
+        let (configs, error) = match loaded {
+            Ok(configs) => (configs, String::new()),
+            Err(error) => (is_old.then(renewed).flatten(), error),
+        };
+        let is_replaced = configs.map(|new| *self.configs.write() = Arc::new(new)).is_some();
+        let before = std::mem::replace(&mut *self.last_error.write(), error.clone());
+        if error.is_empty() || error == before { Ok(is_replaced) } else { Err(error) }
+    }
+
+    fn configs(&self) -> Arc<Configs> {
+        self.configs.read().clone()
+    }
+
+    /// True when a peer without a certificate is refused.
+    pub(crate) fn demands_peers(&self) -> bool {
+        self.demands_peers && self.configs.read().peers.is_some()
+    }
+
+    pub(crate) fn secret(&self) -> Option<Secret> {
+        self.configs.read().secret.clone()
+    }
+
+    /// Returns the name that peers see in this node's certificate: see [`Visitor::Peer`].
+    pub(crate) fn own_name(&self) -> Option<String> {
+        self.configs.read().peers.as_ref()?.own_name.clone()
+    }
+
+    /// Returns the use and the end (Unix time) of each certificate that this node shows.
+    pub(crate) fn expiries(&self) -> Vec<(&'static str, i64)> {
+        self.configs.read().expiries.clone()
+    }
+
+    /// Performs the server's side of a handshake. The caller limits the time.
+    pub(crate) async fn accept<S: Stream>(&self, stream: S) -> io::Result<(TlsStream<S>, Visitor)> {
+        let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+        let (configs, hello) = (self.configs(), start.client_hello());
+        let offers = |name: &[u8]| hello.alpn().into_iter().flatten().any(|it| it == name);
+        let config = match (&configs.peers, &configs.joiners) {
+            (Some(peers), _) if offers(ALPN_PEER) => &peers.server,
+            (_, Some(joiners)) if offers(ALPN_JOIN) => joiners,
+            _ if HTTP_ALPNS.into_iter().any(offers) => &configs.http,
+            _ => &configs.binary,
+        };
+        let stream = start.into_stream(config.clone()).await?;
+        let connection = stream.get_ref().1;
+        let certificate = connection.peer_certificates().and_then(<[_]>::first);
+        let user = certificate.and_then(names::user);
+        let visitor = match connection.alpn_protocol() {
+            Some(ALPN_PEER) => match (certificate.and_then(names::host), user) {
+                (Some(name), None) => {
+                    Visitor::Peer { name: Some(name).filter(|it| it != secret::MEMBER_NAME) }
+                }
+                _ => {
+                    let why = "a peer's certificate must have a DNS name, and must name no user";
+                    return Err(io::Error::other(why));
+                }
+            },
+            Some(ALPN_JOIN) => Visitor::Joiner,
+            _ => Visitor::Client { user },
+        };
+        Ok((stream, visitor))
+    }
+
+    /// Returns a dialer for connections to peers. It adds TLS to the connections of `plain`.
+    pub(crate) fn dialer(self: &Arc<Tls>, plain: Arc<dyn Dial>) -> Arc<dyn Dial> {
+        Arc::new(PeerTlsDial { tls: self.clone(), plain })
+    }
+}
+
+struct PeerTlsDial {
+    tls: Arc<Tls>,
+    plain: Arc<dyn Dial>,
+}
+
+impl Dial for PeerTlsDial {
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
+        Box::pin(async move {
+            let (stream, configs) = (self.plain.dial(address).await?, self.tls.configs());
+            let Some(peers) = &configs.peers else { return Ok(stream) };
+            // Only a holder of the secret has a certificate with the members' common name.
+            let is_from_secret = peers.own_name.is_none();
+            let name = if is_from_secret { secret::MEMBER_NAME } else { address::host(address) };
+            let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
+            match TlsConnector::from(peers.client.clone()).connect(name, stream).await {
+                Ok(stream) => Ok(Box::new(stream) as Box<dyn Stream>),
+                Err(_) if !self.tls.demands_peers => self.plain.dial(address).await,
+                Err(error) => Err(io::Error::other(format!(
+                    "TLS failed ({error}): both nodes need the same secret, or valid certificates \
+                     of one CA"
+                ))),
+            }
+        })
+    }
+}

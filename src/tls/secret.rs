@@ -1,0 +1,199 @@
+//! The cluster's secret, and the CA that every member derives from it.
+//!
+//! The secret's file has one or more lines. Each line gives a CA. All of them are trusted, and the
+//! first signs. So a secret is replaced in three steps, without a pause in service.
+//!
+//! *Invariant*: equal lines give equal CA certificates, on every machine and in every version.
+
+use std::fmt::Write as _;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType,
+    ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose, SanType, date_time_ymd,
+};
+use ring::{digest, hkdf};
+use rustls::pki_types::CertificateDer;
+
+use super::names::USER_URI;
+
+/// First DNS name in the certificate of every member. No real host can have this name.
+pub(super) const MEMBER_NAME: &str = "member.quire.invalid";
+
+/// Shortest line of a secret.
+const LINE_BYTES_MIN: usize = 32;
+
+const MEMBER_VALID_FOR: Duration = Duration::from_secs(30 * 24 * 3600);
+
+/// A certificate is valid from this long before it was issued, because clocks differ.
+const BACKDATED: Duration = Duration::from_secs(3600);
+
+/// The bytes before the seed in an Ed25519 key in PKCS #8 form (RFC 8410).
+const PKCS8_HEAD: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
+
+type Authority = CertifiedIssuer<'static, KeyPair>;
+
+#[derive(Clone)]
+pub struct Secret {
+    text: String,
+    /// Never empty.
+    authorities: std::sync::Arc<[Authority]>,
+}
+
+/// A certificate and its key, both in PEM form.
+pub struct Issued {
+    pub certificate: String,
+    pub key: String,
+}
+
+/// Returns `bytes` random bytes of the system, as hexadecimal digits.
+pub fn random_text(bytes: usize) -> String {
+    let mut random = vec![0; bytes];
+    rand::Rng::fill_bytes(&mut rand::rng(), &mut random);
+    hexadecimal(&random)
+}
+
+fn hexadecimal(bytes: &[u8]) -> String {
+    bytes.iter().fold(String::with_capacity(2 * bytes.len()), |mut text, byte| {
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
+}
+
+/// Returns the first half of a certificate's SHA-256, as hexadecimal digits.
+pub(super) fn fingerprint(certificate: &[u8]) -> String {
+    hexadecimal(&digest::digest(&digest::SHA256, certificate).as_ref()[..16])
+}
+
+impl Secret {
+    /// Returns the content of a new secret's file.
+    pub fn draw() -> String {
+        random_text(32) + "\n"
+    }
+
+    /// Reads the content of a secret's file.
+    pub fn parse(text: &str) -> Result<Secret, String> {
+        let lines: Vec<&str> = text.lines().map(str::trim).filter(|it| !it.is_empty()).collect();
+        if lines.is_empty() || lines.iter().any(|line| line.len() < LINE_BYTES_MIN) {
+            return Err(format!(
+                "each line of a secret needs {LINE_BYTES_MIN} or more random characters: make one \
+                 with `quire cert secret FILE`"
+            ));
+        }
+        let authorities: Result<_, _> = lines.into_iter().map(derive).collect();
+        let authorities = authorities.map_err(|error| format!("cannot make a CA: {error}"))?;
+        Ok(Secret { text: text.to_owned(), authorities })
+    }
+
+    pub(crate) fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Returns the certificates that clients must trust, in PEM form.
+    pub fn authorities_pem(&self) -> String {
+        self.authorities.iter().map(Authority::pem).collect()
+    }
+
+    pub(super) fn authorities(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
+        self.authorities.iter().map(Authority::der)
+    }
+
+    /// Returns the fingerprint of each CA. The first CA signs.
+    pub(crate) fn fingerprints(&self) -> Vec<String> {
+        self.authorities().map(|certificate| fingerprint(certificate)).collect()
+    }
+
+    /// Issues a member's certificate, for its peers and its clients. `names` are its hosts.
+    pub(super) fn issue_member(&self, names: &[String]) -> Result<Issued, String> {
+        let names = [&[MEMBER_NAME.to_owned()], names].concat();
+        let mut params = CertificateParams::new(names).map_err(|error| error.to_string())?;
+        params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
+        self.issue(params, "quire member", MEMBER_VALID_FOR)
+    }
+
+    /// Issues a certificate with which a client is the user `name`.
+    pub fn issue_user(&self, name: &str, valid_for: Duration) -> Result<Issued, String> {
+        let uri = format!("{USER_URI}{name}").try_into().map_err(|_| "the name is not ASCII")?;
+        let mut params = CertificateParams::default();
+        params.subject_alt_names.push(SanType::URI(uri));
+        self.issue(params, name, valid_for)
+    }
+
+    fn issue(
+        &self,
+        mut params: CertificateParams,
+        name: &str,
+        valid_for: Duration,
+    ) -> Result<Issued, String> {
+        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let now = date_time_ymd(1970, 1, 1) + since_1970;
+        (params.not_before, params.not_after) = (now - BACKDATED, now + valid_for);
+        params.distinguished_name = named(name);
+        params.key_usages.push(KeyUsagePurpose::DigitalSignature);
+        params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
+        params.use_authority_key_identifier_extension = true;
+        params.is_ca = IsCa::ExplicitNoCa;
+        let issued = KeyPair::generate().and_then(|key| {
+            let certificate = params.signed_by(&key, &self.authorities[0])?.pem();
+            Ok(Issued { certificate, key: key.serialize_pem() })
+        });
+        issued.map_err(|error| format!("cannot issue a certificate: {error}"))
+    }
+}
+
+fn named(name: &str) -> DistinguishedName {
+    let mut named = DistinguishedName::new();
+    named.push(DnType::CommonName, name);
+    named
+}
+
+fn derive(line: &str) -> Result<Authority, rcgen::Error> {
+    let mut seed = [0; 32];
+    let extracted = hkdf::Salt::new(hkdf::HKDF_SHA256, b"quire").extract(line.as_bytes());
+    let expanded = extracted.expand(&[b"cluster ca 1"], hkdf::HKDF_SHA256);
+    expanded.and_then(|it| it.fill(&mut seed)).map_err(|_| rcgen::Error::RingUnspecified)?;
+    let key = [PKCS8_HEAD, &seed].concat().into();
+    let key = KeyPair::from_pkcs8_der_and_sign_algo(&key, &rcgen::PKCS_ED25519)?;
+    let mut params = CertificateParams::default();
+    // Two CAs with one name would confuse clients during a change of the secret.
+    params.distinguished_name = named(&format!("quire {}", fingerprint(key.public_key_raw())));
+    (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), date_time_ymd(2200, 1, 1));
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    CertifiedIssuer::self_signed(params, key)
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::pki_types::pem::PemObject as _;
+
+    use super::super::names;
+    use super::*;
+
+    /// Clients keep the CA's certificate in files. A new version must derive the same one.
+    #[test]
+    fn a_secret_always_gives_the_same_ca() {
+        let secret = Secret::parse(&format!(" {}\n\n{}", "a".repeat(32), "b".repeat(32))).unwrap();
+        assert_eq!(secret.fingerprints(), ["GOLD1", "GOLD2"]);
+        assert!(Secret::parse("short").is_err() && Secret::parse("\n").is_err());
+    }
+
+    #[test]
+    fn certificates_carry_their_names_and_end() {
+        let secret = Secret::parse(&Secret::draw()).unwrap();
+        let der = |it: Issued| CertificateDer::from_pem_slice(it.certificate.as_bytes()).unwrap();
+        let member = der(secret.issue_member(&["db1".into(), "::1".into()]).unwrap());
+        assert_eq!(
+            (names::host(&member).unwrap(), names::user(&member)),
+            (MEMBER_NAME.into(), None)
+        );
+        // From 2050 on, a certificate has another form of time.
+        for years in [1, 40] {
+            let valid_for = Duration::from_secs(years * 365 * 24 * 3600);
+            let user = der(secret.issue_user("ada", valid_for).unwrap());
+            assert_eq!((names::host(&user), names::user(&user).unwrap()), (None, "ada".into()));
+            let end = UNIX_EPOCH + Duration::from_secs(names::expiry(&user).unwrap() as u64);
+            assert!((SystemTime::now() + valid_for).duration_since(end).unwrap() < BACKDATED);
+        }
+    }
+}
