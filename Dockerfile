@@ -2,8 +2,9 @@
 #
 #   docker build -t quire .
 #   docker run --hostname quire-1 --volume quire-1:/data quire \
-#       serve --bootstrap --insecure --address quire-1:9001
+#       serve --bootstrap --address quire-1:9001
 #
+# That node draws a secret into /data, and has TLS and users: see docs/security.md.
 # compose.yaml runs a cluster of three.
 
 FROM rust:1.95-slim-bookworm AS build
@@ -28,7 +29,7 @@ VOLUME /data
 ENV QUIRE_DATA_DIR=/data
 EXPOSE 9001
 STOPSIGNAL SIGTERM
-# Asks the node itself, at its own address (QUIRE_ADDRESS), whether it knows a leader.
+# Asks the node itself, through its control socket in /data, whether it knows a leader.
 HEALTHCHECK --interval=5s --timeout=5s --start-period=30s --retries=3 \
     CMD ["quire", "health"]
 ENTRYPOINT ["quire"]

@@ -1,8 +1,15 @@
 # A cluster of three: `docker compose up --build`, then
 #
-#   docker compose exec quire-1 quire sql --server quire-1:9001 --create shop
+#   docker compose exec quire-1 quire sql --create shop
 #
-# Plain text on a network of its own (there is no TLS yet): no port is published.
+# Plain text and no users, on a network of its own: no port is published.
+#
+# For TLS and users (docs/security.md), make a secret that the nodes' user can read:
+#
+#   quire cert secret secret && sudo chown 10001 secret
+#
+# Then replace QUIRE_INSECURE below by `QUIRE_SECRET_FILE: /secret`, and add "./secret:/secret:ro"
+# to the volumes of each node.
 
 x-node: &node
   build: .

@@ -27,6 +27,7 @@ const patience = time.Minute
 
 type node struct {
 	address, dir string
+	flags        []string // Further arguments of "quire serve".
 	process      *exec.Cmd
 }
 
@@ -67,7 +68,8 @@ func runWithCluster(m *testing.M) (code int, err error) {
 		return 1, err
 	}
 	for i, address := range addresses {
-		nodes = append(nodes, &node{address: address, dir: filepath.Join(dir, fmt.Sprint(i+1))})
+		flags := []string{"--cluster", strings.Join(addresses, ",")}
+		nodes = append(nodes, &node{address, filepath.Join(dir, fmt.Sprint(i+1)), flags, nil})
 		if err := nodes[i].start(); err != nil {
 			return 1, err
 		}
@@ -93,8 +95,8 @@ func (n *node) start() error {
 		return err
 	}
 	defer log.Close()
-	process := exec.Command(os.Getenv("QUIRE_BIN"), "serve", "--dir", n.dir,
-		"--address", n.address, "--cluster", strings.Join(addresses, ","))
+	arguments := append([]string{"serve", "--dir", n.dir, "--address", n.address}, n.flags...)
+	process := exec.Command(os.Getenv("QUIRE_BIN"), arguments...)
 	// None of the caller's QUIRE_ variables. With long timeouts, a busy machine causes no election.
 	process.Env = []string{"QUIRE_TIMEOUTS__ELECTION_MIN=1s", "QUIRE_TIMEOUTS__ELECTION_MAX=1500ms"}
 	process.Stderr = log

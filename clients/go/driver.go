@@ -11,10 +11,13 @@ package quire
 
 import (
 	"context"
+	"crypto/tls"
 	"database/sql"
 	"database/sql/driver"
+	"errors"
 	"fmt"
 	"net"
+	"net/url"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -59,8 +62,11 @@ func (d Driver) Open(dsn string) (driver.Conn, error) {
 	return connector.Connect(context.Background())
 }
 
-// OpenConnector checks the connection string. It does not connect.
+// OpenConnector checks the connection string, and reads the files in it. It does not connect.
 func (Driver) OpenConnector(dsn string) (driver.Connector, error) {
+	if tokenInURL.MatchString(dsn) {
+		return nil, errors.New("quire: the connection string must not contain a token: use token_file")
+	}
 	location, settings, _ := strings.Cut(strings.TrimPrefix(dsn, "quire://"), "?")
 	// An address may be the path of a socket, so the name follows the last slash.
 	slash := strings.LastIndexByte(location, '/')
@@ -80,8 +86,16 @@ func (Driver) OpenConnector(dsn string) (driver.Connector, error) {
 	for _, setting := range strings.Split(settings, "&") {
 		if setting != "" && !c.applySetting(setting) {
 			return nil, fmt.Errorf("quire: the setting %q is invalid: use read (linearizable, "+
-				"lease, local), timeout (5s, 500ms) or create (true, false)", setting)
+				"lease, local), timeout (5s, 500ms), create (true, false), or a path in "+
+				"ca_file, cert_file, key_file or token_file", setting)
 		}
+	}
+	var err error
+	if c.tls, err = c.files.readTLSConfig(); err != nil {
+		return nil, err
+	}
+	if c.authFrame, err = c.files.readAuthFrame(); err != nil {
+		return nil, err
 	}
 	return c, nil
 }
@@ -93,6 +107,9 @@ type connector struct {
 	timeout    time.Duration
 	readLevel  uint64
 	helloFlags atomic.Uint64
+	files      credentialFiles
+	tls        *tls.Config // nil for plain text.
+	authFrame  []byte      // nil without a token.
 
 	mutex      sync.Mutex
 	leader     string    // Address of the last known leader, or empty.
@@ -113,8 +130,21 @@ func (c *connector) applySetting(setting string) (valid bool) {
 	case "timeout":
 		timeout, err := time.ParseDuration(value)
 		c.timeout, valid = timeout, err == nil && timeout > 0
+	case "ca_file":
+		c.files.ca, valid = decodePath(value)
+	case "cert_file":
+		c.files.cert, valid = decodePath(value)
+	case "key_file":
+		c.files.key, valid = decodePath(value)
+	case "token_file":
+		c.files.token, valid = decodePath(value)
 	}
 	return valid
+}
+
+func decodePath(value string) (path string, valid bool) {
+	path, err := url.PathUnescape(value)
+	return path, err == nil && path != ""
 }
 
 func (c *connector) Driver() driver.Driver { return Driver{} }

@@ -33,6 +33,7 @@ const (
 	codeFull             = 13
 	codeCannotOpen       = 14
 	codeConstraint       = 19
+	codeAuth             = 23
 	codeRequestForgotten = 1101
 	codeNotLeader        = 10250
 	codeLeadershipLostV1 = 10506 // Earlier builds send this for codeLeadershipLost.
@@ -40,7 +41,7 @@ const (
 	codeLeadershipLost   = 10762
 )
 
-// Error is a refusal by SQLite or by the node.
+// Error is a refusal by SQLite or by the node. A failure of TLS is an Error with the code 23.
 type Error struct {
 	// Code is SQLite's extended result code. Its low eight bits are the primary code.
 	Code int
@@ -61,6 +62,9 @@ func IsConstraint(err error) bool { return codeOf(err)&0xff == codeConstraint }
 
 // IsBusy reports whether another writer blocked the statement. Nothing was executed.
 func IsBusy(err error) bool { return codeOf(err)&0xff == codeBusy }
+
+// IsUnauthorized reports whether a token or a certificate was refused, or a role is missing.
+func IsUnauthorized(err error) bool { return codeOf(err) == codeAuth }
 
 // codeOf returns -1 if the error is not an answer of the node.
 func codeOf(err error) int {

@@ -4,9 +4,12 @@ import (
 	"bufio"
 	"bytes"
 	"database/sql/driver"
+	"fmt"
 	"strings"
 	"testing"
 )
+
+var wrongToken = "qt_01234567_" + strings.Repeat("0", 64)
 
 func TestConnectionStrings(t *testing.T) {
 	for dsn, problem := range map[string]string{
@@ -19,10 +22,25 @@ func TestConnectionStrings(t *testing.T) {
 		"quire://a:1/shop?timeout=5":   "is invalid",
 		"quire://a:1/shop?read=strong": "is invalid",
 		"quire://a:1/shop?create=no":   "is invalid",
+		"quire://a:1/shop?ca_file=":    "is invalid",
+		"quire://a:1/s?cert_file=a":    "set both",
+		"quire://a:1/s?ca_file=go.mod": "has no certificate",
+		"quire://a:1/s?token_file=%61": "open a:",
 	} {
 		_, err := Driver{}.OpenConnector(dsn)
 		if (err == nil) != (problem == "") || err != nil && !strings.Contains(err.Error(), problem) {
 			t.Errorf("%s: got %v, want %q", dsn, err, problem)
+		}
+	}
+}
+
+func TestTokensInConnectionStringsAreRefusedAndNotShown(t *testing.T) {
+	for _, form := range []string{
+		"quire://a:1/shop?token=%s", "quire://a:1/shop?token_file=%s", "quire://u:%s@a:1/shop", "%s",
+	} {
+		_, err := Driver{}.OpenConnector(fmt.Sprintf(form, wrongToken))
+		if err == nil || strings.Contains(err.Error(), "qt_") {
+			t.Errorf("%s: got %v", form, err)
 		}
 	}
 }

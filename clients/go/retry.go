@@ -89,6 +89,9 @@ func (c *conn) sendUntilAnswered(ctx context.Context, r request) ([]*frame, erro
 		case inDoubt && sent && codeOf(err) == codeCannotOpen:
 			// The database was renamed or dropped, and the ids with it.
 			return nil, newOutcomeError(ctx, ErrOutcomeUnknown, err)
+		case inDoubt && IsUnauthorized(err):
+			// The node checks access before it looks up the id.
+			return nil, newOutcomeError(ctx, ErrOutcomeUnknown, err)
 		case !inDoubt && errors.Is(err, errTooLarge):
 			return nil, explainError(ctx, err)
 		case needsNewSocket(err), inDoubt && (!sent || mayPrecedeLookup(err)):

@@ -5,6 +5,7 @@ package quire
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -27,11 +28,19 @@ type socket struct {
 	answeredAt time.Time
 }
 
+// Close sends no last message of TLS. That write could wait for seconds if the node is frozen.
+func (s *socket) Close() error {
+	if secure, ok := s.Conn.(*tls.Conn); ok {
+		return secure.NetConn().Close()
+	}
+	return s.Conn.Close()
+}
+
 // receive reads a frame of one of these kinds. It returns a Failure as an *Error.
 func (s *socket) receive(kinds ...byte) (*frame, error) {
 	var header [wordBytes]byte
 	if _, err := io.ReadFull(s.reader, header[:]); err != nil {
-		return nil, s.describeBreak(err)
+		return nil, describeBreak(s.address, err)
 	}
 	length := uint64(binary.LittleEndian.Uint32(header[:])) * wordBytes
 	if length == 0 {
@@ -42,7 +51,7 @@ func (s *socket) receive(kinds ...byte) (*frame, error) {
 	}
 	answer := &frame{kind: header[4], body: make([]byte, length)}
 	if _, err := io.ReadFull(s.reader, answer.body); err != nil {
-		return nil, s.describeBreak(err)
+		return nil, describeBreak(s.address, err)
 	}
 	s.answeredAt = time.Now()
 	if answer.kind == answerFailure {
@@ -63,7 +72,7 @@ func (s *socket) receive(kinds ...byte) (*frame, error) {
 // call sends a request and reads the first frame of its answer.
 func (s *socket) call(request []byte, kinds ...byte) (*frame, error) {
 	if _, err := s.Write(request); err != nil {
-		return nil, s.describeBreak(err)
+		return nil, describeBreak(s.address, err)
 	}
 	return s.receive(kinds...)
 }
@@ -84,11 +93,15 @@ func (s *socket) receiveRest(frames []*frame) ([]*frame, error) {
 }
 
 // describeBreak does not wrap the error, because io.EOF would look like the end of the rows.
-func (s *socket) describeBreak(err error) error {
+func describeBreak(address string, err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return fmt.Errorf("%s did not answer", s.address)
+		return fmt.Errorf("%s did not answer", address)
 	}
-	return fmt.Errorf("the connection to %s broke (%v)", s.address, err)
+	// In TLS 1.3 the node refuses a client certificate after the client's handshake has ended.
+	if isAlert(err) {
+		return fmt.Errorf("%w with %s (%v)", errTLS, address, err)
+	}
+	return fmt.Errorf("the connection to %s broke (%v)", address, err)
 }
 
 // watch makes reads and writes fail when the context ends, until the caller calls stop.
@@ -136,11 +149,14 @@ func (c *connector) probe(parent context.Context, address string, follow bool) (
 	ctx, cancel := context.WithTimeout(parent, probeTimeout)
 	defer cancel()
 	connection, err := new(net.Dialer).DialContext(ctx, networkOf(address), address)
+	if err == nil && c.tls != nil {
+		connection, err = c.beginTLS(ctx, connection, address)
+	}
 	if err != nil {
 		return nil, err
 	}
 	s := &socket{Conn: connection, reader: bufio.NewReader(connection), address: address}
-	leader, leaderAddress, err := s.askLeader(ctx, c.helloFlags.Load())
+	leader, leaderAddress, err := s.askLeader(ctx, c)
 	if err == nil && leader == s.node {
 		return s, nil
 	}
@@ -157,11 +173,20 @@ func (c *connector) probe(parent context.Context, address string, follow bool) (
 }
 
 // askLeader begins the protocol and notes the node's id. It returns the leader's id and address.
-func (s *socket) askLeader(ctx context.Context, helloFlags uint64) (uint64, string, error) {
+func (s *socket) askLeader(ctx context.Context, c *connector) (uint64, string, error) {
 	defer s.watch(ctx, nil)()
-	hello := newFrame(requestHello).putWord(extensionVersion).putWord(helloFlags).finish()
-	requests := append(append(encoder{}.putWord(protocolVersion), hello...), leaderFrame...)
-	answer, err := s.call(requests, answerHello)
+	hello := newFrame(requestHello).putWord(extensionVersion).putWord(c.helloFlags.Load()).finish()
+	requests := append(encoder{}.putWord(protocolVersion), c.authFrame...)
+	requests = append(append(requests, hello...), leaderFrame...)
+	var answer *frame
+	var err error
+	if c.authFrame == nil {
+		answer, err = s.call(requests, answerHello)
+	} else if _, err = s.call(requests, answerEmpty); err == nil {
+		answer, err = s.receive(answerHello)
+	} else if !isUnanswered(err) {
+		return 0, "", fmt.Errorf("%s knows no tokens: it runs an earlier version", s.address)
+	}
 	if err != nil && isUnanswered(err) {
 		return 0, "", err
 	}
@@ -195,9 +220,13 @@ func (c *connector) searchLeader(ctx context.Context) (*socket, error) {
 	}
 	var leader *socket
 	var reasons []string
+	tlsFailures := 0
 	for range c.addresses {
 		if result := <-results; result.err != nil {
 			reasons = append(reasons, result.err.Error())
+			if errors.Is(result.err, errTLS) {
+				tlsFailures++
+			}
 		} else if leader != nil {
 			result.socket.Close()
 		} else {
@@ -207,7 +236,12 @@ func (c *connector) searchLeader(ctx context.Context) (*socket, error) {
 	}
 	if leader == nil {
 		sort.Strings(reasons)
-		return nil, fmt.Errorf("no leader was found: %s", strings.Join(reasons, "; "))
+		report := strings.Join(reasons, "; ")
+		// One node of three with a bad certificate must not end the wait for an election.
+		if 2*tlsFailures >= len(c.addresses) {
+			return nil, &Error{Code: codeAuth, Message: "check ca_file and cert_file: " + report}
+		}
+		return nil, fmt.Errorf("no leader was found: %s", report)
 	}
 	c.mutex.Lock()
 	defer c.mutex.Unlock()

@@ -164,7 +164,7 @@ func (t *transaction) resolveCommit(ctx context.Context, cause error) error {
 			return newOutcomeError(ctx, ErrTransactionLost, cause)
 		}
 		c.closeSocket()
-		if codeOf(err) == codeRequestForgotten || !pause.wait(ctx) {
+		if codeOf(err) == codeRequestForgotten || IsUnauthorized(err) || !pause.wait(ctx) {
 			cause = fmt.Errorf("%s; the check failed: %s", describeCause(cause), describeCause(err))
 			return newOutcomeError(ctx, ErrOutcomeUnknown, cause)
 		}

@@ -29,6 +29,7 @@ const (
 	requestReadLevel = 129
 	requestSetID     = 133
 	requestOutcome   = 135
+	requestAuth      = 146
 
 	answerFailure         = 0
 	answerNode            = 1

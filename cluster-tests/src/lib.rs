@@ -442,9 +442,15 @@ impl Cluster {
 
     /// Returns a client that follows the leader.
     pub fn client(&self) -> Result<Client> {
-        let options =
-            quire_client::Options { connections_max: 128, ..quire_client::Options::default() };
+        let (connections_max, token) = (128, self.admin_token());
+        let options = quire_client::Options { connections_max, token, ..Default::default() };
         Ok(Client::new(self.addresses(), options)?)
+    }
+
+    /// Returns the token that a new cluster with access control has made for its first admin.
+    pub fn admin_token(&self) -> Option<String> {
+        let read = |node: &Node| std::fs::read_to_string(node.dir.join("admin.token")).ok();
+        self.nodes.iter().find_map(read).map(|line| line.trim().to_owned())
     }
 
     /// Opens `database` on a `Raw` connection to the leader.
@@ -637,6 +643,8 @@ pub fn copy_dir(from: &Path, to: &Path) -> Result<()> {
         let (path, name) = entry.map(|entry| (entry.path(), entry.file_name()))?;
         match path.is_dir() {
             true => copy_dir(&path, &to.join(name))?,
+            // The control socket of a killed node is no file.
+            false if !path.is_file() => {}
             false => drop(std::fs::copy(&path, to.join(name))?),
         }
     }

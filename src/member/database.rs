@@ -305,8 +305,10 @@ impl Database {
         connection.link().allow_write(false);
         connection.put_aside();
         // If the rollback failed, the transaction is still open. The connection then does not go
-        // into the pool: it is dropped, which ends the transaction.
-        if epoch == self.store.epoch() && connection.is_autocommit() {
+        // into the pool: it is dropped, which ends the transaction. Nor may another client get the
+        // settings of this one.
+        let is_clean = connection.is_autocommit() && !connection.has_client_state();
+        if epoch == self.store.epoch() && is_clean {
             self.own.put(Borrowed { connection, epoch });
         }
     }

@@ -235,9 +235,10 @@ impl Session {
         self.state_lost && self.member.catalog().by_name(self.database.name()).is_some()
     }
 
-    /// Removes the time limits of the open transaction. Returns true if a transaction is open.
+    /// Removes the time limits of the open transaction. Returns true if a transaction is open, and
+    /// the client may migrate the schema.
     pub fn exempt_transaction(&mut self) -> bool {
-        self.is_exempt = self.in_transaction();
+        self.is_exempt = self.in_transaction() && self.permission >= Permission::Schema;
         self.is_exempt
     }
 
@@ -597,12 +598,9 @@ impl Session {
     /// Updates the session's settings and transaction state, and `debts`, after a statement on the
     /// own connection.
     fn after_own(&mut self, sql: &str, error: Option<&SqlError>, debts: &mut Debts) {
+        self.follow_settings();
         let Some(own) = &self.own else { return };
-        let connection = &own.borrowed.connection;
-        let notes = connection.notes();
-        self.keeps |= notes.keeps_connection;
-        self.busy_timeout = notes.busy_timeout.unwrap_or(self.busy_timeout);
-        debts.add(Debts::of(connection));
+        debts.add(Debts::of(&own.borrowed.connection));
         if debts.any_published() {
             self.database.wake_proposer();
         }
@@ -624,6 +622,14 @@ impl Session {
             // can never write, and must not keep the slot.
             self.give_back_slot();
         }
+    }
+
+    /// Notes what the last statement has set on the own connection.
+    fn follow_settings(&mut self) {
+        let Some(own) = &self.own else { return };
+        let connection = &own.borrowed.connection;
+        self.keeps |= connection.has_client_state();
+        self.busy_timeout = connection.notes().busy_timeout.unwrap_or(self.busy_timeout);
     }
 
     fn pin(&mut self) -> Result<(), Failure> {

@@ -285,6 +285,11 @@ impl Connection {
         self.guard.notes()
     }
 
+    /// True once a client may have left a setting or a temporary object on this connection.
+    pub fn has_client_state(&self) -> bool {
+        self.guard.has_client_state()
+    }
+
     pub fn take_seen(&self) -> Option<Seen> {
         self.link.take_seen()
     }

@@ -93,6 +93,15 @@ pub(crate) fn defines_reserved(sql: &str) -> bool {
     matches!(Verb::of(sql), Verb::Create | Verb::Alter) && has_word(sql, RESERVED_PREFIX)
 }
 
+/// True when `sql` names a reserved table, and has a form in which SQLite reads columns without
+/// asking the authorizer: `INSERT INTO t SELECT * FROM u`, or a join by USING or NATURAL.
+fn may_read_reserved_unseen(sql: &str, is_readonly: bool) -> bool {
+    has_word(sql, RESERVED_PREFIX) && {
+        let sql = sql.to_ascii_uppercase();
+        !is_readonly && sql.contains("SELECT") || sql.contains("USING") || sql.contains("NATURAL")
+    }
+}
+
 /// True when a word of `sql` begins with `prefix`.
 fn has_word(sql: &str, prefix: &str) -> bool {
     let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b"_$".contains(&byte);
@@ -125,7 +134,7 @@ fn needed_for(context: &AuthContext<'_>) -> Permission {
     match context.action {
         AuthAction::Read { table_name, .. } if is_reserved(table_name) => Permission::Admin,
         AuthAction::Pragma { pragma_name, pragma_value }
-            if pragma::changes_file(pragma_name, pragma_value) =>
+            if pragma::needs_schema_role(pragma_name, pragma_value) =>
         {
             Permission::Schema
         }
@@ -188,6 +197,8 @@ struct SeenByAuthorizer {
     noted: AtomicBool,
     notes: Mutex<Notes>,
     internal: AtomicBool,
+    /// Set, and never cleared, once a client may have left state on the connection.
+    has_client_state: AtomicBool,
     /// Permission of the connection's present user.
     granted: AtomicPermission,
     /// Highest result of [`needed_for`] since the statement began.
@@ -238,11 +249,9 @@ impl Guard {
     pub(crate) fn needed(&self, sql: &str, is_readonly: bool) -> Permission {
         // R-tree prepares its own writes even for a query. So SQLite's flag must agree.
         let writes = !is_readonly && self.seen.writes_main.load(Ordering::Relaxed);
-        // For `INSERT INTO t SELECT * FROM u`, SQLite may copy rows and report no read.
-        let copies = || ["_quire_requests", "_quire_changes"].iter().any(|it| has_word(sql, it));
         let by_text = match Verb::of(sql) {
             Verb::Vacuum => Permission::Admin,
-            Verb::Insert | Verb::With if !is_readonly && copies() => Permission::Admin,
+            _ if may_read_reserved_unseen(sql, is_readonly) => Permission::Admin,
             _ if writes => Permission::Write,
             _ => Permission::Read,
         };
@@ -281,6 +290,10 @@ impl Guard {
     #[inline]
     pub(crate) fn keeps_connection(&self) -> bool {
         self.has_notes() && self.notes().keeps_connection
+    }
+
+    pub(crate) fn has_client_state(&self) -> bool {
+        self.seen.has_client_state.load(Ordering::Relaxed)
     }
 
     #[inline]
@@ -349,7 +362,11 @@ impl Guard {
             notes.needs_own_connection = true;
             notes.keeps_connection |= keeps;
         });
-        if self.shared { Authorization::Deny } else { Authorization::Allow }
+        if self.shared {
+            return Authorization::Deny;
+        }
+        self.seen.has_client_state.fetch_or(keeps, Ordering::Relaxed);
+        Authorization::Allow
     }
 }
 

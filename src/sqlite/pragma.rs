@@ -134,11 +134,12 @@ pub(super) fn judge(name: &str, value: Option<&str>, shared: bool) -> Verdict {
     }
 }
 
-/// True when the PRAGMA changes the database's file.
-pub(super) fn changes_file(name: &str, value: Option<&str>) -> bool {
+/// True when the PRAGMA changes the database's file, or turns off its CHECK constraints.
+pub(super) fn needs_schema_role(name: &str, value: Option<&str>) -> bool {
     let is = |list: &[&str]| list.iter().any(|known| known.eq_ignore_ascii_case(name));
     is(&["optimize", "incremental_vacuum"])
         || value.is_some() && is(&["user_version", "application_id", "auto_vacuum"])
+        || is(&["ignore_check_constraints"]) && value.is_some_and(|it| switch(it) != Some(false))
 }
 
 /// Reads the argument of a boolean PRAGMA. Returns `None` for rare spellings, such as `0x1`.

@@ -1,7 +1,7 @@
 //! SQLite's preupdate hook. It collects the rows that one statement changes in the database `main`.
 //!
 //! The hook must not use its connection, so it cannot know the names of columns. It only writes a
-//! *record* for each row: the table's name, the rowid, the old values and the new values. The
+//! *record* for each row: the table's name, and the rowid and the values before and after. The
 //! fields are JSON, except for the name. [`super::connection`] makes changes of the records.
 //!
 //! *Invariant*: if a row could not be collected, [`Collector::take`] fails.
@@ -42,10 +42,10 @@ pub(super) struct Records {
     failure: Option<c_int>,
 }
 
-/// One changed row. `before` is empty for an insert, and `after` for a delete.
+/// One changed row. `before` and `after` have the rowid, and then the values. `before` is empty for
+/// an insert, and `after` for a delete.
 pub(super) struct Record<'a> {
     pub table: &'a str,
-    pub rowid: &'a [u8],
     pub before: Vec<&'a [u8]>,
     pub after: Vec<&'a [u8]>,
 }
@@ -121,11 +121,11 @@ impl Records {
 impl<'a> Record<'a> {
     fn parse(bytes: &'a [u8]) -> Record<'a> {
         // The name comes last, because it may contain a separator.
-        let mut fields = bytes.splitn(4, |byte| *byte == FIELD);
+        let mut fields = bytes.splitn(3, |byte| *byte == FIELD);
         let mut next = || fields.next().unwrap_or_default();
         let values = |field: &'a [u8]| field.split(|byte| *byte == VALUE).skip(1).collect();
-        let (rowid, before, after) = (next(), values(next()), values(next()));
-        Record { rowid, before, after, table: str::from_utf8(next()).unwrap_or_default() }
+        let (before, after) = (values(next()), values(next()));
+        Record { before, after, table: str::from_utf8(next()).unwrap_or_default() }
     }
 }
 
@@ -151,21 +151,22 @@ unsafe extern "C" fn collect(
     };
     let (has_old, has_new) = (operation != ffi::SQLITE_INSERT, operation != ffi::SQLITE_DELETE);
     let pushed = records.push(|out, start| {
-        json::put(out, if has_old { &old_rowid } else { &new_rowid });
         // SAFETY: this runs inside the hook, and reads only the values that the operation has.
         unsafe {
             let old = has_old.then_some(ffi::sqlite3_preupdate_old as ReadValue);
             let new = has_new.then_some(ffi::sqlite3_preupdate_new as ReadValue);
-            for read in [old, new] {
-                out.push(FIELD);
-                let Some(read) = read else { continue };
-                for column in 0..ffi::sqlite3_preupdate_count(db) {
+            for (read, rowid) in [(old, old_rowid), (new, new_rowid)] {
+                if let Some(read) = read {
                     out.push(VALUE);
-                    put_bounded(out, start, value_of(db, read, column)?);
+                    json::put(out, &rowid);
+                    for column in 0..ffi::sqlite3_preupdate_count(db) {
+                        out.push(VALUE);
+                        put_bounded(out, start, value_of(db, read, column)?);
+                    }
                 }
+                out.push(FIELD);
             }
         }
-        out.push(FIELD);
         out.extend_from_slice(table.to_bytes());
         Ok(())
     });

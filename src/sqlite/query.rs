@@ -31,7 +31,8 @@ fn error_of(db: *mut ffi::sqlite3, code: c_int) -> SqlError {
     unsafe {
         let is_last = !db.is_null() && ffi::sqlite3_errcode(db) == code;
         let message = if is_last { ffi::sqlite3_errmsg(db) } else { ffi::sqlite3_errstr(code) };
-        SqlError::new(code, text(message).unwrap_or("out of memory"))
+        let message = (!message.is_null()).then(|| CStr::from_ptr(message).to_string_lossy());
+        SqlError::new(code, message.as_deref().unwrap_or("out of memory"))
     }
 }
 
@@ -55,17 +56,25 @@ impl Statement {
     ) -> Result<Statement, SqlError> {
         let too_big = |_| SqlError::new(ffi::SQLITE_TOOBIG, "string or blob too big");
         let len = c_int::try_from(sql.len()).map_err(too_big)?;
-        let mut statement = std::ptr::null_mut();
+        let (mut statement, mut end) = (std::ptr::null_mut(), std::ptr::null());
         let keeps = ffi::SQLITE_PREPARE_PERSISTENT;
         // SAFETY: the connection is open and borrowed by this thread. `sql` is `len` readable
         // bytes.
         let (db, code) = unsafe {
             let db = connection.handle();
             let start: *const c_char = sql.as_ptr().cast();
-            let end = std::ptr::null_mut();
-            (db, ffi::sqlite3_prepare_v3(db, start, len, keeps, &raw mut statement, end))
+            (db, ffi::sqlite3_prepare_v3(db, start, len, keeps, &raw mut statement, &raw mut end))
         };
-        if code == ffi::SQLITE_OK { Ok(Statement(statement)) } else { Err(error_of(db, code)) }
+        if code != ffi::SQLITE_OK {
+            return Err(error_of(db, code));
+        }
+        let statement = Statement(statement);
+        // The callers have split the text. If SQLite splits it elsewhere, the rest would be lost.
+        let rest = sql.get(end.addr().wrapping_sub(sql.as_ptr().addr())..).unwrap_or_default();
+        if rest.starts_with('\0') || quire_base::sql::is_blank(rest) {
+            return Ok(statement);
+        }
+        Err(SqlError::new(ffi::SQLITE_ERROR, "the text has more than one statement"))
     }
 
     pub(crate) fn parameters(&self) -> usize {

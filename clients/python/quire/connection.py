@@ -9,12 +9,14 @@ import functools
 import itertools
 import os
 import sqlite3
+import ssl
 import threading
 import weakref
 from collections.abc import Callable, Iterable
 from sqlite3 import NotSupportedError, ProgrammingError
 
 from . import sql, wire
+from .credentials import Credentials, Path, parse_query, refuse_token
 from .link import Cluster
 from .session import Session
 from .sql import Kind, Statement
@@ -45,6 +47,10 @@ class Connection:
     - `failover_timeout`: seconds for which a call is repeated after its first failure.
     - `foreign_keys`: enforces foreign keys. They are off by default, as in `sqlite3`.
     - `create`: creates a missing database. With false, a missing database is an error.
+    - `ca_file`, `cert_file`, `key_file`: PEM files for TLS. `ssl_context` replaces all three.
+    - `token_file` or `token`: the user's token.
+
+    The URL may name the four files too, as in `?ca_file=ca.pem`. A keyword takes precedence.
     """
 
     def __init__(
@@ -60,9 +66,17 @@ class Connection:
         failover_timeout: float = 30.0,
         foreign_keys: bool = False,
         create: bool = True,
+        ca_file: Path | None = None,
+        cert_file: Path | None = None,
+        key_file: Path | None = None,
+        token_file: Path | None = None,
+        token: str | None = None,
+        ssl_context: ssl.SSLContext | None = None,
     ):
-        addresses, _, database = url.removeprefix("quire://").rpartition("/")
-        is_name = database and "?" not in database and "\0" not in database
+        refuse_token(url)
+        location, _, query = url.removeprefix("quire://").partition("?")
+        addresses, _, database = location.rpartition("/")
+        is_name = database and "\0" not in database
         if not url.startswith("quire://") or not addresses or not is_name:
             raise ProgrammingError(f"{url!r} is not valid: write quire://host:port,host:port/name")
         if detect_types & sqlite3.PARSE_DECLTYPES:
@@ -78,7 +92,10 @@ class Connection:
         if not foreign_keys:
             settings.append("PRAGMA foreign_keys = OFF")
         given = [address.strip() for address in addresses.split(",")]
-        cluster = Cluster(given, failover_timeout, create)
+        files = dict(ca_file=ca_file, cert_file=cert_file, key_file=key_file, token_file=token_file)
+        files = parse_query(query) | {key: path for key, path in files.items() if path is not None}
+        credentials = Credentials(**files, token=token, ssl_context=ssl_context)
+        cluster = Cluster(given, failover_timeout, create, credentials)
         self._session: Session | None = Session(cluster, database, settings)
         _connections.add(self)
 

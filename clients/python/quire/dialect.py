@@ -9,6 +9,7 @@ from sqlalchemy.dialects.sqlite.pysqlite import SQLiteDialect_pysqlite
 
 import quire
 
+from .credentials import FILE_OPTIONS, refuse_token
 from .link import DEFAULT_PORT, parse_address
 
 _URL_OPTIONS = {
@@ -19,6 +20,7 @@ _URL_OPTIONS = {
     "isolation_level": str,
     "detect_types": int,
     "check_same_thread": util.asbool,
+    **dict.fromkeys(FILE_OPTIONS, str),
 }
 
 
@@ -35,6 +37,10 @@ class QuireDialect(SQLiteDialect_pysqlite):
         return pool.QueuePool
 
     def create_connect_args(self, url):
+        try:
+            refuse_token(url.render_as_string(hide_password=False))
+        except quire.ProgrammingError as error:
+            raise exc.ArgumentError(str(error)) from None
         if not url.host or not url.database or url.username or url.password:
             raise exc.ArgumentError(
                 f"{url} is not valid: write sqlite+quire://a,b,c/name, "

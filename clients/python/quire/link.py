@@ -11,10 +11,12 @@ Invariant: this module repeats no statement. After `LinkLost` the caller must cl
 import contextlib
 import socket
 import sqlite3
+import ssl
 import time
 from collections.abc import Callable
 
 from . import errors, wire
+from .credentials import Credentials
 
 DEFAULT_PORT = 9001
 # Time limit for one address to accept a connection, and for each step of its first answers.
@@ -24,6 +26,8 @@ _SILENCE_SECONDS = 1.0
 # The system closes a socket whose other machine is gone after about 15 s.
 _KEEPALIVE = {"TCP_KEEPIDLE": 5, "TCP_KEEPINTVL": 2, "TCP_KEEPCNT": 5}
 _RECEIVE_BYTES = 64 << 10
+# These errors of TLS mean only that the connection broke.
+_TLS_BREAKS = ssl.SSLEOFError, ssl.SSLZeroReturnError, ssl.SSLSyscallError
 
 
 class LinkLost(Exception):
@@ -33,6 +37,10 @@ class LinkLost(Exception):
         super().__init__(reason)
         self.maybe_executed = maybe_executed
         self.silent_seconds = silent_seconds
+
+
+class TlsFailed(LinkLost):
+    """The client and the nodes do not agree on TLS. Another link would fail in the same way."""
 
 
 def parse_address(address: str, default_port: int = DEFAULT_PORT) -> str | tuple[str, int]:
@@ -47,7 +55,7 @@ def parse_address(address: str, default_port: int = DEFAULT_PORT) -> str | tuple
     return host.strip("[]"), int(port)
 
 
-def _dial(address: str) -> socket.socket:
+def _dial(address: str, ssl_context: ssl.SSLContext | None) -> socket.socket:
     target = parse_address(address)
     if isinstance(target, tuple):
         sock = socket.create_connection(target, _PROBE_SECONDS)
@@ -63,6 +71,9 @@ def _dial(address: str) -> socket.socket:
         else:
             sock.settimeout(_PROBE_SECONDS)
             sock.connect(target)
+        if ssl_context is not None:
+            host = target[0] if isinstance(target, tuple) else "localhost"
+            sock = ssl_context.wrap_socket(sock, server_hostname=host)
     except BaseException:
         sock.close()
         raise
@@ -72,24 +83,28 @@ def _dial(address: str) -> socket.socket:
 class Link:
     """Socket to one node."""
 
-    def __init__(self, address: str):
+    def __init__(self, address: str, credentials: Credentials):
         self.address = address
         self.node_id = 0
         # Last known `last_insert_rowid()` and `changes()` of the node's session.
         self.rowid = 0
         self.changes = 0
-        self._socket = _dial(address)
+        self._socket = _dial(address, credentials.ssl_context)
+        self._auth_frame = credentials.auth_frame
         self._received = bytearray()
         # Set while the link has an open database.
         self._cluster: Cluster | None = None
         self._is_open = False
 
     def close(self) -> None:
+        """Sends no last message of TLS. After a fork, that message would end the parent's link."""
         self._socket.close()
 
     def greet(self, create: bool) -> tuple[int, str]:
         """Sends the first requests. Returns id and address of the leader that the node knows."""
-        self._send(wire.HANDSHAKE + wire.encode_hello(create) + wire.ASK_LEADER)
+        self._send(wire.HANDSHAKE + self._auth_frame + wire.encode_hello(create) + wire.ASK_LEADER)
+        if self._auth_frame and self._read_frame()[0] != wire.EMPTY:
+            raise wire.Malformed("the server knows no tokens: it runs an earlier version")
         kind, hello = self._read_frame()
         if kind != wire.HELLO_OK or hello.read_u64() < wire.VERSION:
             raise wire.Malformed("the server is not Quire, or its version is too old")
@@ -197,6 +212,7 @@ class Link:
         confirmed_at = time.monotonic()
         while True:
             try:
+                # After a timeout, TLS demands that `send` gets the same bytes again.
                 return operation(argument)
             except TimeoutError as error:
                 # With an error number, the system has closed the socket.
@@ -214,11 +230,18 @@ class Link:
 class Cluster:
     """Addresses of a cluster: the given ones, and the members that the leader named last."""
 
-    def __init__(self, addresses: list[str], failover_timeout: float, create: bool = True):
+    def __init__(
+        self,
+        addresses: list[str],
+        failover_timeout: float,
+        create: bool = True,
+        credentials: Credentials | None = None,
+    ):
         for address in addresses:
             parse_address(address)
         self.failover_timeout = failover_timeout
         self.create = create
+        self._credentials = credentials or Credentials()
         self._given = addresses
         # The last leader is first. Addresses that failed are last.
         self._order = list(addresses)
@@ -231,13 +254,15 @@ class Cluster:
     def connect_to_leader(self) -> Link:
         """Asks each address at most once. Raises `LinkLost` if no node says that it leads."""
         waiting, results = list(self._order), {}
+        named_leaders, tls_failures = {}, set()
         while waiting:
             address = waiting.pop(0)
             if address in results:
                 continue
             try:
                 with contextlib.ExitStack() as cleanup:
-                    link = cleanup.enter_context(contextlib.closing(Link(address)))
+                    link = Link(address, self._credentials)
+                    cleanup.callback(link.close)
                     leader_id, leader = link.greet(self.create)
                     if leader_id == link.node_id != 0:
                         cleanup.pop_all()
@@ -245,12 +270,19 @@ class Cluster:
                         return link
             except (OSError, UnicodeError, wire.Malformed, sqlite3.ProgrammingError) as error:
                 results[address] = f"failed ({error})"
+                if isinstance(error, ssl.SSLError) and not isinstance(error, _TLS_BREAKS):
+                    tls_failures.add(address)
                 self._move(address, to_front=False)
                 continue
             results[address] = f"named {leader}" if leader else "knows no leader"
             if leader:
+                named_leaders[address] = leader
                 waiting.insert(0, leader)
         report = "; ".join(f"{address} {result}" for address, result in results.items())
+        # One node of three with a bad certificate must not end the wait for an election.
+        blocked = sum(named_leaders.get(address, address) in tls_failures for address in results)
+        if 2 * blocked >= len(results):
+            raise TlsFailed(report, maybe_executed=False)
         raise LinkLost(report, maybe_executed=False)
 
     def find_leader_id(self, ask_last: str) -> int | None:

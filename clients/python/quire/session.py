@@ -20,7 +20,7 @@ from collections.abc import Callable
 
 from . import errors, sql, wire
 from .errors import NoLeader, OutcomeUnknown, SessionLost, TransactionRolledBack
-from .link import Cluster, Link, LinkLost
+from .link import Cluster, Link, LinkLost, TlsFailed
 from .sql import Kind, Statement
 from .transaction import RECORD_BYTES_MAX, LastRowid, RequestId, Step, Transaction
 
@@ -194,8 +194,13 @@ class Session:
                 "the connection to the leader was lost, and its temporary tables, views and "
                 "triggers with it: open a new connection"
             )
+        try:
+            link = self._cluster.connect_to_leader()
+        except TlsFailed as failed:
+            message = f"TLS failed, so check ca_file and cert_file: {failed}"
+            raise errors.make_error(sqlite3.SQLITE_AUTH, message) from None
         with contextlib.ExitStack() as cleanup:
-            link = cleanup.enter_context(contextlib.closing(self._cluster.connect_to_leader()))
+            cleanup.callback(link.close)
             link.open(self._cluster, self._database)
             for request in self._settings.values():
                 link.call(request)
@@ -355,6 +360,11 @@ class Session:
         except LinkLost as lost:
             transaction.request_id.in_doubt = lost.maybe_executed and transaction.may_have_written
             raise
+        except sqlite3.Error as error:
+            # The node refused COMMIT without running it, and still waits for ROLLBACK.
+            if _primary_code(error) == sqlite3.SQLITE_AUTH:
+                self.close()
+            raise
 
     def _resume(self, transaction: Transaction) -> bool:
         """Opens the transaction on the current link. Returns false if it is committed already."""
@@ -425,7 +435,8 @@ def _judge_refusal(request_id: RequestId, is_final: bool = True):
         if request_id.in_doubt and _primary_code(error) in _EARLY_ERRORS:
             raise _RetryHere(error) from error
         # CANTOPEN: the database was renamed or dropped, and the ids with it.
-        if is_final and _primary_code(error) != sqlite3.SQLITE_CANTOPEN:
+        # AUTH: the node checks access before it looks up the id.
+        if is_final and _primary_code(error) not in (sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_AUTH):
             request_id.in_doubt = False
         raise
 

@@ -17,10 +17,11 @@ FRAME_BYTES_MAX = 64 << 20
 VERSION = 3
 
 # Types of answers.
-FAILURE, NODE, NODES, RESULT, ROWS, HELLO_OK, ALREADY_EXECUTED = 0, 1, 3, 6, 7, 128, 133
+FAILURE, NODE, NODES, RESULT, ROWS, EMPTY, HELLO_OK, ALREADY_EXECUTED = 0, 1, 3, 6, 7, 8, 128, 133
 
 # Types of requests.
 _LEADER, _OPEN, _EXEC_SQL, _QUERY_SQL, _CLUSTER, _HELLO, _REQUEST_ID = 0, 3, 8, 9, 16, 128, 133
+_AUTH = 146
 
 # Flag of Hello: Open fails if the database is missing.
 _HELLO_NO_CREATE = 4
@@ -91,6 +92,10 @@ def encode_open(database: str) -> bytes:
 
 def encode_request_id(request_id: bytes, age_ms: int) -> bytes:
     return _encode_frame(_REQUEST_ID, _ZERO + request_id + _U64.pack(age_ms))
+
+
+def encode_auth(token: str) -> bytes:
+    return _encode_frame(_AUTH, _encode_text(token.encode()))
 
 
 def encode_hello(create: bool) -> bytes:

@@ -77,15 +77,22 @@ def find_free_addresses(count):
         return [f"127.0.0.1:{sock.getsockname()[1]}" for sock in sockets]
 
 
+def run_quire(*arguments):
+    command = [os.environ["QUIRE_BIN"], *arguments]
+    return subprocess.check_output(command, env={}, stdin=subprocess.DEVNULL, text=True)
+
+
 class Nodes:
     """Cluster of node processes. They are killed when the tests end."""
 
-    def __init__(self, count):
+    def __init__(self, count, secret_file=None):
         self.addresses = find_free_addresses(count)
         self.kills = 0
         self._directory = make_directory()
         self._processes = {}
         config = f"cluster = {self.addresses!r}\n{NODE_TIMEOUTS}"
+        if secret_file is not None:
+            config = f"secret_file = '{secret_file}'\n{config}"
         (self._directory / "cluster.toml").write_text(config)
         _cleanup.callback(self._kill_all)
         for address in self.addresses:
@@ -104,6 +111,11 @@ class Nodes:
                     log = (self._directory / "log").read_text()[-4000:]
                     raise AssertionError(f"no leader: {lost}\n{log}") from None
                 time.sleep(0.02)
+
+    def manage(self, *arguments):
+        """Runs a command as an admin, through the control socket. Returns its output."""
+        leader = self._directory / str(self.addresses.index(self.find_leader()))
+        return run_quire(*arguments, "--control", leader, "--timeout", f"{WAIT_SECONDS_MAX}s")
 
     def kill_leader(self):
         """Sends SIGKILL to the leader, and starts that node again."""
@@ -243,11 +255,14 @@ class NodeTest(unittest.TestCase):
     node_count = 1
 
     def setUp(self):
-        self.nodes = start_nodes(self.node_count)
+        self.nodes = self.start_cluster()
         self.database = f"test{next(_database_numbers)}"
         self.url = f"quire://{','.join(self.nodes.addresses)}/{self.database}"
         self.dialect_url = f"sqlite+quire://[{','.join(self.nodes.addresses)}]/{self.database}"
         self.dialect_url += "?" + urllib.parse.urlencode(CLIENT_TIMEOUTS)
+
+    def start_cluster(self):
+        return start_nodes(self.node_count)
 
     def connect(self, url=None, **keywords):
         keywords = CLIENT_TIMEOUTS | keywords

@@ -59,6 +59,7 @@ var scenarios = []scenario{
 	{"moves", moves},
 	{"unknown", unknown},
 	{"ended", ended},
+	{"secure", secure},
 }
 
 func main() {

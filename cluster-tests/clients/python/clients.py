@@ -10,6 +10,9 @@ import asyncio
 import concurrent.futures
 import datetime
 import json
+import os
+import pathlib
+import ssl
 import sys
 import threading
 import traceback
@@ -370,12 +373,76 @@ def ended() -> None:
             print(json.dumps([answer.result() for answer in answers]), flush=True)
 
 
+# ---- TLS and tokens
+
+
+def dial_with_tls(context: ssl.SSLContext):
+    async def dial(address: str):
+        host, port = address.rsplit(":", 1)
+        return await asyncio.open_connection(host, int(port), ssl=context)
+
+    return dial
+
+
+def write_with_asyncio(database: str, dial) -> int:
+    async def write() -> int:
+        store = dqliteclient.MemoryNodeStore(ADDRESSES)
+        cluster = dqliteclient.ClusterClient(store, timeout=20.0, dial_func=dial)
+        async with await cluster.connect(database) as conn:
+            await conn.execute("CREATE TABLE IF NOT EXISTS secure_python(n)")
+            await conn.execute("INSERT INTO secure_python VALUES(1)")
+            return await conn.fetchval("SELECT count(*) FROM secure_python")
+
+    return asyncio.run(write())
+
+
+def write_with_dbapi(database: str, dial) -> int:
+    conn = dqlitedbapi.connect(ADDRESSES[0], database=database, dial_func=dial)
+    try:
+        cursor = conn.cursor()
+        cursor.execute("INSERT INTO secure_python VALUES(1)")
+        conn.commit()
+        cursor.execute("SELECT count(*) FROM secure_python")
+        return cursor.fetchone()[0]
+    finally:
+        conn.close()
+
+
+def write_with_sqlalchemy(database: str, dial) -> int:
+    arguments = {"database": database, "dial_func": dial}
+    engine = create_engine(f"dqlite://{ADDRESSES[0]}/shop", connect_args=arguments)
+    try:
+        with engine.begin() as conn:
+            conn.execute(text("INSERT INTO secure_python VALUES(1)"))
+            return conn.scalar(text("SELECT count(*) FROM secure_python"))
+    finally:
+        engine.dispose()
+
+
+def secure() -> None:
+    """Each layer writes over TLS with a certificate and with a token, and is refused without both.
+    QUIRE_TEST_CREDENTIALS names a directory with ca.pem, shop.pem, shop.key and shop.token."""
+    files = pathlib.Path(os.environ["QUIRE_TEST_CREDENTIALS"])
+    token = (files / "shop.token").read_text().strip()
+    anonymous = ssl.create_default_context(cafile=files / "ca.pem")
+    certified = ssl.create_default_context(cafile=files / "ca.pem")
+    certified.load_cert_chain(files / "shop.pem", files / "shop.key")
+    counts = []
+    for write in (write_with_asyncio, write_with_dbapi, write_with_sqlalchemy):
+        counts.append(write("shop", dial_with_tls(certified)))
+        counts.append(write(f"shop?token={token}", dial_with_tls(anonymous)))
+        refusal = told(lambda: write("shop", dial_with_tls(anonymous)))
+        assert "needs a token" in refusal, f"{write.__name__}: {refusal or 'not refused'}"
+    assert counts == list(range(counts[0], counts[0] + 6)), counts
+
+
 SCENARIOS = {
     "asyncio": lambda: asyncio.run(asyncio_client()),
     "members": lambda: asyncio.run(members()),
     "dbapi": dbapi,
     "orm": orm,
     "ended": ended,
+    "secure": secure,
 }
 
 

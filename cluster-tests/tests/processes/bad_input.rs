@@ -50,19 +50,19 @@ fn frame(words: u32, kind: u8, schema: u8, body: &[u8]) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn a_wrong_handshake_is_closed_without_a_word_and_logged_once() -> Result<()> {
+async fn a_wrong_handshake_is_closed_and_logged_once() -> Result<()> {
     let cluster = CLUSTER.get().await?;
     let leader = cluster.wait_for_leader().await?;
     for (bytes, word) in [
-        (*b"\x02\0\0\0\0\0\0\0", "0000000000000002"),
-        (*b"GET / HT", "5448202f20544547"),
-        (*b"\x16\x03\x01\x02\0\x01\0\x01", "0100010002010316"),
+        (*b"\x02\0\0\0\0\0\0\0", "unknown protocol 0000000000000002"),
+        (*b"SSH-2.0-", "unknown protocol 2d302e322d485353"),
+        (*b"\x16\x03\x01\x02\0\x01\0\x01", "this node has no certificate"),
     ] {
         let log = LogFrom::now(&cluster, leader);
         let mut raw = Raw::dial(cluster.address(leader)).await?;
         raw.send_bytes(&bytes).await?;
-        ensure!(raw.is_closed().await?, "{word}");
-        log.has(&["WARN", "unknown protocol", word], 1).await?;
+        ensure!(!raw.is_reset().await?, "{word}");
+        log.has(&["WARN", word], 1).await?;
     }
     Ok(())
 }
@@ -251,7 +251,7 @@ fn tree(dir: &Path) -> Result<BTreeMap<PathBuf, Option<Vec<u8>>>> {
             if path.is_dir() {
                 todo.push(path.clone());
                 found.insert(path, None);
-            } else {
+            } else if path.is_file() {
                 found.insert(path.clone(), Some(std::fs::read(&path)?));
             }
         }

@@ -39,8 +39,9 @@ fn wrong_flags_and_values() {
     );
     refused(
         &["serve", "--address", "192.0.2.1:9001"],
-        "address: 192.0.2.1:9001 is not a loopback address, and there is no TLS yet: use a \
-         loopback address, or allow plain text on the network with --insecure (insecure = true)",
+        "address: 192.0.2.1:9001 is not a loopback address, so this node needs TLS: give all \
+         members the same --secret-file (`quire cert secret FILE` makes one), or allow plain text \
+         on the network with --insecure (insecure = true)",
     );
     refused(
         &["serve", "--bootstrap", "--join", "127.0.0.1:1"],

@@ -8,6 +8,7 @@ mod connections;
 mod damage;
 mod databases;
 mod documented;
+mod doors;
 mod drills;
 mod driver;
 mod dump;

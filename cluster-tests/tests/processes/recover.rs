@@ -33,7 +33,7 @@ fn tree(dir: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
             let path = entry?.path();
             if path.is_dir() {
                 dirs.push(path);
-            } else {
+            } else if path.is_file() {
                 files.insert(path.display().to_string(), std::fs::read(&path)?);
             }
         }

@@ -40,7 +40,7 @@ fn token(text: &str) -> Option<(Token<'_>, usize)> {
     Some(match text.as_bytes() {
         [] => return None,
         [b';', ..] => (Token::Semicolon, 1),
-        [b' ' | b'\t' | b'\n' | b'\r' | b'\x0C', ..] => (Token::Blank { ended: true }, 1),
+        [b' ' | b'\t'..=b'\r', ..] => (Token::Blank { ended: true }, 1),
         // SQLite treats a byte order mark as a blank wherever a word could begin.
         [0xEF, 0xBB, 0xBF, ..] => (Token::Blank { ended: true }, 3),
         [b'-', b'-', ..] => {
@@ -406,11 +406,14 @@ pub fn parameters(statement: &str) -> usize {
 }
 
 /// Parameters of a statement as they are written (`?`, `?2`, `:a`, `@a`, `$a`), with the numbers
-/// that SQLite gives them. A repeated name has one number and is listed once.
+/// that SQLite gives them. A repeated name has one number and is listed once. The list ends when
+/// it is longer than [`PARAMETERS_MAX`].
 pub fn parameter_list(statement: &str) -> Vec<(&str, usize)> {
     let (mut at, mut highest, mut found) = (0, 0_usize, Vec::<(&str, usize)>::new());
     let mut names = std::collections::BTreeSet::new();
-    while let Some((kind, len)) = token(statement.get(at..).unwrap_or_default()) {
+    while let Some((kind, len)) = token(statement.get(at..).unwrap_or_default())
+        && found.len() <= PARAMETERS_MAX
+    {
         let start = at;
         at += len;
         let sign = statement.get(start..at).unwrap_or_default();
@@ -522,7 +525,8 @@ mod tests {
 
     #[test]
     fn blanks_and_comments() {
-        for blank in ["", " ;\n", "-- x", "/* x */ ; -- y\n", "/* open", ";;", "\u{feff}"] {
+        for blank in ["", " ;\n", "-- x", "/* x */ ; -- y\n", "/* open", ";;", "\u{feff}", " \x0B"]
+        {
             assert!(is_blank(blank), "{blank:?}");
         }
         assert_eq!(skip_blank(" -- a\n /* b */ SELECT 1"), "SELECT 1");
@@ -620,6 +624,7 @@ mod tests {
             ("SELECT ?5, ?", 6),
             ("SELECT :a, @a, $a, :a, :b", 4),
             ("SELECT ?1, :a", 2),
+            (&"?,".repeat(100_000), PARAMETERS_MAX + 1),
         ] {
             assert_eq!(parameters(text), count, "{text}");
             let sqlite = rusqlite::Connection::open_in_memory().unwrap();

@@ -76,6 +76,7 @@ impl Session {
     ) -> Result<Answer<S>, Failure> {
         let Slice { own, sink, read, .. } = self.read_slice(own, query, cancel, sink).await?;
         self.own = Some(own);
+        self.follow_settings();
         // The read may have ended the transaction: SQLite can roll back even after a query, if
         // memory or disk space runs out.
         self.believed.follow("", self.in_transaction(), read.as_ref().err());

@@ -143,6 +143,13 @@ impl Session {
         if self.has_lost_state() { Err(self.explain_departure(Failure::NotLeader)) } else { Ok(()) }
     }
 
+    /// Refuses all statements until the client sends ROLLBACK. Call this after a failed COMMIT, if
+    /// the client expects its transaction to be open still, as it is in SQLite.
+    pub fn demand_rollback(&mut self) {
+        let why = "its COMMIT failed".to_owned();
+        self.believed = ClientTransaction::Ended { savepoint: None, why };
+    }
+
     pub(super) fn roll_back(&mut self) {
         if !self.in_transaction() {
             return;

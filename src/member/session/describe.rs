@@ -49,7 +49,7 @@ impl Session {
         self.pin()?;
         let described = self.describe_on_own(statement).await?;
         let borrowed = &self.own.as_ref().ok_or(Failure::NotLeader)?.borrowed;
-        self.keeps |= borrowed.connection.notes().keeps_connection;
+        self.keeps |= borrowed.connection.has_client_state();
         let mut debts = Debts::of_description(&borrowed.connection);
         let settled = debts.settle(&self.member, self.database.store(), self.level).await;
         self.abandon_unsettled(&settled);

@@ -29,7 +29,8 @@ const COMMENT_EVERY: Duration = Duration::from_secs(15);
 const READ_PAUSE: Duration = Duration::from_millis(2);
 
 const ENDS: &str = "SELECT recording, \
-    coalesce((SELECT position - octet_length(change) FROM _quire_changes ORDER BY position LIMIT 1), 0), \
+    coalesce((SELECT position - length(change) FROM _quire_changes ORDER BY position \
+    LIMIT 1), 0), \
     coalesce((SELECT max(position) FROM _quire_changes), 0) FROM _quire_changes_kept";
 
 /// Reads the next change, and 64 KiB of later ones. Without a change, the last two values are NULL.
@@ -171,7 +172,7 @@ async fn read(
 
 impl Consumer {
     /// Returns the next events, and the position after them. `None` if a change is missing.
-    async fn read_next(&mut self) -> Result<Option<(String, Position)>, Problem> {
+    async fn read_next(&mut self) -> Result<Option<(Vec<u8>, Position)>, Problem> {
         let rows = read(&mut self.session, NEXT, vec![self.sent.offset.into()]).await?;
         let Some([Value::Integer(recording), ..]) = rows.first().map(Vec::as_slice) else {
             return Ok(None);
@@ -181,14 +182,16 @@ impl Consumer {
         if end != self.sent {
             return Ok(None);
         }
-        let mut events = String::new();
+        let mut events = Vec::new();
         for row in &rows {
-            let [_, Value::Integer(position), Value::Text(change)] = &row[..] else { continue };
-            if position.checked_sub(end.offset) != Some(change.as_bytes().len() as i64) {
+            let [_, Value::Integer(position), Value::Blob(change)] = &row[..] else { continue };
+            if position.checked_sub(end.offset) != Some(change.len() as i64) {
                 return Ok(None);
             }
             end.offset = *position;
-            events += &format!("id: {end}\ndata: {change}\n\n");
+            for part in [format!("id: {end}\ndata: ").as_bytes(), change, b"\n\n"] {
+                events.extend_from_slice(part);
+            }
         }
         Ok(Some((events, end)))
     }
@@ -211,14 +214,17 @@ impl Consumer {
     async fn follow(&mut self, out: &mut Output) -> Result<(), Problem> {
         let (call, name) = (self.call.clone(), self.session.name().clone());
         let mut rules = call.context().access.watch();
+        let account = call.member().memory().open_account();
         let mut comments =
             tokio::time::interval_at(tokio::time::Instant::now() + COMMENT_EVERY, COMMENT_EVERY);
         loop {
             call.context().access.check(&call.caller, Need::On(name.as_str(), Permission::Read))?;
             let next_version = self.session.watched()?.next_version();
             let Some((events, end)) = self.read_next().await? else { return Ok(()) };
-            out.put(&events);
+            let held = account.hold(events.capacity() as u64)?;
+            out.bytes = events;
             out.flush().await?;
+            drop(held);
             let is_at_end = std::mem::replace(&mut self.sent, end) == end;
             tokio::select! {
                 biased;
@@ -227,6 +233,7 @@ impl Consumer {
                     // A member without a leader gets no changes. The consumer must try another.
                     call.member().check_level(Freshness::default()).await?;
                     out.put(":\n\n");
+                    out.flush().await?;
                 }
                 _ = rules.changed() => {}
                 () = async {}, if !is_at_end => {}

@@ -46,9 +46,9 @@ impl Output {
 
     /// Sends all bytes. Waits while the client does not read.
     pub(super) async fn flush(&mut self) -> Result<(), Problem> {
-        let mut bytes = Bytes::from(std::mem::take(&mut self.bytes));
-        while !bytes.is_empty() {
-            self.send(bytes.split_to(bytes.len().min(PIECE_BYTES))).await?;
+        // Each piece is a copy. A waiting piece must not keep a large buffer alive.
+        for piece in std::mem::take(&mut self.bytes).chunks(PIECE_BYTES) {
+            self.send(Bytes::copy_from_slice(piece)).await?;
         }
         Ok(())
     }

@@ -9,20 +9,22 @@
 //! removed.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rusqlite::{OptionalExtension as _, ffi, params};
 
+use super::super::guard::is_reserved;
 use super::super::json;
 use super::super::preupdate::{self, Collector, Record, Records};
 use super::{Connection, Ran, RefusalNotingSink, RowSink, SqlError, Statement, Verb, View};
 use quire_base::Permission;
 
-/// Names and columns of the two tables. The second has one row: a random number that tells this
-/// recording from earlier ones, and how many changes are kept.
+/// Names and columns of the two tables. A change is JSON in a blob, so that its length is the same
+/// in a database in UTF-16. The second table has one row: a random number that tells this recording
+/// from earlier ones, and how many changes are kept.
 pub const CHANGES_TABLES: [(&str, &str); 2] = [
-    ("_quire_changes", "(position INTEGER PRIMARY KEY, at INTEGER NOT NULL, change TEXT NOT NULL)"),
+    ("_quire_changes", "(position INTEGER PRIMARY KEY, at INTEGER NOT NULL, change BLOB NOT NULL)"),
     ("_quire_changes_kept", "(recording INTEGER, seconds INTEGER, bytes INTEGER)"),
 ];
 
@@ -32,11 +34,10 @@ const INSERT: &str = "/* quire */ INSERT INTO main._quire_changes VALUES(?1, ?2,
 const FIRST: &str =
     "/* quire */ SELECT position, at FROM main._quire_changes ORDER BY position LIMIT 1";
 const FORGET: &str = "/* quire */ DELETE FROM main._quire_changes WHERE position = ?1";
-const COLUMNS: &str = "/* quire */ SELECT c.name, c.pk, c.hidden FROM pragma_table_list(?1) AS t, \
-    pragma_table_xinfo(?1, 'main') AS c WHERE t.schema = 'main' AND t.type = 'table' ORDER BY c.cid";
+const TABLES: &str = "/* quire */ SELECT name FROM main.sqlite_schema WHERE type = 'table'";
 const SCHEMA_VERSION: &str = "/* quire */ PRAGMA main.schema_version";
 
-/// Value of `hidden` in `pragma_table_xinfo` for a virtual column.
+/// Value of `hidden` in `PRAGMA table_xinfo` for a virtual column.
 const VIRTUAL: i64 = 2;
 
 /// Number of old changes that a statement may remove beyond the number that it adds.
@@ -98,12 +99,21 @@ impl Connection {
             recorder.is_checked.set(false);
             return Ok(());
         }
-        if recorder.is_checked.get() || self.link.view() != View::Head {
+        let verb = Verb::of(sql);
+        if self.link.view() != View::Head || !changes_rows(verb) && verb != Verb::Vacuum {
             return Ok(());
         }
-        if !changes_rows(Verb::of(sql)) {
-            return Ok(());
+        if !recorder.is_checked.get() {
+            self.set_hook()?;
         }
+        if verb == Verb::Vacuum && recorder.is_on.get() {
+            self.stop.uncounted(|| self.check_keys_survive_vacuum())?;
+        }
+        Ok(())
+    }
+
+    fn set_hook(&self) -> Result<(), SqlError> {
+        let recorder = &self.recorder;
         let exists = || self.raw.table_exists(Some("main"), CHANGES_TABLES[0].0);
         let is_on = self.stop.uncounted(|| self.unjudged(exists))?;
         if is_on && !preupdate::IS_BUILT_IN {
@@ -116,6 +126,25 @@ impl Connection {
             self.statements.borrow_mut().clear();
         }
         recorder.is_checked.set(true);
+        Ok(())
+    }
+
+    /// Fails if a table has no primary key. VACUUM would give its rows other rowids, and no change
+    /// would say so.
+    fn check_keys_survive_vacuum(&self) -> Result<(), SqlError> {
+        let names: Vec<String> =
+            self.run_own_statement(TABLES, |it| it.query_map([], |row| row.get(0))?.collect())?;
+        self.recorder.forget_tables();
+        for name in names.iter().filter(|name| !is_reserved(name) && !name.starts_with("sqlite_")) {
+            let columns = self.columns_of(name)?;
+            if !columns.is_empty() && !has_key(&columns) {
+                let why = format!(
+                    "VACUUM would renumber the rows of {name}, and this database records its \
+                     changes: give the table a primary key, or stop the recording first"
+                );
+                return Err(SqlError::new(ffi::SQLITE_ERROR, &why));
+            }
+        }
         Ok(())
     }
 
@@ -176,14 +205,29 @@ impl Connection {
         if self.recorder.may_undo_schema.get() {
             self.recorder.forget_tables();
         }
-        let mut appending = None;
-        records.each(not_recorded, |record| {
-            let columns = self.columns_of(record.table)?;
-            match columns.is_empty() {
-                true => Ok(()),
-                false => self.append(&mut appending, &describe(&record, &columns)),
+        let (mut appending, mut virtual_tables) = (None, BTreeSet::new());
+        records.each(not_recorded, |Record { table, before, after }| {
+            let columns = self.columns_of(table)?;
+            if columns.is_empty() {
+                // An inner table has the name of its virtual table, and a suffix.
+                virtual_tables.extend(table.rsplit_once('_').map(|(name, _)| name.to_owned()));
+                return Ok(());
+            }
+            let mut append = |before, after| {
+                self.append(&mut appending, &describe(table, before, after, &columns))
+            };
+            match (before.first(), after.first()) {
+                // The rowid is the key, and an update has no place for a new one.
+                (Some(old), Some(new)) if old != new && !has_key(&columns) => {
+                    append(&before, &[]).and_then(|()| append(&[], &after))
+                }
+                _ => append(&before, &after),
             }
         })?;
+        for table in virtual_tables {
+            let change = serde_json::json!({ "kind": "virtual", "table": table });
+            self.append(&mut appending, change.to_string().as_bytes())?;
+        }
         if has_new_schema {
             self.append(&mut appending, br#"{"kind":"schema"}"#)?;
         }
@@ -198,14 +242,7 @@ impl Connection {
         if let Some(known) = self.recorder.tables.borrow().get(table) {
             return Ok(known.clone());
         }
-        let column = |row: &rusqlite::Row<'_>| {
-            let mut name = Vec::new();
-            json::put_text(&mut name, row.get_ref(0)?.as_bytes()?);
-            let (key, hidden): (i64, i64) = (row.get(1)?, row.get(2)?);
-            Ok(TableColumn { name, is_key: key > 0, is_virtual: hidden == VIRTUAL })
-        };
-        let columns: Arc<[_]> =
-            self.run_own_statement(COLUMNS, |it| it.query_map([table], column)?.collect())?;
+        let columns: Arc<[_]> = self.unjudged(|| read_columns(&self.raw, table))?.into();
         let mut tables = self.recorder.tables.borrow_mut();
         if tables.len() == TABLES_MAX {
             tables.clear();
@@ -225,7 +262,6 @@ impl Connection {
         };
         state.position = state.position.saturating_add(change.len() as i64);
         state.added += 1;
-        let change = String::from_utf8_lossy(change);
         let row = params![state.position, state.now, change];
         self.run_own_statement(INSERT, |it| it.execute(row)).map(drop)
     }
@@ -246,13 +282,36 @@ impl Connection {
     }
 }
 
+/// Returns the columns of an ordinary table, and none for any other. Uses PRAGMA statements, because
+/// a client's temporary table can hide a function such as `pragma_table_list`.
+fn read_columns(raw: &rusqlite::Connection, table: &str) -> rusqlite::Result<Vec<TableColumn>> {
+    let (mut is_ordinary, mut columns) = (false, Vec::new());
+    raw.pragma(Some("main"), "table_list", table, |row| {
+        is_ordinary = row.get_ref("type")?.as_bytes()? == b"table";
+        Ok(())
+    })?;
+    if is_ordinary {
+        raw.pragma(Some("main"), "table_xinfo", table, |row| {
+            let mut name = Vec::new();
+            json::put_text(&mut name, row.get_ref("name")?.as_bytes()?);
+            let (key, hidden): (i64, i64) = (row.get("pk")?, row.get("hidden")?);
+            columns.push(TableColumn { name, is_key: key > 0, is_virtual: hidden == VIRTUAL });
+            Ok(())
+        })?;
+    }
+    Ok(columns)
+}
+
+fn has_key(columns: &[TableColumn]) -> bool {
+    columns.iter().any(|column| column.is_key)
+}
+
 fn not_recorded(code: i32) -> SqlError {
     SqlError::new(code, "there is no memory or disk space to record the changes of the statement")
 }
 
 /// Returns a change as JSON. The key is the row's primary key before the change, or its rowid.
-fn describe(record: &Record<'_>, columns: &[TableColumn]) -> Vec<u8> {
-    let Record { table, rowid, before, after } = record;
+fn describe(table: &str, before: &[&[u8]], after: &[&[u8]], columns: &[TableColumn]) -> Vec<u8> {
     let (kind, keyed) = match (before.is_empty(), after.is_empty()) {
         (true, _) => ("insert", after),
         (_, true) => ("delete", before),
@@ -261,10 +320,9 @@ fn describe(record: &Record<'_>, columns: &[TableColumn]) -> Vec<u8> {
     let mut out = format!(r#"{{"kind":"{kind}","table":"#).into_bytes();
     json::put(&mut out, table);
     out.extend_from_slice(b",\"key\":");
-    if columns.iter().any(|column| column.is_key) {
-        put_row(&mut out, keyed, columns, |column| column.is_key);
-    } else {
-        out.extend([b"{\"rowid\":", *rowid, b"}"].concat());
+    match keyed.first().filter(|_| !has_key(columns)) {
+        Some(rowid) => out.extend([b"{\"rowid\":", *rowid, b"}"].concat()),
+        None => put_row(&mut out, keyed, columns, |column| column.is_key),
     }
     for (name, values) in [(&b",\"before\":"[..], before), (b",\"after\":", after)] {
         out.extend_from_slice(name);
@@ -281,7 +339,8 @@ fn put_row(
     is_wanted: fn(&TableColumn) -> bool,
 ) {
     let mut opener = b'{';
-    for (column, value) in columns.iter().zip(values).filter(|(column, _)| is_wanted(column)) {
+    let after_rowid = values.iter().skip(1);
+    for (column, value) in columns.iter().zip(after_rowid).filter(|(column, _)| is_wanted(column)) {
         out.push(std::mem::replace(&mut opener, b','));
         out.extend_from_slice(&column.name);
         out.push(b':');

@@ -73,6 +73,24 @@ async fn a_query_in_slices_ends_its_transaction() {
     alone.stop_all().await;
 }
 
+/// Past bug: on a busy node, a PRAGMA ran on a thread for queries. The session did not notice its
+/// setting, and the next client got the connection with it.
+#[tokio::test(start_paused = true)]
+async fn a_setting_stays_with_its_session() {
+    let mut alone = Trio::on([(1, FakeDisk::unrecorded())].into());
+    alone.run(1).await;
+    alone.leader().await;
+    alone.client().database("shop").execute_batch("CREATE TABLE t(n)").await.unwrap();
+    let (mut setter, mut other) = (session(alone.member(1)), session(alone.member(1)));
+    setter.query("PRAGMA query_only = 1", vec![], &Cancel::default(), Slices).await.unwrap();
+    let write = "BEGIN; INSERT INTO t VALUES(1); COMMIT";
+    exec(&mut other, write).await.unwrap();
+    assert!(exec(&mut setter, write).await.is_err(), "the setting is lost");
+    drop(setter);
+    exec(&mut other, write).await.unwrap();
+    alone.stop_all().await;
+}
+
 fn session_of(member: &Arc<Member>, database: &str) -> Session {
     let name = DatabaseName::new(database).unwrap();
     Session::new(member.clone(), member.find_database(&name).unwrap())

@@ -25,7 +25,7 @@ use quire_base::{Permission, limits};
 use super::call::Call;
 use super::forward::Unanswered;
 use super::output::respond;
-use super::problem::{Answer, JSON, OUTCOME_UNKNOWN, Problem, typed};
+use super::problem::{Answer, JSON, Problem, typed};
 use super::statement::HttpSession;
 use messages::{Cursor, Pipeline, RequestKind};
 use run::Run;
@@ -91,10 +91,7 @@ async fn with_stream<F: Future<Output = Answer>>(
         }
         return Box::pin(call.forward(baton.node)).await.map_err(|unanswered| match unanswered {
             Unanswered::NotSent => StreamEnd::MemberGone.problem(),
-            Unanswered::Lost => Problem::bad(
-                OUTCOME_UNKNOWN,
-                Problem::unknown("the stream's member is gone").message,
-            ),
+            Unanswered::Lost => run::unknown("the stream's member is gone"),
         });
     }
     let here = || async {

@@ -15,11 +15,11 @@ use axum::http::StatusCode;
 use crate::member::Failure;
 use crate::sqlite::{Ran, Value, json};
 use quire_base::limits;
-use quire_base::sql::{self, Control};
+use quire_base::sql::{self, Control, Verb};
 
 use super::super::call::Call;
 use super::super::output::Output;
-use super::super::problem::{OUTCOME_UNKNOWN, Problem};
+use super::super::problem::Problem;
 use super::super::sink::{JsonSink, RowForm};
 use super::super::statement::{bind, changes, check_all_bound};
 use super::messages::{Batch, Pipeline, RequestKind, Stmt, StreamRequest};
@@ -27,6 +27,9 @@ use super::streams::{Stream, StreamEnd, Ticket};
 
 /// Longest error message of a step. The errors of a batch are kept until its end.
 const MESSAGE_BYTES_MAX: usize = 2000;
+
+/// First line of a cursor that ends its stream.
+const NO_BATON: &str = "{\"baton\":null,\"base_url\":null}\n";
 
 pub(super) struct Run {
     call: Call,
@@ -42,14 +45,19 @@ pub(super) struct Run {
 /// Place of a statement's result in the answer.
 #[derive(Clone, Copy)]
 enum Shown<'a> {
-    /// As an object, after this text.
-    After(&'a str),
+    /// As an object, between these texts.
+    Between(&'a str, &'a str),
     /// As the entries of this step of a cursor.
     Entries(usize),
 }
 
 fn wrong(why: &str) -> Problem {
     Problem::bad("BAD_REQUEST", why)
+}
+
+/// Says that a request may have been executed. libSQL's clients show the code only with status 400.
+pub(super) fn unknown(why: &str) -> Problem {
+    Problem { status: StatusCode::BAD_REQUEST, ..Problem::unknown(why) }
 }
 
 impl Run {
@@ -96,9 +104,19 @@ impl Run {
         batch: &Batch,
         mut out: Output,
     ) -> Result<Output, Problem> {
-        out.put("{");
-        self.put_baton(&mut out.bytes);
-        out.put("}\n");
+        // A cursor cannot close its stream. If a blank stream stayed open, the client's next query
+        // would depend on this member, and fail after 10 s. So the node closes such a stream.
+        let only_uses_rows =
+            |sql: &str| Verb::of(sql) == Verb::Select || Verb::of(sql).counts_changes();
+        let mut texts = batch.steps.iter().map(|step| step.stmt.sql.as_deref());
+        let stays_blank = self.is_blank() && texts.all(|sql| sql.is_some_and(only_uses_rows));
+        if stays_blank {
+            out.put(NO_BATON);
+        } else {
+            out.put("{");
+            self.put_baton(&mut out.bytes);
+            out.put("}\n");
+        }
         let first_line = out.bytes.len();
         if let Err(problem) = self.steps(batch, true, &mut out).await {
             if !out.has_begun() {
@@ -108,11 +126,10 @@ impl Run {
             json::put(&mut out.bytes, &problem);
             out.put("}\n");
         } else if !out.has_begun() && self.is_blank() {
-            // A cursor cannot close its stream. Without this, the client's next query would depend
-            // on this member, and fail after 10 s.
-            out.bytes.splice(..first_line, *b"{\"baton\":null,\"base_url\":null}\n");
+            out.bytes.splice(..first_line, NO_BATON.bytes());
             self.is_closed = true;
         }
+        self.is_closed |= stays_blank;
         self.park();
         Ok(out)
     }
@@ -147,7 +164,11 @@ impl Run {
     }
 
     /// Breaks the stream. Returns the error for the client.
-    fn fail(&mut self, problem: Problem) -> Problem {
+    fn fail(&mut self, mut problem: Problem) -> Problem {
+        if self.has_committed && problem.status == StatusCode::SERVICE_UNAVAILABLE {
+            // That status says that nothing was executed.
+            problem = unknown(&problem.message);
+        }
         self.broken.get_or_insert(problem).clone()
     }
 
@@ -163,8 +184,7 @@ impl Run {
         }
         self.stream.note_end(StreamEnd::LeaderChanged);
         self.fail(if self.has_committed || matches!(failure, Failure::LeadershipLost) {
-            let unknown = Problem::unknown("the leader has changed");
-            Problem { status: StatusCode::BAD_REQUEST, code: OUTCOME_UNKNOWN, ..unknown }
+            unknown("the leader has changed")
         } else if self.is_new && !out.has_begun() {
             // The request runs again on the next leader.
             Problem::not_leader()
@@ -188,13 +208,12 @@ impl Run {
     async fn request(&mut self, request: &StreamRequest, out: &mut Output) -> Result<(), Problem> {
         self.check_usable()?;
         let missing = || wrong("a request lacks a field that its type needs");
-        let (start, kind) = (out.bytes.len(), request.kind);
-        let done = match kind {
+        let done = match request.kind {
             RequestKind::Execute => {
-                let shown = Shown::After(r#""response":{"type":"execute","result":"#);
+                let shown = Shown::Between(r#""response":{"type":"execute","result":"#, "},");
                 self.execute(request.stmt.as_ref().ok_or_else(missing)?, shown, out)
                     .await
-                    .map(|()| "},")
+                    .map(|()| "")
             }
             RequestKind::Batch => {
                 Box::pin(self.batch(request.batch.as_ref().ok_or_else(missing)?, out))
@@ -232,11 +251,7 @@ impl Run {
                 Ok(r#""response":{"type":"close"},"#)
             }
         };
-        // Only a broken stream leaves a result of `execute` half-written.
-        let is_half_written =
-            done.is_err() && out.bytes.len() != start && kind == RequestKind::Execute;
-        out.put(done.as_ref().map_or(if is_half_written { "}," } else { "" }, |end| end));
-        done.map(drop)
+        done.map(|response| out.put(response))
     }
 
     fn text<'a>(&self, sql: Option<&'a str>, id: Option<i32>) -> Result<Text<'a>, Problem> {
@@ -280,14 +295,14 @@ impl Run {
         let params = values_of(stmt, &sql)?;
         let form = match shown {
             _ if stmt.want_rows == Some(false) => RowForm::None,
-            Shown::After(_) => RowForm::Hrana,
+            Shown::Between(..) => RowForm::Hrana,
             Shown::Entries(_) => RowForm::Cursor,
         };
-        let answer = self.stream.session.start(&sql, params, form).await;
-        self.follow_transaction(&sql, answer.is_ok());
+        let answer = self.stream.session.start(for_sqlite(&sql), params, form).await;
+        self.follow_transaction(&sql, answer.as_ref().err());
         let answer = answer.map_err(|failure| self.explain(failure, out))?;
         match shown {
-            Shown::After(before) => {
+            Shown::Between(before, _) => {
                 out.put(before);
                 out.put("{\"cols\":[");
             }
@@ -296,31 +311,36 @@ impl Run {
             }
         }
         out.bytes.extend_from_slice(&answer.sink().columns);
-        out.put(if let Shown::After(_) = shown { "],\"rows\":[" } else { "]}\n" });
+        out.put(if let Shown::Between(..) = shown { "],\"rows\":[" } else { "]}\n" });
         let ran = self.stream.session.send_rows(&self.call, answer, out).await;
         match (shown, &ran) {
-            (Shown::After(_), Ok(ran)) => put_counts("],", &sql, ran, "}", out),
-            (Shown::After(_), Err(_)) => out.put("]}"),
+            (Shown::Between(..), Ok(ran)) => put_counts("],", &sql, ran, "}", out),
+            (Shown::Between(..), Err(_)) => out.put("]}"),
             (Shown::Entries(_), Ok(ran)) => {
                 put_counts("{\"type\":\"step_end\",", &sql, ran, "}\n", out)
             }
             (Shown::Entries(_), Err(_)) => {}
         }
+        if let Shown::Between(_, after) = shown {
+            out.put(after);
+        }
         ran.map(drop).map_err(|problem| self.fail(problem))
     }
 
     /// Notes what a statement has done to the transaction.
-    fn follow_transaction(&mut self, sql: &str, has_succeeded: bool) {
+    fn follow_transaction(&mut self, sql: &str, failure: Option<&Failure>) {
         let session = &mut self.stream.session;
-        if !session.session.client_has_transaction() {
+        let breaks_constraint = matches!(failure, Some(Failure::Sql(error))
+            if error.primary() == rusqlite::ffi::SQLITE_CONSTRAINT);
+        if breaks_constraint && sql::control(sql) == Some(Control::Commit) {
+            session.session.demand_rollback();
+        } else if !session.session.client_has_transaction() {
             let is_harmless =
                 sql::is_read_only(sql) || sql::control(sql) == Some(Control::Rollback);
-            // A failed statement may have committed too: INSERT OR FAIL.
-            let may_have_failed_late =
-                || sql::words(sql).any(|word| word.eq_ignore_ascii_case("FAIL"));
-            self.has_committed |= !is_harmless && (has_succeeded || may_have_failed_late());
+            // With ON CONFLICT FAIL, a statement commits the rows before its error.
+            self.has_committed |= !is_harmless && (failure.is_none() || breaks_constraint);
             session.is_read_only = false;
-        } else if has_succeeded && sql::control(sql) == Some(Control::Begin) {
+        } else if failure.is_none() && sql::control(sql) == Some(Control::Begin) {
             // libSQL's own syntax. SQLite takes the word for the transaction's name.
             session.is_read_only =
                 sql::words(sql).any(|word| word.eq_ignore_ascii_case("READONLY"));
@@ -354,7 +374,7 @@ impl Run {
             self.check_usable()?;
             let is_autocommit = !self.stream.session.session.client_has_transaction();
             let comma = if at == 0 { "" } else { "," };
-            let shown = if as_entries { Shown::Entries(at) } else { Shown::After(comma) };
+            let shown = if as_entries { Shown::Entries(at) } else { Shown::Between(comma, "") };
             let done = match step.condition.iter().all(|it| it.holds(&succeeded, is_autocommit)) {
                 true => Some(self.execute(&step.stmt, shown, out).await),
                 false => None,
@@ -386,8 +406,8 @@ impl Run {
         for piece in sql::pieces(text) {
             self.check_usable()?;
             bind(piece.text, &mut std::iter::empty(), &BTreeMap::new())?;
-            let ran = self.stream.session.run(piece.text).await;
-            self.follow_transaction(piece.text, ran.is_ok());
+            let ran = self.stream.session.run(for_sqlite(piece.text)).await;
+            self.follow_transaction(piece.text, ran.as_ref().err());
             ran.map_err(|failure| self.explain(failure, out))?;
         }
         Ok(())
@@ -396,7 +416,7 @@ impl Run {
     async fn describe(&mut self, sql: &str, out: &mut Output) -> Result<(), Problem> {
         let session = &mut self.stream.session;
         let sink = JsonSink::new(RowForm::Hrana, session.record.account());
-        let described = session.session.describe_columns(sql, sink).await;
+        let described = session.session.describe_columns(for_sqlite(sql), sink).await;
         let (described, sink) = described.map_err(|failure| self.explain(failure, out))?;
         let mut params = vec![serde_json::json!({ "name": null }); described.parameters];
         for (name, number) in sql::parameter_list(sql).into_iter().filter(|(name, _)| *name != "?")
@@ -431,6 +451,14 @@ impl std::ops::Deref for Text<'_> {
             Text::Stored(text) => text,
         }
     }
+}
+
+/// Translates libSQL's `BEGIN READONLY` into a form that SQLite accepts.
+fn for_sqlite(sql: &str) -> &str {
+    let is_read_only = sql::control(sql) == Some(Control::Begin)
+        && sql::words(sql).nth(1).is_some_and(|word| word.eq_ignore_ascii_case("READONLY"))
+        && sql::pieces(sql).nth(1).is_none();
+    if is_read_only { "BEGIN TRANSACTION READONLY" } else { sql }
 }
 
 fn values_of(stmt: &Stmt, sql: &str) -> Result<Vec<Value>, Problem> {

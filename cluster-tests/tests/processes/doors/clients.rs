@@ -1,0 +1,118 @@
+//! Unmodified clients of others against a cluster with TLS and users. Their programs are in
+//! `cluster-tests/clients`. A test is skipped, with a message, if its client is not installed.
+
+use std::path::Path;
+use std::process::Stdio;
+
+use anyhow::{Context, Result, ensure};
+use cluster_tests::chaos::clients::{go_clients, python};
+use cluster_tests::{Options, PATIENCE, wait_for};
+use serde_json::json;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::process::Command;
+use tokio::time::timeout;
+
+use super::{Secure, follower, quire};
+
+const CLIENTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients");
+
+/// Starts a cluster with the database `shop`, and the files of a user with the role `schema` on it.
+async fn start() -> Result<(Secure, String)> {
+    let secure = Secure::start(Options::new(3)).await?;
+    secure.as_admin().await?.ok("PUT /db/shop", "").await?;
+    let token = secure.user("shop", json!({ "shop": "schema" })).await?;
+    std::fs::write(secure.file("shop.token"), &token)?;
+    quire(&format!(
+        "cert issue --user shop --secret-file {} --out {}",
+        secure.file("secret"),
+        secure.file("")
+    ))?;
+    Ok((secure, token))
+}
+
+/// Runs a program until it prints `ok SCENARIO`. Kills the leader each time that it asks for that.
+async fn run(secure: &mut Secure, command: &mut Command, scenario: &str) -> Result<()> {
+    command.env("QUIRE_TEST_CREDENTIALS", secure.files.path()).env("PYTHONDONTWRITEBYTECODE", "1");
+    command
+        .envs(["NODE_EXTRA_CA_CERTS", "SSL_CERT_FILE"].map(|name| (name, secure.file("ca.pem"))));
+    let mut child =
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
+    let mut stdin = child.stdin.take().context("its input")?;
+    let (mut lines, mut has_passed) =
+        (BufReader::new(child.stdout.take().context("its output")?).lines(), false);
+    while let Some(line) = timeout(2 * PATIENCE, lines.next_line()).await.context("silence")?? {
+        println!("{line}");
+        has_passed |= line == format!("ok {scenario}");
+        if line == "kill the leader" {
+            let leader = secure.cluster.wait_for_leader().await?;
+            secure.cluster.kill(leader)?;
+            secure.cluster.wait_for_leader().await?;
+            secure.cluster.restart(leader)?;
+            let mut http = secure.http(leader, "")?;
+            wait_for("the old leader", async || Ok(http.ok("GET /readyz", "").await.ok())).await?;
+            stdin.write_all(b"done\n").await?;
+        }
+    }
+    ensure!(timeout(PATIENCE, child.wait()).await??.success() && has_passed, "{scenario} failed");
+    Ok(())
+}
+
+/// Runs a program of libSQL's family. It gets the URLs of all nodes, the first of a follower.
+async fn run_hrana(command: &mut Command, scenario: &str) -> Result<()> {
+    let (mut secure, token) = start().await?;
+    let mut addresses = secure.cluster.addresses();
+    addresses.swap(0, follower(&secure.cluster).await? - 1);
+    let urls: Vec<_> =
+        addresses.iter().map(|address| format!("https://{address}/db/shop/")).collect();
+    command.args([&urls.join(","), scenario]).env("QUIRE_TEST_TOKEN", token);
+    run(&mut secure, command, scenario).await
+}
+
+async fn run_javascript(scenario: &str) -> Result<()> {
+    let dir = Path::new(CLIENTS).join("javascript");
+    if !dir.join("node_modules").exists() {
+        eprintln!("skipped: run `npm install && npm run generate` in {}", dir.display());
+        return Ok(());
+    }
+    run_hrana(Command::new("node").arg("clients.mjs").current_dir(dir), scenario).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn libsqls_javascript_client() -> Result<()> {
+    run_javascript("libsql").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn drizzle() -> Result<()> {
+    run_javascript("drizzle").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn prisma() -> Result<()> {
+    run_javascript("prisma").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn libsqls_rust_crate() -> Result<()> {
+    let Some(program) = std::env::var_os("QUIRE_TEST_LIBSQL") else {
+        eprintln!("skipped: build {CLIENTS}/libsql, and name the program in QUIRE_TEST_LIBSQL");
+        return Ok(());
+    };
+    run_hrana(&mut Command::new(program), "crate").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dqlites_clients_in_go_and_python() -> Result<()> {
+    let (mut secure, _) = start().await?;
+    let servers = secure.cluster.servers();
+    if let Some(program) = go_clients()? {
+        let dir = secure.file("");
+        run(&mut secure, Command::new(program).args([&servers, &dir, "secure"]), "secure").await?;
+    }
+    if let Some(python) = python() {
+        let mut command = Command::new(python);
+        command.args([&format!("{CLIENTS}/python/clients.py"), &servers, "secure"]);
+        run(&mut secure, command.current_dir(format!("{CLIENTS}/../..")), "secure").await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,205 @@
+//! Streams and batons, in the cases that the real clients of `clients.rs` do not reach.
+
+use anyhow::{Context, Result, ensure};
+use cluster_tests::{Options, wait_for};
+use serde_json::{Value, json};
+
+use super::query::{MANY, database};
+use super::{Http, Reply, Secure, execute, follower};
+
+async fn pipeline(
+    http: &mut Http,
+    database: &str,
+    baton: &Value,
+    requests: &[Value],
+) -> Result<Reply> {
+    http.send(
+        &format!("POST /db/{database}//v3/pipeline"),
+        json!({ "baton": baton, "requests": requests }),
+    )
+    .await
+}
+
+/// Begins a transaction that inserts a row. Returns the baton.
+async fn begin(http: &mut Http, database: &str) -> Result<Value> {
+    let requests = [execute("BEGIN IMMEDIATE"), execute("INSERT INTO t VALUES(1)")];
+    let reply = pipeline(http, database, &Value::Null, &requests).await?;
+    ensure!(reply.json()["results"][1]["type"] == "ok", "{}", reply.text());
+    Ok(reply.json()["baton"].take())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_kind_of_request_is_answered() -> Result<()> {
+    let (_cluster, mut http) = database("kinds", "CREATE TABLE t(n INT UNIQUE)").await?;
+    let insert = |condition: Value| {
+        let args =
+            json!([{ "name": "n", "value": { "type": "integer", "value": "9007199254740993" } }]);
+        json!({ "condition": condition, "stmt": { "sql_id": 1, "named_args": args } })
+    };
+    let steps = [
+        insert(Value::Null),
+        insert(json!({ "type": "ok", "step": 0 })),
+        insert(json!({ "type": "ok", "step": 1 })),
+    ];
+    let requests = [
+        json!({ "type": "store_sql", "sql_id": 1, "sql": "INSERT INTO t VALUES(:n) RETURNING n, x'ff', 1.5" }),
+        json!({ "type": "batch", "batch": { "steps": steps }, "unknown": [] }),
+        json!({ "type": "describe", "sql": "SELECT n FROM t WHERE n IN (?, :b)" }),
+        json!({ "type": "sequence", "sql": "BEGIN TRANSACTION READONLY; SELECT 1" }),
+        json!({ "type": "get_autocommit" }),
+        execute("DELETE FROM t"),
+        // SQLite reads `$a(')` as one parameter, so these are two statements.
+        json!({ "type": "execute", "stmt": { "sql": "SELECT $a('); SELECT 2 --'", "args": [{ "type": "null" }] } }),
+        execute("SELECT 1; SELECT 2"),
+        json!({ "type": "close_sql", "sql_id": 1 }),
+        json!({ "type": "close" }),
+    ];
+    let answer = pipeline(&mut http, "kinds", &Value::Null, &requests).await?.json();
+    let (results, batch) = (&answer["results"], &answer["results"][1]["response"]["result"]);
+    let row = json!([
+        { "type": "integer", "value": "9007199254740993" },
+        { "type": "blob", "base64": "/w==" },
+        { "type": "float", "value": 1.5 },
+    ]);
+    assert_eq!(batch["step_results"][0]["rows"][0], row);
+    assert_eq!(batch["step_errors"][1]["code"], "SQLITE_CONSTRAINT");
+    assert_eq!((&batch["step_results"][2], &batch["step_errors"][2]), (&Value::Null, &Value::Null));
+    let described = json!({
+        "params": [{ "name": null }, { "name": ":b" }], "cols": [{ "name": "n", "decltype": "INT" }],
+        "is_explain": false, "is_readonly": true,
+    });
+    assert_eq!(results[2]["response"]["result"], described);
+    assert_eq!(results[4]["response"]["is_autocommit"], false);
+    assert_eq!(
+        (&results[5]["error"]["code"], &results[7]["error"]["code"]),
+        (&json!("SQLITE_AUTH"), &json!("SQL_MANY_STATEMENTS"))
+    );
+    assert_eq!(results[6]["error"]["message"], "the text has more than one statement");
+    assert_eq!((&results[9]["type"], &answer["baton"]), (&json!("ok"), &Value::Null));
+    Ok(())
+}
+
+/// A statement fails after the node has sent many of its rows. The statements after it must not
+/// run, and the client must not get a null baton: it would go on outside of its transaction.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_error_in_the_middle_of_rows_breaks_the_stream() -> Result<()> {
+    let (_cluster, mut http) = database("late", "CREATE TABLE t(n)").await?;
+    let late = format!("{MANY} SELECT iif(i < 50000, i, json('[')) FROM n");
+    let in_batch = json!({ "type": "batch", "batch": { "steps": [{ "stmt": { "sql": late } }] } });
+    for request in [execute(&late), in_batch] {
+        let answer = pipeline(
+            &mut http,
+            "late",
+            &Value::Null,
+            &[request, execute("INSERT INTO t VALUES(1)")],
+        )
+        .await?
+        .json();
+        assert_eq!(
+            (&answer["results"][0]["error"]["code"], &answer["results"][1]["type"]),
+            (&json!("SQLITE_ERROR"), &json!("error"))
+        );
+        pipeline(&mut http, "late", &answer["baton"], &[execute("SELECT 1")])
+            .await?
+            .refuses(400, "STREAM_EXPIRED")?;
+    }
+    assert_eq!(http.rows("late", "SELECT count(*) FROM t").await?, json!([[0]]));
+    Ok(())
+}
+
+/// Past bug: the COMMIT failed, and the client went on to repair its transaction. The repair was
+/// committed alone.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_statement_runs_after_a_failed_commit() -> Result<()> {
+    let schema = "CREATE TABLE parent(id PRIMARY KEY); \
+        CREATE TABLE child(id REFERENCES parent DEFERRABLE INITIALLY DEFERRED)";
+    let (_cluster, mut http) = database("repaired", schema).await?;
+    let repair = "INSERT INTO parent VALUES(1)";
+    let requests = ["BEGIN", "INSERT INTO child VALUES(1)", "COMMIT", repair, "ROLLBACK"];
+    let reply = pipeline(&mut http, "repaired", &Value::Null, &requests.map(execute)).await?;
+    let kinds: Value = (0..5).map(|at| reply.json()["results"][at]["type"].take()).collect();
+    assert_eq!(kinds, json!(["ok", "ok", "error", "error", "ok"]));
+    assert_eq!(http.rows("repaired", "SELECT count(*) FROM parent").await?, json!([[0]]));
+    Ok(())
+}
+
+/// Past bug: a failed INSERT had committed one row, by a rule in the schema. Then the leader
+/// changed, and the node ran the whole request again.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_that_has_committed_a_part_is_not_run_again() -> Result<()> {
+    let cluster = cluster_tests::Cluster::start(3).await?;
+    let leader = cluster.wait_for_leader().await?;
+    let (mut http, mut asker) =
+        (Http::plain(cluster.address(leader)), Http::plain(cluster.address(leader)));
+    http.create("shop", "CREATE TABLE t(n UNIQUE ON CONFLICT FAIL); INSERT INTO t VALUES(1)")
+        .await?;
+    let slow = execute(&format!("{MANY} SELECT count(*) FROM n"));
+    let mut requests = vec![slow; 900];
+    requests[0] = execute("INSERT INTO t VALUES(random()), (1)");
+    let count = "SELECT count(*) FROM t";
+    let hand_over = async {
+        wait_for("the row", async || {
+            Ok((asker.rows("shop", count).await? == json!([[2]])).then_some(()))
+        })
+        .await?;
+        anyhow::Ok(cluster.client()?.transfer(None).await?)
+    };
+    let (reply, handed) =
+        tokio::join!(pipeline(&mut http, "shop", &Value::Null, &requests), hand_over);
+    handed?;
+    ensure!(reply?.text().contains("OUTCOME_UNKNOWN"));
+    assert_eq!(asker.rows("shop", count).await?, json!([[2]]));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_baton_works_once_for_one_user_and_ends_with_its_leader() -> Result<()> {
+    let mut secure = Secure::start(Options::new(3)).await?;
+    secure.as_admin().await?.create("shop", "CREATE TABLE t(n)").await?;
+    let other = secure.user("other", json!({ "*": "write" })).await?;
+    let id = follower(&secure.cluster).await?;
+    let (mut http, commit) = (secure.http(id, &secure.admin)?, [execute("COMMIT")]);
+
+    let first = begin(&mut http, "shop").await?;
+    pipeline(&mut secure.http(id, &other)?, "shop", &first, &commit)
+        .await?
+        .refuses(400, "BATON_INVALID")?;
+    let text = first.as_str().context("a baton")?;
+    let forged = json!(format!("{}AAAAAAAAAA", &text[..text.len() - 10]));
+    pipeline(&mut http, "shop", &forged, &commit).await?.refuses(400, "STREAM_EXPIRED")?;
+    let second = pipeline(&mut secure.as_admin().await?, "shop", &first, &[execute("SELECT 1")])
+        .await?
+        .json()["baton"]
+        .take();
+    pipeline(&mut http, "shop", &first, &commit).await?.refuses(400, "BATON_INVALID")?;
+    // A client that has lost the last answer closes with the baton before it.
+    ensure!(
+        pipeline(&mut http, "shop", &first, &[json!({ "type": "close" })]).await?.status == 200
+    );
+    pipeline(&mut http, "shop", &second, &commit).await?.refuses(400, "STREAM_EXPIRED")?;
+
+    // An idle transaction gives way to another writer, and its next statement does not run alone.
+    let idle = begin(&mut http, "shop").await?;
+    http.rows("shop", "DELETE FROM t WHERE 0").await?;
+    let answer = pipeline(&mut http, "shop", &idle, &[execute("INSERT INTO t VALUES(2)")]).await?;
+    ensure!(
+        answer.text().contains("TRANSACTION_LOST") || answer.status == 400,
+        "{}",
+        answer.text()
+    );
+
+    let moved = begin(&mut http, "shop").await?;
+    secure.cluster.client()?.transfer(Some(id as u64)).await?;
+    pipeline(&mut http, "shop", &moved, &commit).await?.refuses(400, "TRANSACTION_LOST")?;
+
+    let mut http = secure.http(follower(&secure.cluster).await?, &secure.admin)?;
+    let killed = begin(&mut http, "shop").await?;
+    secure.cluster.kill(id)?;
+    ensure!(pipeline(&mut http, "shop", &killed, &commit).await?.status == 400);
+    let count = wait_for("a new leader", async || {
+        Ok(http.rows("shop", "SELECT count(*) FROM t").await.ok())
+    })
+    .await?;
+    assert_eq!(count, json!([[0]]));
+    Ok(())
+}

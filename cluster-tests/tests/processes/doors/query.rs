@@ -1,0 +1,220 @@
+//! SQL, keys and files over plain HTTP, as a user of curl meets them.
+
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use cluster_tests::{Cluster, Options, Shared, wait_for};
+use serde_json::json;
+
+use super::{Http, follower};
+
+pub static OPEN: Shared = Shared::new(|| Options::new(3));
+
+/// Creates a database on the shared cluster. Returns a client of a follower.
+pub async fn database(name: &str, schema: &str) -> Result<(std::sync::Arc<Cluster>, Http)> {
+    let cluster = OPEN.get().await?;
+    let mut http = Http::plain(cluster.address(follower(&cluster).await?));
+    http.create(name, schema).await?;
+    Ok((cluster, http))
+}
+
+pub const MANY: &str =
+    "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 50000)";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn values_go_in_and_come_out() -> Result<()> {
+    let (_cluster, mut http) = database("values", "CREATE TABLE t(v)").await?;
+    let line = "POST /db/values/query";
+    let values = json!([null, i64::MIN, 0.1, 1e300, "é\"\n\0", { "base64": "AP8=" }]);
+    let insert =
+        json!({ "sql": "INSERT INTO t VALUES(?), (?), (?), (?), (?), (?)", "args": values });
+    let answer = json!({ "columns": [], "rows": [], "changes": 6, "last_insert_rowid": 6 });
+    assert_eq!(http.ok(line, insert).await?, answer);
+    let rows = http.rows("values", "SELECT v FROM t").await?;
+    assert_eq!(
+        json!(rows.as_array().context("rows")?.iter().map(|row| &row[0]).collect::<Vec<_>>()),
+        values
+    );
+    let named = json!({ "sql": "SELECT :a, @b, :a", "args": { "a": true, "@b": 2 } });
+    assert_eq!(http.ok(line, named).await?["rows"], json!([[1, 2, 1]]));
+
+    let many = format!("{MANY} SELECT i AS id FROM n");
+    assert_eq!(http.rows("values", &many).await?[49_999], json!([50_000]));
+    let written_first = format!("DELETE FROM t; {many}");
+    assert_eq!(http.rows("values", &written_first).await?[49_999], json!([50_000]));
+    let lines = Http::plain(&http.address)
+        .with("accept", "application/x-ndjson")
+        .send(line, many)
+        .await?
+        .text();
+    assert_eq!((lines.lines().count(), lines.lines().last()), (50_000, Some(r#"{"id":50000}"#)));
+    // The status 200 is gone when the last row fails. The answer must not look complete.
+    let fails_late = format!("{MANY} SELECT iif(i < 50000, i, json('[')) FROM n");
+    ensure!(http.send(line, fails_late).await.is_err());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_mistake_has_its_status_and_changes_nothing() -> Result<()> {
+    let (_cluster, mut http) =
+        database("mistakes", "CREATE TABLE t(n UNIQUE); INSERT INTO t VALUES(1)").await?;
+    for (body, status, code) in [
+        ("SELEC 1", 400, "SQLITE_ERROR"),
+        ("INSERT INTO t VALUES(2); INSERT INTO t VALUES(1)", 409, "SQLITE_CONSTRAINT"),
+        ("BEGIN; DELETE FROM t", 400, "SQL_INPUT_ERROR"),
+        ("DELETE FROM t\0 WHERE n = 9", 400, "SQL_INPUT_ERROR"),
+        ("DELETE FROM t WHERE n IS NOT ?", 400, "ARGS_INVALID"),
+        (r#"{"sql":"DELETE FROM t","args":[1]}"#, 400, "ARGS_INVALID"),
+        (r#"{"sql":"SELECT ?","args":[18446744073709551615]}"#, 400, "ARGS_INVALID"),
+        (r#"{"query":"DELETE FROM t"}"#, 400, "BAD_REQUEST"),
+        (" -- nothing", 400, "SQL_NO_STATEMENT"),
+    ] {
+        http.send("POST /db/mistakes/query", body).await?.refuses(status, code).context(body)?;
+    }
+    http.send("POST /db/typo/query", "SELECT 1").await?.refuses(404, "NO_DATABASE")?;
+    http.send("POST /db/_quire/query", "SELECT 1").await?.refuses(400, "BAD_REQUEST")?;
+    ensure!(http.send("POST /db/v2/pipeline", "").await?.text().contains("must end with a slash"));
+    wait_for("the follower's copy", async || {
+        Ok(http.rows("mistakes@local", "SELECT * FROM t").await.ok())
+    })
+    .await?;
+    ensure!(matches!(
+        http.send("POST /db/mistakes@local/query", "DELETE FROM t").await?.status,
+        400 | 403
+    ));
+    for (name, value, status) in
+        [("origin", "https://evil.example", 403), ("host", "evil.example", 421)]
+    {
+        let mut page = Http::plain(&http.address).with(name, value);
+        page.send("POST /db/mistakes/query", "DELETE FROM t").await?.refuses(status, "REFUSED")?;
+    }
+    assert_eq!(http.rows("mistakes", "SELECT * FROM t").await?, json!([[1]]));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_runs_once_or_is_refused() -> Result<()> {
+    let (_cluster, mut http) = database("keys", "CREATE TABLE t(n)").await?;
+    let (line, address) = ("POST /db/keys/query", http.address.clone());
+    let send = async |key: &str, sql: &str| {
+        Http::plain(&address).with("idempotency-key", key).send(line, sql).await
+    };
+    let position =
+        http.send(line, "SELECT 1").await?.headers["quire-position"].to_str()?.to_owned();
+    let (one, two) =
+        ("INSERT INTO t VALUES(random()) RETURNING n", "INSERT INTO t VALUES(1); SELECT random()");
+    for (key, sql) in [("a".to_owned(), one), ("b".to_owned(), two), (format!("{position}.c"), one)]
+    {
+        let all = futures::future::try_join_all((0..4).map(|_| send(&key, sql))).await?;
+        ensure!(
+            all.iter().all(|reply| reply.status == 200 && reply.body == all[0].body),
+            "{all:?}"
+        );
+        for other in ["DELETE FROM t", "DELETE FROM t; DELETE FROM t"] {
+            send(&key, other).await?.refuses(422, "KEY_INVALID")?;
+        }
+    }
+    let large = "INSERT INTO t VALUES(1) RETURNING zeroblob(70000)";
+    send("d", large).await?.refuses(413, "SQLITE_TOOBIG")?;
+    send("d", &format!("SELECT 1; {large}")).await?.refuses(413, "SQLITE_TOOBIG")?;
+    send(&format!("{position}999999.e"), one).await?.refuses(410, "KEY_FORGOTTEN")?;
+
+    // 32 MiB of later answers push the first ones out.
+    let fill = async |n| {
+        send(&format!("fill {n}"), "DELETE FROM t WHERE 0; SELECT printf('%.60000c', 'x')").await
+    };
+    for round in 0..57 {
+        futures::future::try_join_all((0..10).map(|n| fill(round * 10 + n))).await?;
+    }
+    send(&format!("{position}.c"), one).await?.refuses(410, "KEY_FORGOTTEN")?;
+    let position =
+        http.send(line, "SELECT 1").await?.headers["quire-position"].to_str()?.to_owned();
+    let backup = http.send("GET /db/keys/backup", "").await?.body;
+    ensure!(http.send_bytes("PUT /db/keys/backup?replace", backup).await?.status == 200);
+    send(&format!("{position}.f"), one).await?.refuses(410, "KEY_FORGOTTEN")?;
+    assert_eq!(http.rows("keys", "SELECT count(*) FROM t").await?, json!([[3]]));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_go_out_and_in_and_damaged_ones_change_nothing() -> Result<()> {
+    let fill =
+        format!("CREATE TABLE t(n, b); {MANY} INSERT INTO t SELECT i, randomblob(180) FROM n");
+    let (cluster, mut http) = database("files", &fill).await?;
+    let file = http.send("GET /db/files/file", "").await?;
+    let backup = http.send("GET /db/files/backup", "").await?.body;
+    let client = cluster.client()?;
+    let digest = client.digest("files", false).await?.value();
+    assert_eq!(file.headers["quire-digest"], format!("{digest:032x}"));
+    let file = file.body;
+
+    // The command and the route read each other's backups.
+    let path = cluster.scratch("files.db.zst");
+    std::fs::write(&path, &backup)?;
+    ensure!(cluster.quire(&["restore", "by-command", &path])?.status.success());
+    for (line, body) in [("PUT /db/imported/file", &file), ("PUT /db/restored/backup", &backup)] {
+        assert_eq!(
+            http.send_bytes(line, body.clone()).await?.json(),
+            json!({ "bytes": file.len() })
+        );
+    }
+    for name in ["by-command", "imported", "restored"] {
+        assert_eq!(client.digest(name, false).await?.value(), digest, "{name}");
+    }
+
+    let flipped =
+        |bytes: &[u8], at: usize| [&bytes[..at], &[!bytes[at]], &bytes[at + 1..]].concat();
+    for (route, body, words) in [
+        ("file", b"not a database".to_vec(), "no SQLite database"),
+        ("file", file[..file.len() - 1].to_vec(), "cut short"),
+        ("file", flipped(&file, 19), "newer format"),
+        ("file", flipped(&file, 4096), "damaged"),
+        ("file", backup[..200].to_vec(), "is a backup"),
+        ("backup", file[..200].to_vec(), "not a backup"),
+        ("backup", backup[..backup.len() - 1].to_vec(), "cut short"),
+        ("backup", flipped(&backup, backup.len() - 1000), "damaged in the bytes"),
+    ] {
+        let reply = http.send_bytes(&format!("PUT /db/files/{route}?replace"), body).await?;
+        ensure!(reply.status == 400 && reply.text().contains(words), "{words}: {}", reply.text());
+    }
+    let reply = http.send_bytes("PUT /db/files/file", file.slice(..4096)).await?;
+    ensure!(reply.text().contains("use ?replace"), "{}", reply.text());
+    assert_eq!(client.digest("files", false).await?.value(), digest);
+    Ok(())
+}
+
+/// Runs the curl commands of the README, and compares what they print with the README.
+#[tokio::test(flavor = "multi_thread")]
+async fn curl_alone_does_what_the_readme_shows() -> Result<()> {
+    if Command::new("curl").arg("--version").output().is_err() {
+        eprintln!("skipped: curl is not installed");
+        return Ok(());
+    }
+    let (cluster, dir) = (OPEN.get().await?, tempfile::tempdir()?);
+    let readme = include_str!("../../../../README.md");
+    let block =
+        readme.split("```console\n").find(|block| block.starts_with("$ curl")).context("curl")?;
+    let commands: Vec<&str> =
+        block.split("```").next().unwrap_or_default().split("$ ").skip(1).collect();
+    ensure!(commands.len() >= 7, "{commands:?}");
+    for command in commands {
+        let (command, shown) = command.split_once('\n').context("a line")?;
+        let command = command.replace("localhost:9001", cluster.address(1));
+        let mut shell = Command::new("sh");
+        let output =
+            shell.args(["-c", &command]).env("no_proxy", "*").current_dir(dir.path()).output()?;
+        // The ids of events differ between clusters.
+        let lines = |text: &str| -> Vec<String> {
+            text.lines()
+                .filter(|line| !line.is_empty() && !line.starts_with("id: "))
+                .map(str::to_owned)
+                .collect()
+        };
+        assert_eq!(
+            lines(&String::from_utf8_lossy(&output.stdout)),
+            lines(shown),
+            "{command}: {output:?}"
+        );
+    }
+    Ok(())
+}
