@@ -6,10 +6,10 @@
 #
 # For TLS and users (docs/security.md), make a secret that the nodes' user can read:
 #
-#   quire cert secret secret && sudo chown 10001 secret
+#   sudo quire cert secret /etc/quire-secret && sudo chown 10001 /etc/quire-secret
 #
-# Then replace QUIRE_INSECURE below by `QUIRE_SECRET_FILE: /secret`, and add "./secret:/secret:ro"
-# to the volumes of each node.
+# Then replace QUIRE_INSECURE below by `QUIRE_SECRET_FILE: /secret`, and add
+# "/etc/quire-secret:/secret:ro" to the volumes of each node.
 
 x-node: &node
   build: .

@@ -213,16 +213,7 @@ impl World {
 
     /// Splits a script into statements, as a session does.
     fn each(&mut self, sql: &str, with: &mut dyn FnMut(&mut World, &str)) {
-        let mut rest = sql;
-        while !sql::is_blank(rest) {
-            let bytes = self.writer.first_statement_bytes(rest);
-            assert!(
-                bytes > 0 && rest.is_char_boundary(bytes),
-                "no statement of {bytes} bytes: {rest:?}"
-            );
-            with(self, &rest[..bytes]);
-            rest = &rest[bytes..];
-        }
+        sql::pieces(sql).for_each(|piece| with(self, piece.text));
     }
 
     fn run(&mut self, sql: &str, outside: &Outside, sandbox: &Sandbox) {

@@ -169,9 +169,14 @@ impl Access {
             Err(error) => return tracing::debug!(%error, "cannot read the users"),
         };
         let next = Rules::new(tables, self.is_on_by_default, is_fresh);
+        let has_closed = present.is_open() && !next.is_open();
         if !next.is_same(&present) {
             self.rules.send_replace(Arc::new(next));
             self.generation.fetch_add(1, Ordering::AcqRel);
+        }
+        // After a crash, a node begins with the rules of its last checkpoint.
+        if has_closed && let Err(error) = self.member.checkpoint().await {
+            tracing::debug!(%error, "cannot make a checkpoint after access control was turned on");
         }
     }
 

@@ -249,8 +249,8 @@ mod tests {
             "the following required arguments were not provided: <FILE>"
         );
         assert_eq!(
-            line(&["quire", "serv"]),
-            "unrecognized subcommand 'serv'; a similar subcommand exists: 'serve'"
+            line(&["quire", "databse"]),
+            "unrecognized subcommand 'databse'; a similar subcommand exists: 'database'"
         );
         assert_eq!(
             line(&["quire", "--log-format", "xml", "config", "print"]),

@@ -64,9 +64,6 @@ const SQL_BYTES_MAX: i32 = 16 << 20;
 /// Makes SQLite load the schema again before the next statement. Reads nothing itself.
 const FORGET_SCHEMA: &str = "PRAGMA writable_schema = RESET";
 
-/// Bytes of SQL text that `first_statement_bytes` gives to SQLite in its first attempt.
-const FIRST_PIECE_BYTES: usize = 4 << 10;
-
 /// Rule for extra parameters, when a request has more than its statement takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Surplus {
@@ -296,27 +293,6 @@ impl Connection {
 
     pub fn take_published(&self) -> Vec<Published> {
         self.link.take_published()
-    }
-
-    /// Returns the length of the first statement in `sql`, in bytes.
-    pub fn first_statement_bytes(&self, sql: &str) -> usize {
-        if let Some(bytes) = sql::single_bytes(sql) {
-            return bytes;
-        }
-        // SQLite copies the whole text that it gets, which is slow for a long script. So it gets a
-        // prefix of `sql`. The prefix is doubled until the first statement ends inside it.
-        let mut piece = sql.len().min(FIRST_PIECE_BYTES);
-        self.enter();
-        loop {
-            let part = &sql.as_bytes()[..piece];
-            match vfs::first_statement_bytes(&self.raw, part) {
-                Some(bytes) if (1..piece).contains(&bytes) => return bytes,
-                // The whole text is one statement, or it does not compile, or it begins with a NUL
-                // (SQLite stops parsing there). A later prepare reports any compile error.
-                _ if piece == sql.len() => return sql.len(),
-                _ => piece = sql.len().min(piece * 2),
-            }
-        }
     }
 
     /// Prepares `sql`, calls `with` on the statement, and then caches the statement. A statement

@@ -70,29 +70,6 @@ pub(crate) fn ensure_registered() -> bool {
     *REGISTERED
 }
 
-/// Returns the length of the first statement in `sql`. `None` if SQLite cannot compile it.
-pub(crate) fn first_statement_bytes(
-    connection: &rusqlite::Connection,
-    sql: &[u8],
-) -> Option<usize> {
-    let len = c_int::try_from(sql.len()).ok()?;
-    let start: *const c_char = sql.as_ptr().cast();
-    let mut statement = std::ptr::null_mut();
-    let mut tail = std::ptr::null();
-    // SAFETY: `sql` is `len` readable bytes for the whole call. The connection is open, and
-    // borrowed by this thread. The statement, which may be null, is finalized at once.
-    let consumed = unsafe {
-        let db = connection.handle();
-        let code = ffi::sqlite3_prepare_v2(db, start, len, &raw mut statement, &raw mut tail);
-        ffi::sqlite3_finalize(statement);
-        if code != ffi::SQLITE_OK || tail.is_null() {
-            return None;
-        }
-        tail.offset_from(start)
-    };
-    usize::try_from(consumed).ok().filter(|bytes| *bytes <= sql.len())
-}
-
 /// Returns freed memory to the operating system. Without this call, glibc's allocator keeps the
 /// memory that large transactions or a large overlay have used. The call takes some milliseconds.
 pub fn give_back_memory() {

@@ -174,7 +174,10 @@ mod tests {
     #[test]
     fn a_secret_always_gives_the_same_ca() {
         let secret = Secret::parse(&format!(" {}\n\n{}", "a".repeat(32), "b".repeat(32))).unwrap();
-        assert_eq!(secret.fingerprints(), ["GOLD1", "GOLD2"]);
+        assert_eq!(
+            secret.fingerprints(),
+            ["144772ebdfdf13b158c20ca8390503ea", "d331da10a5a3507ec27f03d726c1d692"]
+        );
         assert!(Secret::parse("short").is_err() && Secret::parse("\n").is_err());
     }
 

@@ -236,13 +236,9 @@ pub fn try_run(
     params: &[Value],
 ) -> Result<(Ran, Collected), SqlError> {
     let mut rows = Collected::default();
-    let mut rest = sql;
     let mut ran = Ran::default();
-    while !quire_base::sql::is_blank(rest) {
-        let bytes = connection.first_statement_bytes(rest);
-        ran =
-            connection.run(&rest[..bytes], params, Surplus::Kept, &Cancel::default(), &mut rows)?;
-        rest = &rest[bytes..];
+    for piece in quire_base::sql::pieces(sql) {
+        ran = connection.run(piece.text, params, Surplus::Kept, &Cancel::default(), &mut rows)?;
     }
     Ok((ran, rows))
 }

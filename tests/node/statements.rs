@@ -337,9 +337,6 @@ fn a_script_is_cut_into_statements_without_reading_it_over_and_over() {
     run(&writer, &script);
     assert!(begun.elapsed().as_secs() < 5);
     assert_eq!(one(&writer, "SELECT count(*) FROM t"), "3001");
-    let big = format!("SELECT 1; {}", "SELECT 2; ".repeat(2 << 20));
-    assert_eq!(writer.first_statement_bytes(&big), "SELECT 1;".len());
-    assert_eq!(writer.first_statement_bytes("SELEC 1; SELECT 2"), "SELEC 1; SELECT 2".len());
 }
 
 /// `try_short` interrupts a statement after a limited number of SQLite's steps. Here the table

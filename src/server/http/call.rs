@@ -46,6 +46,9 @@ pub(super) const MAIN: &str = "main";
 /// Pause between two attempts to reach a leader.
 const LEADER_PAUSE: Duration = Duration::from_millis(25);
 
+/// Longest wait for the body of a refused request.
+const DISCARD_TIME_MAX: Duration = Duration::from_secs(1);
+
 /// Largest JSON that is parsed on a thread that serves sockets.
 const QUICK_JSON_BYTES_MAX: usize = 256 << 10;
 
@@ -67,6 +70,10 @@ pub(super) struct HttpConnection {
     pub origin: Origin,
 }
 
+/// The body of a request, until a route takes it.
+#[derive(Clone, Default)]
+pub(super) struct UnreadBody(Arc<Mutex<Option<Body>>>);
+
 /// A request. Clones share it.
 #[derive(Clone)]
 pub(super) struct Call(Arc<Asked>);
@@ -78,7 +85,7 @@ pub(super) struct Asked {
     /// The variable part of the route's path, if it has one.
     pub name: Option<String>,
     is_forwarded: bool,
-    unread: Mutex<Option<Body>>,
+    unread: UnreadBody,
     body: OnceLock<Bytes>,
     /// Memory of a large body, before and after it is parsed.
     held: Mutex<Option<Held>>,
@@ -90,6 +97,28 @@ impl std::ops::Deref for Call {
 
     fn deref(&self) -> &Asked {
         &self.0
+    }
+}
+
+impl UnreadBody {
+    pub(super) fn new(body: Body) -> UnreadBody {
+        UnreadBody(Arc::new(Mutex::new(Some(body))))
+    }
+
+    fn take(&self, limit: Duration) -> BodyReader {
+        let body = self.0.lock().take().unwrap_or_default();
+        BodyReader { body, limit, time_left: limit, bytes: 0 }
+    }
+
+    /// Reads and drops a small body. HTTP/2 resets a request with an unread body, and curl then
+    /// does not show the answer.
+    pub(super) async fn discard(&self) {
+        let (mut reader, mut bytes) = (self.take(DISCARD_TIME_MAX), 0);
+        while let Ok(Some(piece)) = reader.next().await
+            && bytes + piece.len() < limits::FRAME_PROGRESS_BYTES
+        {
+            bytes += piece.len();
+        }
     }
 }
 
@@ -106,7 +135,7 @@ impl<S: Send + Sync> FromRequest<S> for Call {
     type Rejection = Problem;
 
     async fn from_request(request: Request, _: &S) -> Result<Call, Problem> {
-        let (mut head, body) = request.into_parts();
+        let (mut head, _) = request.into_parts();
         let connection: Arc<HttpConnection> =
             head.extensions.remove().ok_or_else(Problem::not_leader)?;
         let path = RawPathParams::from_request_parts(&mut head, &()).await;
@@ -122,7 +151,7 @@ impl<S: Send + Sync> FromRequest<S> for Call {
                 identify(&connection, &head).await?
             }
         };
-        let (unread, held) = (Mutex::new(Some(body)), Mutex::default());
+        let (unread, held) = (head.extensions.remove().unwrap_or_default(), Mutex::default());
         let (body, place) = (OnceLock::new(), OnceLock::new());
         Ok(Call(Arc::new(Asked {
             connection,
@@ -304,9 +333,7 @@ impl Asked {
 
     /// Takes the body, to read it piece by piece.
     pub(super) fn take_body(&self) -> BodyReader {
-        let (body, limit) =
-            (self.unread.lock().take().unwrap_or_default(), self.context().frame_timeout);
-        BodyReader { body, limit, time_left: limit, bytes: 0 }
+        self.unread.take(self.context().frame_timeout)
     }
 
     /// Reads the whole body. The caller must be known by now.

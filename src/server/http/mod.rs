@@ -15,7 +15,7 @@
 //! | `admin` | databases, users and tokens |
 //! | `state` | health, members and metrics |
 //!
-//! *Invariant*: no body is read before its caller is known. A request that uses a database counts
+//! *Invariant*: no body is kept before its caller is known. A request that uses a database counts
 //! as one client for `limits.connections`. No answer is held in memory as a whole, unless its
 //! statement writes.
 
@@ -39,6 +39,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use axum::body::Body;
 use axum::response::IntoResponse as _;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -52,7 +53,7 @@ use quire_base::limits;
 use super::context::ConnectionContext;
 use super::sockets::CLOSED_FOR_ANOTHER;
 use super::visit::{Counted, Origin, Visit};
-use call::{HttpConnection, Services};
+use call::{HttpConnection, Services, UnreadBody};
 
 /// Bytes of a request that a client of HTTP/2 may send before the node reads them.
 const WINDOW_BYTES: u32 = 256 << 10;
@@ -123,8 +124,14 @@ impl Http {
             return Ok(problem.into_response());
         }
         let is_sql = routes::runs_sql(request.uri().path());
-        request.extensions_mut().insert(connection);
-        let response = self.router.call(request).await;
+        let (mut head, body) = request.into_parts();
+        let (version, body) = (head.version, UnreadBody::new(Body::new(body)));
+        head.extensions.insert(connection);
+        head.extensions.insert(body.clone());
+        let response = self.router.call(hyper::Request::from_parts(head, Body::empty())).await;
+        if version == hyper::Version::HTTP_2 {
+            body.discard().await;
+        }
         let took = clock.monotonic().saturating_sub(began);
         self.durations[usize::from(!is_sql)].observe(took.as_secs_f64());
         response

@@ -39,7 +39,9 @@ async fn is_served(secure: &Secure) -> Result<()> {
 async fn others_are_served_during_each_attack() -> Result<()> {
     let limit = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })?;
-    let secure = Secure::start(Options::new(1).set("timeouts.frame", "2s")).await?;
+    let secure =
+        Secure::start(Options::new(1).set("timeouts.frame", "2s").set("limits.memory", "256MiB"))
+            .await?;
     let mut admin = secure.as_admin().await?;
     admin.create("shop", "CREATE TABLE t(n)").await?;
     let before = secure.cluster.memory_bytes(1, "VmHWM")?;

@@ -200,7 +200,7 @@ async fn run_binary(
 #[tokio::test(flavor = "multi_thread")]
 async fn each_role_against_each_statement_at_each_door() -> Result<()> {
     use Door::{AuthRequest, Certificate, Cursor, Pipeline, Query, TokenInName};
-    let callers = Callers::start(2).await?;
+    let callers = Callers::start(3).await?;
     let mut attempts = 0;
     for door in [Query, Pipeline, Cursor, TokenInName, AuthRequest, Certificate] {
         for (sql, lowest) in SQL {
@@ -466,7 +466,8 @@ async fn tokens_are_narrow_and_expire_and_roles_follow_their_database() -> Resul
     Ok(())
 }
 
-/// A developer's cluster is open, until `quire access on`. That setting survives a crash.
+/// A developer's cluster is open, until `quire access on`. Past bug: after a crash, the node was
+/// open again until it had applied its log.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_open_cluster_is_closed_by_one_command() -> Result<()> {
     let mut cluster = cluster_tests::Cluster::start(1).await?;

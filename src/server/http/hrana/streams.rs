@@ -30,7 +30,7 @@ use super::super::statement::HttpSession;
 /// Number of ended streams for which the reason is remembered.
 const ENDED_MAX: usize = 4096;
 
-pub(in crate::server::http) struct Streams {
+pub(crate) struct Streams {
     node: NodeId,
     /// Key of this process. So a restart ends all batons.
     key: hmac::Key,
@@ -126,7 +126,7 @@ impl Baton {
 }
 
 impl Streams {
-    pub(in crate::server::http) fn new(member: &Member) -> Arc<Streams> {
+    pub(crate) fn new(member: &Member) -> Arc<Streams> {
         let key = hmac::Key::new(hmac::HMAC_SHA256, random_text(32).as_bytes());
         let (count, ends) =
             (member.metrics().streams.clone(), member.metrics().streams_ended.clone());
