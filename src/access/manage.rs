@@ -10,6 +10,7 @@ use serde::Deserialize;
 
 use crate::member::{Failure, Session};
 use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
+use crate::tls::Secret;
 use crate::tls::join::{JoinReply, JoinRequest};
 use quire_base::{DatabaseName, NodeId, Permission, address, limits};
 use quire_client::wire::code;
@@ -95,11 +96,16 @@ fn set_access(value: &str) -> BatchStatement {
     statement("REPLACE INTO settings VALUES('access', ?)", [value.into()])
 }
 
-fn add_first_admin(token: &str) -> [BatchStatement; 3] {
+/// Adds a new user. An existing user with the name [`FIRST_ADMIN`] keeps its roles.
+fn add_first_admin(rules: &Rules, token: &str) -> [BatchStatement; 3] {
+    let mut name = FIRST_ADMIN.to_owned();
+    while rules.tables().users.contains_key(&name) {
+        name = format!("{FIRST_ADMIN}-{}", crate::tls::random_text(2));
+    }
     [
-        statement("INSERT OR IGNORE INTO users(name) VALUES(?)", [FIRST_ADMIN.into()]),
-        statement("REPLACE INTO grants VALUES(?, '*', 'admin')", [FIRST_ADMIN.into()]),
-        add_token(token, FIRST_ADMIN, &TokenScope::default(), 0),
+        statement("INSERT INTO users(name) VALUES(?)", [name.as_str().into()]),
+        statement("REPLACE INTO grants VALUES(?, '*', 'admin')", [name.as_str().into()]),
+        add_token(token, &name, &TokenScope::default(), 0),
     ]
 }
 
@@ -138,7 +144,7 @@ impl Access {
             let mut statements = vec![set_access(if is_on { "users" } else { "open" })];
             let mut users = rules.tables().users.values();
             if is_on && !users.any(|user| user.grants.get(ALL) == Some(&Permission::Admin)) {
-                statements.extend(add_first_admin(token.insert(caller::draw(TOKEN))));
+                statements.extend(add_first_admin(rules, token.insert(caller::draw(TOKEN))));
             }
             Ok(statements)
         })
@@ -258,11 +264,14 @@ impl Access {
     /// Makes an invitation, with which one new node gets the cluster's secret.
     pub(crate) async fn invite(&self) -> Result<String, Failure> {
         let secret = self.tls.as_ref().and_then(|tls| tls.secret());
-        let Some(authority) = secret.and_then(|it| it.fingerprints().into_iter().next()) else {
+        let Some(secret) = secret else {
             return refuse("this cluster has no secret, so a new node needs no invitation");
         };
-        let (invitation, now) = (format!("{}_{authority}", caller::draw(INVITATION)), self.now());
-        let (id, hash) = id_and_hash(&invitation);
+        let invitation = format!("{}_{}", caller::draw(INVITATION), secret.fingerprints().concat());
+        let Some(line) = secret.only_line() else {
+            return refuse("the secret is being replaced: remove its old line first");
+        };
+        let ((id, hash), now) = (invitation_hash(&invitation, line), self.now());
         let row =
             [id.into(), hash.into(), (now + INVITATION_VALID_FOR.as_secs().cast_signed()).into()];
         let forget = format!(
@@ -287,7 +296,9 @@ impl Access {
                 "the invitation is wrong, used or expired: make one with `quire cluster invite`";
             JoinReply::Refused(why.to_owned())
         };
-        let (id, hash) = id_and_hash(&request.invitation);
+        let secret = self.tls.as_ref().and_then(|tls| tls.secret());
+        let Some(line) = secret.as_ref().and_then(Secret::only_line) else { return refused() };
+        let (id, hash) = invitation_hash(&request.invitation, line);
         // The check in memory keeps strangers away from SQL and from consensus.
         if !self.rules().tables().has_invitation(&hash) {
             return refused();
@@ -296,14 +307,12 @@ impl Access {
                    WHERE hash = ?2 AND expires > ?3 AND coalesce(used_by, ?1) = ?1";
         let mark = statement(sql, [request.run.as_str().into(), hash.into(), self.now().into()]);
         let marked = self.change(|_| Ok(vec![BatchStatement { changes: Some(1), ..mark }])).await;
-        match (marked, self.tls.as_ref().and_then(|tls| tls.secret())) {
-            (Ok(()), Some(secret)) => {
+        match marked {
+            Ok(()) => {
                 self.audit(caller, format_args!("use the invitation {id}"));
-                JoinReply::Secret(secret.text().to_owned())
+                JoinReply::Secret(format!("{line}\n"))
             }
-            (Err(Failure::Sql(error)), _) if error.code as u64 == code::WRONG_ROW_COUNT => {
-                refused()
-            }
+            Err(Failure::Sql(error)) if error.code as u64 == code::WRONG_ROW_COUNT => refused(),
             _ => JoinReply::AskLeader(ask_leader),
         }
     }
@@ -319,7 +328,7 @@ impl Access {
         if let Some(token) = first_token.take_if(|_| rules.tables().is_on.is_some()) {
             if rules.tables().tokens.contains_key(&id_and_hash(&token).0) {
                 tracing::info!(
-                    "access control is on: the token of the user {FIRST_ADMIN} is in the file \
+                    "access control is on: the token of its first admin is in the file \
                      {TOKEN_FILE} of this node's data directory"
                 );
             } else {
@@ -336,9 +345,11 @@ impl Access {
             let (disk, line) = (disk.clone(), format!("{token}\n"));
             let write = move || quire_disk::replace(&*disk, TOKEN_FILE, line.as_bytes());
             executor.blocking(write).await.ok_or(Failure::NotLeader)?.or_else(refuse)?;
-            let first = [set_access("users")].into_iter().chain(add_first_admin(&token));
-            self.change(|rules| Ok(first.filter(|_| rules.tables().is_on.is_none()).collect()))
-                .await?;
+            self.change(|rules| {
+                let first = [set_access("users")].into_iter().chain(add_first_admin(rules, &token));
+                Ok(first.filter(|_| rules.tables().is_on.is_none()).collect())
+            })
+            .await?;
         }
         match self.new_certificates(&rules).is_empty() {
             true => Ok(()),
@@ -367,6 +378,11 @@ impl Access {
         };
         new.chain(gone.map(forget)).collect()
     }
+}
+
+/// The hash includes the secret. So no invitation from before a change gets the new secret.
+fn invitation_hash(invitation: &str, secret: &str) -> (String, caller::Hash) {
+    id_and_hash(&format!("{invitation} {secret}"))
 }
 
 fn note_certificate(id: NodeId, name: &str) -> BatchStatement {

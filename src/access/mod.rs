@@ -26,7 +26,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 use crate::member::Member;
 use crate::metrics::series;
@@ -43,6 +43,10 @@ const LOOK: Duration = Duration::from_millis(200);
 
 /// Longest wait for newer rules before a token is refused. The leader may have just made the token.
 const NEW_TOKEN_WAIT_MAX: Duration = Duration::from_millis(300);
+
+/// Warning for a cluster that has access control, but accepts peers without a certificate.
+pub(crate) const PEERS_UNCHECKED: &str = "without TLS between members, any node can join and act as \
+    an admin: give all members a secret (docs/security.md)";
 
 /// Limit of the peers in [`Access::seen`].
 const SEEN_MAX: usize = 1024;
@@ -62,6 +66,8 @@ pub struct Access {
     /// Held while the leader changes the rules.
     changing: tokio::sync::Mutex<()>,
     passwords: passwords::Passwords,
+    /// Places for requests that wait although their caller is not admitted.
+    waiting: Semaphore,
     /// Name in the certificate that each peer has shown last.
     seen: Mutex<BTreeMap<NodeId, String>>,
 }
@@ -83,6 +89,7 @@ impl Access {
             reading: tokio::sync::Mutex::default(),
             changing: tokio::sync::Mutex::default(),
             passwords: passwords::Passwords::default(),
+            waiting: Semaphore::new(limits::STRANGERS_WAITING_MAX),
             seen: Mutex::default(),
         });
         access.refresh().await;
@@ -120,9 +127,25 @@ impl Access {
             let mut rules = self.watch();
             let admitted = rules.wait_for(|rules| rules.check(caller, need).is_ok());
             // The check below gives the reason after a timeout.
-            let _ = Box::pin(tokio::time::timeout(patience, admitted)).await;
+            Box::pin(self.let_stranger_wait(patience, admitted)).await;
         }
         self.check(caller, need)
+    }
+
+    /// Runs `wait` for a caller that is not admitted. Returns `None` after `limit`, or at once if
+    /// too many such requests wait: each holds memory that no account is charged for.
+    pub(crate) async fn let_stranger_wait<T>(
+        &self,
+        limit: Duration,
+        wait: impl Future<Output = T>,
+    ) -> Option<T> {
+        let _place = self.waiting.try_acquire().ok()?;
+        tokio::time::timeout(limit, wait).await.ok()
+    }
+
+    /// True when only a node with a certificate can join. Any member can act as an admin.
+    pub(crate) fn checks_peers(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.demands_peers())
     }
 
     /// Like [`Access::admit`], without the wait.

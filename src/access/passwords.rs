@@ -11,7 +11,7 @@ use std::time::Duration;
 use argon2::password_hash::SaltString;
 use argon2::{Argon2, PasswordHash, PasswordHasher as _, PasswordVerifier as _};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedMutexGuard, Semaphore};
 use tokio::time::Instant;
 
 use crate::tls::random_text;
@@ -30,7 +30,7 @@ const QUEUES: usize = 64;
 
 pub(super) struct Passwords {
     checks: Arc<Semaphore>,
-    queues: [tokio::sync::Mutex<()>; QUEUES],
+    queues: [Arc<tokio::sync::Mutex<()>>; QUEUES],
     /// Time of the last good check, by the hash of `salt`, the stored hash and the password.
     good: Mutex<BTreeMap<Hash, Instant>>,
     salt: String,
@@ -40,7 +40,7 @@ impl Default for Passwords {
     fn default() -> Passwords {
         Passwords {
             checks: Arc::new(Semaphore::new(CHECKS_MAX)),
-            queues: std::array::from_fn(|_| tokio::sync::Mutex::default()),
+            queues: std::array::from_fn(|_| Arc::default()),
             good: Mutex::default(),
             salt: random_text(16),
         }
@@ -88,13 +88,16 @@ impl Access {
         from: Option<IpAddr>,
         (user, password): (&str, &str),
     ) -> bool {
+        // Even a remembered password waits its turn. Otherwise a quick answer would reveal a right
+        // guess, and the caller could leave all slow ones.
+        let Some(turn) = self.wait_for_turn(from).await else { return false };
         let stored = self.rules().tables().users.get(user).and_then(|it| it.password.clone());
         let stored = stored.unwrap_or_default();
         let key = id_and_hash(&format!("{} {stored} {password}", self.passwords.salt)).1;
         let mut is_good = self.passwords.is_remembered(&key);
         if !is_good {
             // In a task of its own, so that a caller cannot skip the pause by leaving.
-            let check = self.clone().check_password(from, key, stored.clone(), password.to_owned());
+            let check = self.clone().check_password(turn, key, stored.clone(), password.to_owned());
             match tokio::spawn(check).await {
                 Ok(Some(verdict)) => is_good = verdict,
                 _ => return false,
@@ -106,21 +109,24 @@ impl Access {
         true
     }
 
+    async fn wait_for_turn(&self, from: Option<IpAddr>) -> Option<OwnedMutexGuard<()>> {
+        let Passwords { queues, salt, .. } = &self.passwords;
+        let address = from.map(|address| address.to_string()).unwrap_or_default();
+        let queue = &queues[usize::from(id_and_hash(&(address + salt)).1[0]) % QUEUES];
+        if let Ok(turn) = queue.clone().try_lock_owned() {
+            return Some(turn);
+        }
+        self.let_stranger_wait(limits::HANDSHAKE_TIMEOUT, queue.clone().lock_owned()).await
+    }
+
     async fn check_password(
         self: Arc<Access>,
-        from: Option<IpAddr>,
+        _turn: OwnedMutexGuard<()>,
         key: Hash,
         stored: String,
         password: String,
     ) -> Option<bool> {
-        let passwords = &self.passwords;
-        let address = from.map(|address| address.to_string()).unwrap_or_default();
-        let queue = usize::from(id_and_hash(&(address + &passwords.salt)).1[0]) % QUEUES;
-        let turn = tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, passwords.queues[queue].lock());
-        let (_turn, began) = (turn.await.ok()?, Instant::now());
-        if passwords.is_remembered(&key) {
-            return Some(true);
-        }
+        let (passwords, began) = (&self.passwords, Instant::now());
         let verify = move || {
             let stored = PasswordHash::new(&stored);
             stored

@@ -214,11 +214,12 @@ pub(crate) async fn access(api: &Api, command: &AccessCommand) -> Result<()> {
     let answer = api.call(Method::PUT, "/access", json!({ "access": setting })).await?;
     match answer["token"].as_str() {
         Some(token) => {
-            eprintln!("{said}; keep this token of the new user admin");
+            eprintln!("{said}; keep this token of its first admin");
             say(token);
         }
         None => eprintln!("{said}"),
     }
+    answer["warning"].as_str().inspect(|warning| eprintln!("warning: {warning}"));
     Ok(())
 }
 

@@ -310,7 +310,7 @@ impl Node {
         let (stopping, _) = watch::channel(false);
         let is_secure = !config.insecure && tls.as_ref().is_some_and(|tls| tls.demands_peers());
         let access = Access::open(member.clone(), tls.clone(), is_secure).await;
-        security::warn_if_open(&config, access.rules().is_open());
+        security::warn_if_open(&config, &access);
         let context = ConnectionContext {
             member: member.clone(),
             access: access.clone(),

@@ -13,6 +13,7 @@ use std::time::Duration;
 use rustix::fs::{Mode, OFlags};
 use tokio::net::{UnixListener, UnixStream};
 
+use crate::access::{Access, PEERS_UNCHECKED};
 use crate::member::Member;
 use crate::raft::connection::NodeDial;
 use crate::tls::join::{self, JoinReply, JoinRequest};
@@ -94,8 +95,10 @@ async fn fetch_secret(config: &Config, file: &Path) -> Result<String, NodeError>
         |why: String| NodeError::Configuration(format!("invite_file {}: {why}", file.display()));
     let invitation = std::fs::read_to_string(file).map_err(|error| wrong(error.to_string()))?;
     let request = JoinRequest { invitation: invitation.trim().to_owned(), run: random_text(16) };
-    if !request.invitation.starts_with("qi_") {
-        return Err(wrong("it has no invitation: make one with `quire cluster invite`".to_owned()));
+    if !request.invitation.split('_').map(str::len).eq(join::INVITATION_PARTS) {
+        return Err(wrong(
+            "it has no whole invitation: make one with `quire cluster invite`".to_owned(),
+        ));
     }
     let (mut known, mut leader, mut said) = (config.join.iter().cycle(), None, String::new());
     while let Some(address) = leader.take().or_else(|| known.next().cloned()) {
@@ -166,17 +169,19 @@ pub(super) async fn keep_reloading(tls: Arc<Tls>, member: Arc<Member>) {
     }
 }
 
-/// Warns if other machines can reach a node that does not protect itself.
-pub(super) fn warn_if_open(config: &Config, is_open: bool) {
+/// Warns about each way in which a stranger can become an admin.
+pub(super) fn warn_if_open(config: &Config, access: &Access) {
+    let is_open = access.rules().is_open();
     if public_address(config).is_some() && config.insecure {
         tracing::warn!(
             "this node allows plain text on the network (insecure): see docs/security.md"
         );
     }
     if public_address(config).is_some() && is_open {
-        tracing::warn!(
-            "every client that reaches this node is an admin: `quire access on` ends that"
-        );
+        tracing::warn!("every client that reaches this node is an admin: see docs/security.md");
+    }
+    if !is_open && !access.checks_peers() {
+        tracing::warn!("{PEERS_UNCHECKED}");
     }
 }
 

@@ -22,6 +22,9 @@ use quire_client::{Dial, Stream};
 use super::configs::{ALPN_JOIN, provider};
 use super::secret::{MEMBER_NAME, fingerprint};
 
+/// Lengths of the parts of an invitation.
+pub(crate) const INVITATION_PARTS: [usize; 4] = [2, 8, 64, 32];
+
 const LINE_BYTES_MAX: u64 = 16 << 10;
 
 #[derive(Serialize, Deserialize)]
@@ -88,7 +91,8 @@ impl ServerCertVerifier for Pinned {
         let pinned = others.iter().filter(|other| fingerprint(other) == self.0);
         roots.add_parsable_certificates(pinned.cloned());
         let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider());
-        let other = |_| Error::General("the invitation is for another cluster".to_owned());
+        let other =
+            |_| Error::General("the invitation is for another cluster or secret".to_owned());
         verifier.build().map_err(other)?.verify_server_cert(certificate, &[], name, ocsp, now)
     }
 

@@ -74,10 +74,12 @@ impl Secret {
     /// Reads the content of a secret's file.
     pub fn parse(text: &str) -> Result<Secret, String> {
         let lines: Vec<&str> = text.lines().map(str::trim).filter(|it| !it.is_empty()).collect();
-        if lines.is_empty() || lines.iter().any(|line| line.len() < LINE_BYTES_MIN) {
+        // A comment would become a CA that everyone can guess.
+        let is_prose = |line: &str| line.starts_with('#') || line.contains(char::is_whitespace);
+        if lines.is_empty() || lines.iter().any(|it| it.len() < LINE_BYTES_MIN || is_prose(it)) {
             return Err(format!(
-                "each line of a secret needs {LINE_BYTES_MIN} or more random characters: make one \
-                 with `quire cert secret FILE`"
+                "each line of a secret needs {LINE_BYTES_MIN} or more random characters, without \
+                 blanks or comments: make one with `quire cert secret FILE`"
             ));
         }
         let authorities: Result<_, _> = lines.into_iter().map(derive).collect();
@@ -85,8 +87,9 @@ impl Secret {
         Ok(Secret { text: text.to_owned(), authorities })
     }
 
-    pub(crate) fn text(&self) -> &str {
-        &self.text
+    /// Returns the secret's only line. `None` while the secret is being replaced.
+    pub(crate) fn only_line(&self) -> Option<&str> {
+        (self.authorities.len() == 1).then(|| self.text.trim())
     }
 
     /// Returns the certificates that clients must trust, in PEM form.
@@ -178,6 +181,7 @@ mod tests {
             secret.fingerprints(),
             ["144772ebdfdf13b158c20ca8390503ea", "d331da10a5a3507ec27f03d726c1d692"]
         );
+        assert!(Secret::parse("# The secret of our cluster, in production").is_err());
         assert!(Secret::parse("short").is_err() && Secret::parse("\n").is_err());
     }
 

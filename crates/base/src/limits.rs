@@ -337,6 +337,10 @@ pub const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// is known. A handover of the leadership may take this long.
 pub const OPEN_WAIT_MAX: Duration = Duration::from_secs(3);
 
+/// Limit of the requests that wait while their caller is not admitted: for the check of a password,
+/// for newer rules, or for the end of a refused body.
+pub const STRANGERS_WAITING_MAX: usize = 512;
+
 /// Longest time that a stopping node spends on handing over the leadership.
 pub const HANDOVER_AT_STOP_MAX: Duration = Duration::from_secs(4);
 

@@ -4,7 +4,7 @@ use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::access::{Need, TokenScope, UserChange};
+use crate::access::{Need, PEERS_UNCHECKED, TokenScope, UserChange};
 use crate::member::Failure;
 use quire_base::Permission;
 
@@ -116,7 +116,9 @@ pub(super) async fn set_access(call: Call) -> Answer {
     }
     admit(&call).await?;
     let is_on = matches!(call.read_json().await?, Setting::Users);
-    let turn = || async { Ok(json!({ "token": call.context().access.turn(is_on).await? })) };
+    let access = &call.context().access;
+    let warning = (is_on && !access.checks_peers()).then_some(PEERS_UNCHECKED);
+    let turn = || async { Ok(json!({ "token": access.turn(is_on).await?, "warning": warning })) };
     act(&call, format!("turn access control {}", if is_on { "on" } else { "off" }), turn).await
 }
 

@@ -23,7 +23,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::access::{Caller, Need};
+use crate::access::{Access, Caller, Need};
 use crate::member::Member;
 use crate::metrics::series;
 use quire_base::memory::Held;
@@ -107,18 +107,15 @@ impl UnreadBody {
 
     fn take(&self, limit: Duration) -> BodyReader {
         let body = self.0.lock().take().unwrap_or_default();
-        BodyReader { body, limit, time_left: limit, bytes: 0 }
+        BodyReader { body, home: self.clone(), limit, time_left: limit, bytes: 0 }
     }
 
-    /// Reads and drops a small body. HTTP/2 resets a request with an unread body, and curl then
-    /// does not show the answer.
-    pub(super) async fn discard(&self) {
-        let (mut reader, mut bytes) = (self.take(DISCARD_TIME_MAX), 0);
-        while let Ok(Some(piece)) = reader.next().await
-            && bytes + piece.len() < limits::FRAME_PROGRESS_BYTES
-        {
-            bytes += piece.len();
-        }
+    /// Reads and drops the rest of the body, for a moment. HTTP/2 resets a request with an unread
+    /// body, and curl then does not show the answer.
+    pub(super) async fn discard(&self, access: &Access) {
+        let Some(mut body) = self.0.lock().take().filter(|it| !it.is_end_stream()) else { return };
+        let read = async { while let Some(Ok(_)) = body.frame().await {} };
+        Box::pin(access.let_stranger_wait(DISCARD_TIME_MAX, read)).await;
     }
 }
 
@@ -472,11 +469,19 @@ impl Call {
 /// Reads a body. Each [`limits::FRAME_PROGRESS_BYTES`] must arrive within `timeouts.frame`.
 pub(super) struct BodyReader {
     body: Body,
+    /// Gets the rest of the body when the reader is dropped.
+    home: UnreadBody,
     limit: Duration,
     /// Time that the node still waits for the client. The node's own work does not count.
     time_left: Duration,
     /// Bytes since `time_left` was reset.
     bytes: usize,
+}
+
+impl Drop for BodyReader {
+    fn drop(&mut self) {
+        *self.home.0.lock() = Some(std::mem::take(&mut self.body));
+    }
 }
 
 impl BodyReader {

@@ -22,6 +22,11 @@ fn on(database: &Text, permission: Permission) -> Need<'_> {
     Need::On(database.as_str().unwrap_or_default(), permission)
 }
 
+/// Returns a destination of backups, without the credentials that a URL may have.
+fn shown(destination: &Text) -> &str {
+    destination.as_str().unwrap_or_default().rsplit('@').next().unwrap_or_default()
+}
+
 fn need_of(request: &Request) -> RequestNeed<'_> {
     use RequestNeed::{Acts, Looks, Nothing, OpenDatabase};
     let admin = |act: String| Acts(Need::ADMIN, act);
@@ -74,10 +79,10 @@ fn need_of(request: &Request) -> RequestNeed<'_> {
             admin(format!("finish an import of {}", target.name))
         }
         Request::Schedule(ScheduleAction::Add(it)) => {
-            admin(format!("schedule backups of {} to {}", it.database, it.destination))
+            admin(format!("schedule backups of {} to {}", it.database, shown(&it.destination)))
         }
         Request::Schedule(ScheduleAction::Remove(database, destination)) => {
-            admin(format!("end the backups of {database} to {destination}"))
+            admin(format!("end the backups of {database} to {}", shown(destination)))
         }
         Request::Checkpoint { .. } => admin("make a checkpoint".to_owned()),
         Request::EndSession { id } => admin(format!("end session {id}")),

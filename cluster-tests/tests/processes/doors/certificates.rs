@@ -13,14 +13,18 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair,
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use serde_json::json;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 
 use super::{Http, Secure, control, follower, logged, quire};
 
 /// Returns a dialer that says in its handshake that it is a peer.
+fn as_peer(authority: &str, identity: Option<&Issued>) -> Result<Arc<dyn Dial>> {
+    announcing("quire-peer/1", authority, identity)
+}
+
 // The node uses the same provider: see docs/decisions/0039.
 #[allow(deprecated)]
-fn as_peer(authority: &str, identity: Option<&Issued>) -> Result<Arc<dyn Dial>> {
+fn announcing(alpn: &str, authority: &str, identity: Option<&Issued>) -> Result<Arc<dyn Dial>> {
     let mut roots = rustls::RootCertStore::empty();
     roots.add_parsable_certificates(CertificateDer::pem_slice_iter(authority.as_bytes()).flatten());
     let builder = rustls::ClientConfig::builder_with_provider(
@@ -35,7 +39,7 @@ fn as_peer(authority: &str, identity: Option<&Issued>) -> Result<Arc<dyn Dial>> 
             PrivateKeyDer::from_pem_slice(key.as_bytes())?,
         )?,
     };
-    config.alpn_protocols = vec![b"quire-peer/1".to_vec()];
+    config.alpn_protocols = vec![alpn.into()];
     Ok(Arc::new(TlsDial::from(Arc::new(config))))
 }
 
@@ -288,6 +292,8 @@ async fn the_secret_is_replaced_in_three_steps() -> Result<()> {
     let (old, new) = (std::fs::read_to_string(secure.file("secret"))?, Secret::draw());
     secure.as_admin().await?.create("shop", "CREATE TABLE t(n)").await?;
     let bearer = format!("Bearer {}", secure.admin);
+    let invitation =
+        secure.as_admin().await?.ok("POST /invitations", "").await?["invitation"].take();
     for lines in [format!("{old}{new}"), format!("{new}{old}"), new.clone()] {
         std::fs::write(secure.file("secret"), &lines)?;
         // A node that restarts has the new lines, and must reach those that have the old ones.
@@ -304,6 +310,21 @@ async fn the_secret_is_replaced_in_three_steps() -> Result<()> {
             };
             wait_for("a node to have the new lines", is_there).await?;
         }
+        // Past bug: an invitation from before the change got the new secret.
+        let authorities = Secret::parse(&lines).map_err(anyhow::Error::msg)?.authorities_pem();
+        let joiner = announcing("quire-join/1", &authorities, None)?;
+        let answer = wait_for("the leader's answer", async || {
+            let leader = secure.cluster.wait_for_leader().await?;
+            let (mut stream, mut answer) =
+                (joiner.dial(secure.cluster.address(leader)).await?, String::new());
+            let request = json!({ "invitation": invitation, "run": "1" });
+            stream.write_all(format!("{request}\n").as_bytes()).await?;
+            stream.flush().await?;
+            tokio::io::BufReader::new(stream).read_line(&mut answer).await?;
+            Ok((!answer.contains("ask_leader")).then_some(answer))
+        })
+        .await?;
+        ensure!(answer.starts_with("{\"refused\""), "{answer}");
     }
     ensure!(secure.http(1, "")?.send("GET /livez", "").await.is_err(), "the old CA still signs");
     Ok(())

@@ -233,5 +233,11 @@ async fn curl_shows_why_it_is_refused() -> Result<()> {
         };
         ensure!(String::from_utf8_lossy(&output.stdout).contains("UNAUTHORIZED"), "{output:?}");
     }
+    std::fs::write(secure.file("zeros"), vec![0; 600_000])?;
+    let mut curl = Command::new("curl");
+    curl.args(["--noproxy", "*", "--cacert", &secure.file("ca.pem"), "-T", &secure.file("zeros")]);
+    let output =
+        curl.args(["--oauth2-bearer", &secure.admin, &url.replace("query", "file")]).output()?;
+    ensure!(String::from_utf8_lossy(&output.stdout).contains("no SQLite database"), "{output:?}");
     Ok(())
 }

@@ -473,7 +473,12 @@ async fn an_open_cluster_is_closed_by_one_command() -> Result<()> {
     let mut cluster = cluster_tests::Cluster::start(1).await?;
     let mut stranger = Http::plain(cluster.address(1));
     stranger.create("shop", "CREATE TABLE t(n)").await?;
+    // Past bug: this user became the first admin.
+    control(cluster.dir(1), "user add admin --role shop=read")?;
+    let reader = format!("Bearer {}", control(cluster.dir(1), "user token admin")?.trim());
     let token = control(cluster.dir(1), "access on")?;
+    let mut reader = Http::plain(cluster.address(1)).with("authorization", &reader);
+    reader.send("GET /users", "").await?.refuses(403, "FORBIDDEN")?;
     stranger.send("POST /db/shop/query", "SELECT 1").await?.refuses(401, "UNAUTHORIZED")?;
     cluster.kill(1)?;
     cluster.restart(1)?;
@@ -488,6 +493,7 @@ async fn an_open_cluster_is_closed_by_one_command() -> Result<()> {
         Ok(admin.rows("shop", "SELECT 1").await.ok())
     })
     .await?;
+    logged(&cluster, 1, "any node can join and act as an admin").await?;
     control(cluster.dir(1), "access off")?;
     Http::plain(cluster.address(1)).rows("shop", "SELECT 1").await.map(drop)
 }
