@@ -45,8 +45,8 @@ const LOOK: Duration = Duration::from_millis(200);
 const NEW_TOKEN_WAIT_MAX: Duration = Duration::from_millis(300);
 
 /// Warning for a cluster that has access control, but accepts peers without a certificate.
-pub(crate) const PEERS_UNCHECKED: &str = "without TLS between members, any node can join and act as \
-    an admin: give all members a secret (docs/security.md)";
+pub(crate) const PEERS_UNCHECKED: &str = "without TLS between members, any node can join and act \
+    as an admin: give all members a secret (docs/security.md)";
 
 /// Limit of the peers in [`Access::seen`].
 const SEEN_MAX: usize = 1024;

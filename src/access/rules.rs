@@ -160,7 +160,8 @@ impl Rules {
         if caller.is_trusted() {
             return Ok(Permission::Admin);
         }
-        // Operators must see the state of a cluster without a leader. Old rules are enough for that.
+        // Operators must see the state of a cluster without a leader. Old rules are enough for
+        // that.
         if self.is_outdated && !matches!(need, Need::AnyRole) {
             return Err(Denied::Outdated);
         }

@@ -364,8 +364,8 @@ impl Node {
         };
         tasks.push(tokio::spawn(belonging.keep(stopping.subscribe())));
         {
-            // The tasks of the gate and of the backups query databases. The consensus thread must not
-            // do that, so they run on the clients' runtime.
+            // The tasks of the gate and of the backups query databases. The consensus thread must
+            // not do that, so they run on the clients' runtime.
             let _clients = clients.as_ref().map(Handle::enter);
             tasks.extend(gate.iter().flat_map(NodeGate::spawn));
             tasks.push(tokio::spawn(schedule::keep(member.clone())));

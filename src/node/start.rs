@@ -55,8 +55,8 @@ async fn bind(config: &Config) -> Result<Listener, NodeError> {
     })
 }
 
-pub(super) const NO_IDENTITY: &str = "the data directory has a log, but no node.toml, the file with the \
-                           node's id and cluster: restore that file from a backup; or empty the \
+pub(super) const NO_IDENTITY: &str = "the data directory has a log, but no node.toml, the file with \
+                           the node's id and cluster: restore that file from a backup; or empty the \
                            directory, and start the node with its --id and --join ADDRESS: it then \
                            copies its data from the other members";
 
@@ -131,8 +131,8 @@ pub(super) async fn identify(
         let cluster = founding::known_as(config, dialer, env).await;
         if config.bootstrap && cluster.is_some() {
             return wrong(
-                "bootstrap: nodes of `cluster` belong to a cluster already, and this one would found a \
-                 second: leave --bootstrap out"
+                "bootstrap: nodes of `cluster` belong to a cluster already, and this one would \
+                 found a second: leave --bootstrap out"
                     .to_owned(),
             );
         }

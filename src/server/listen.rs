@@ -4,8 +4,8 @@
 //! An application that embeds the node, or a test, can also hand over connected streams through a
 //! channel (`Listener::Streams`).
 //!
-//! *Invariant*: [`Sockets`](super::Sockets) counts each connection from accept to close. Clients cannot use up the
-//! file descriptors: some are reserved for the rest of the node.
+//! *Invariant*: [`Sockets`](super::Sockets) counts each connection from accept to close. Clients
+//! cannot use up the file descriptors: some are reserved for the rest of the node.
 
 use std::any::Any;
 use std::convert::Infallible;

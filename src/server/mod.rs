@@ -1,5 +1,6 @@
 //! The network side of a node. One listener accepts clients and peers and tells them apart by the
-//! first eight bytes. The gateway speaks the dqlite protocol with one client, and `http` speaks HTTP.
+//! first eight bytes. The gateway speaks the dqlite protocol with one client, and `http` speaks
+//! HTTP.
 //!
 //! | file | content |
 //! |---|---|
@@ -24,10 +25,10 @@
 //! | `timing` | durations of statements, and the slow ones |
 //! | `sessions` | the list of sessions, and how an operator ends one |
 //!
-//! *Invariant*: `member` and `access` make all decisions, and this module only asks. A connection's memory is
-//! bounded by its requests, its prepared statements, one message of rows, and a few pieces of a
-//! dump. A request is charged to the client's memory account (`quire_base::memory`) before it is
-//! read.
+//! *Invariant*: `member` and `access` make all decisions, and this module only asks. A connection's
+//! memory is bounded by its requests, its prepared statements, one message of rows, and a few
+//! pieces of a dump. A request is charged to the client's memory account (`quire_base::memory`)
+//! before it is read.
 
 mod admin;
 mod change;

@@ -179,6 +179,9 @@ impl Porter {
                 false => format!("unknown protocol {:016x}", u64::from_le_bytes(word)),
             };
             self.refuse("unknown", "protocol", why);
+            // A small number is another version of dqlite's protocol. Its client would take the
+            // text for a frame.
+            (u64::from_le_bytes(word) > u64::from(u8::MAX)).then_some(())?;
             visit.stream.write_all(PROTOCOLS.as_bytes()).await.ok()?;
             self.unless_closed(visit.place.state(), visit.stream.let_read()).await?;
         }

@@ -2,8 +2,8 @@
 //! statements and session.
 //!
 //! *Invariant*: a request is checked in this order, and the first failed check gives the error:
-//! the client has the role, this node leads, the database is open, the statement exists, the parameters are valid. The second
-//! check is skipped for a client that also reads on followers.
+//! the client has the role, this node leads, the database is open, the statement exists, the
+//! parameters are valid. The second check is skipped for a client that also reads on followers.
 
 mod batch;
 mod end;

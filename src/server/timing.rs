@@ -96,7 +96,8 @@ impl Timing {
         });
         drop(slow);
         if is_logged {
-            tracing::info!(target: "quire::slow", database, seconds, statement, "a statement was slow");
+            tracing::info!(target: "quire::slow", database, seconds, statement,
+                "a statement was slow");
         }
     }
 

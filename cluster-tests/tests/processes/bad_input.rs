@@ -61,7 +61,10 @@ async fn a_wrong_handshake_is_closed_and_logged_once() -> Result<()> {
         let log = LogFrom::now(&cluster, leader);
         let mut raw = Raw::dial(cluster.address(leader)).await?;
         raw.send_bytes(&bytes).await?;
-        ensure!(!raw.is_reset().await?, "{word}");
+        // Other clients than dqlite's are told what this port speaks.
+        let is_closed =
+            if bytes[0] == 2 { raw.is_closed().await? } else { !raw.is_reset().await? };
+        ensure!(is_closed, "{word}");
         log.has(&["WARN", word], 1).await?;
     }
     Ok(())

@@ -221,7 +221,8 @@ impl Http {
 
     /// Runs SQL that must succeed, and returns its rows.
     pub async fn rows(&mut self, database: &str, sql: &str) -> Result<Value> {
-        Ok(self.ok(&format!("POST /db/{database}/query"), sql).await.context(sql.to_owned())?["rows"].take())
+        let answer = self.ok(&format!("POST /db/{database}/query"), sql).await;
+        Ok(answer.context(sql.to_owned())?["rows"].take())
     }
 
     /// Creates a database with a schema.

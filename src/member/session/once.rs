@@ -40,7 +40,8 @@ impl Session {
         self.set_request_after(id, age, None);
     }
 
-    /// Like [`Session::set_request`]. With `after`, a position of [`Request::after`] replaces `age`.
+    /// Like [`Session::set_request`]. With `after`, a position of [`Request::after`] replaces
+    /// `age`.
     pub fn set_request_after(&mut self, id: RequestId, age: Duration, after: Option<i64>) {
         // A reader changes nothing that must happen once, and may not store a result.
         if self.permission == Permission::Read {

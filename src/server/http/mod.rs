@@ -104,7 +104,9 @@ impl Http {
             biased;
             served = &mut serving => return served.ok(),
             () = state.closed() => context.closings.note(CLOSED_FOR_ANOTHER),
-            true = is_too_slow => context.closings.note("the head of an HTTP request did not arrive in time"),
+            true = is_too_slow => {
+                context.closings.note("the head of an HTTP request did not arrive in time");
+            }
             _ = stop => {
                 serving.as_mut().graceful_shutdown();
                 return serving.await.ok();

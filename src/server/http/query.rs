@@ -215,8 +215,8 @@ impl Query {
     async fn commit(&self, session: &mut HttpSession, out: &Output) -> Result<(), Problem> {
         if self.key.is_some() {
             if out.bytes.len() + 64 > limits::REQUEST_RESULT_BYTES_MAX {
-                let why = "an answer with an Idempotency-Key has at most 64 KiB, so nothing was done: \
-                           ask for fewer rows back";
+                let why = "an answer with an Idempotency-Key has at most 64 KiB, so nothing was \
+                           done: ask for fewer rows back";
                 return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "SQLITE_TOOBIG", why));
             }
             session.session.set_outcome(&[&self.outcome_head(), &out.bytes[..]].concat())?;

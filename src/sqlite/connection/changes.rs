@@ -282,8 +282,8 @@ impl Connection {
     }
 }
 
-/// Returns the columns of an ordinary table, and none for any other. Uses PRAGMA statements, because
-/// a client's temporary table can hide a function such as `pragma_table_list`.
+/// Returns the columns of an ordinary table, and none for any other. Uses PRAGMA statements,
+/// because a client's temporary table can hide a function such as `pragma_table_list`.
 fn read_columns(raw: &rusqlite::Connection, table: &str) -> rusqlite::Result<Vec<TableColumn>> {
     let (mut is_ordinary, mut columns) = (false, Vec::new());
     raw.pragma(Some("main"), "table_list", table, |row| {

@@ -43,8 +43,8 @@ fn announcing(alpn: &str, authority: &str, identity: Option<&Issued>) -> Result<
     Ok(Arc::new(TlsDial::from(Arc::new(config))))
 }
 
-/// Greets node 1 as the node `from`, with the cluster's true id. Then sends `frame` without waiting.
-/// Returns true if node 1 admitted the connection.
+/// Greets node 1 as the node `from`, with the cluster's true id. Then sends `frame` without
+/// waiting. Returns true if node 1 admitted the connection.
 async fn greet(
     cluster: &Cluster,
     dial: &dyn Dial,

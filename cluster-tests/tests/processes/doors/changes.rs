@@ -13,7 +13,8 @@ const SCHEMA: &str = "CREATE TABLE parent(id INTEGER PRIMARY KEY, name UNIQUE, t
     CREATE TABLE child(id INTEGER PRIMARY KEY, parent REFERENCES parent ON DELETE CASCADE); \
     CREATE TABLE pair(b, a, id, PRIMARY KEY(id, a)) WITHOUT ROWID; \
     CREATE TABLE history(id INTEGER PRIMARY KEY, name); \
-    CREATE TRIGGER noted BEFORE INSERT ON parent BEGIN INSERT INTO history(name) VALUES(new.name); END";
+    CREATE TRIGGER noted BEFORE INSERT ON parent \
+    BEGIN INSERT INTO history(name) VALUES(new.name); END";
 
 /// Some of these fail, wholly or in part.
 const STATEMENTS: &[&str] = &[
@@ -130,7 +131,10 @@ async fn a_consumer_resumes_or_is_told_that_it_is_too_late() -> Result<()> {
     for part in [1..=20_000, 20_001..=50_000] {
         let mut events = Events::open(&mut http, "resumed", &id).await?;
         for n in part {
-            let event = json!({ "kind": "insert", "table": "t", "key": { "rowid": n }, "before": null, "after": { "n": n } });
+            let event = json!({
+                "kind": "insert", "table": "t", "key": { "rowid": n },
+                "before": null, "after": { "n": n },
+            });
             assert_eq!(events.next().await?, Some(event));
         }
         id = events.id;

@@ -1,7 +1,10 @@
 //! Measures the leader's processor time for one request at each door, in alternating rounds. It is
 //! no test of CI. Run it with a release build of the node:
 //!
-//! `QUIRE_BIN=target/release/quire cargo test --workspace --test processes doors::cost -- --ignored --nocapture`
+//! ```text
+//! export QUIRE_BIN=$PWD/target/release/quire
+//! cargo test --workspace --test processes doors::cost -- --ignored --nocapture
+//! ```
 
 use std::sync::Arc;
 

@@ -78,7 +78,8 @@ async fn others_are_served_during_each_attack() -> Result<()> {
         ),
         (
             post(
-                "Quire-Caller: {\"proof\":{\"Trusted\":\"x\"},\"from\":\"\",\"is_exposed\":false}\r\n",
+                "Quire-Caller: {\"proof\":{\"Trusted\":\"x\"},\"from\":\"\",\
+                 \"is_exposed\":false}\r\n",
             ),
             "HTTP/1.1 401",
         ),

@@ -41,15 +41,17 @@ async fn every_kind_of_request_is_answered() -> Result<()> {
         insert(json!({ "type": "ok", "step": 0 })),
         insert(json!({ "type": "ok", "step": 1 })),
     ];
+    let stored = "INSERT INTO t VALUES(:n) RETURNING n, x'ff', 1.5";
+    // SQLite reads `$a(')` as one parameter, so these are two statements.
+    let two = "SELECT $a('); SELECT 2 --'";
     let requests = [
-        json!({ "type": "store_sql", "sql_id": 1, "sql": "INSERT INTO t VALUES(:n) RETURNING n, x'ff', 1.5" }),
+        json!({ "type": "store_sql", "sql_id": 1, "sql": stored }),
         json!({ "type": "batch", "batch": { "steps": steps }, "unknown": [] }),
         json!({ "type": "describe", "sql": "SELECT n FROM t WHERE n IN (?, :b)" }),
         json!({ "type": "sequence", "sql": "BEGIN TRANSACTION READONLY; SELECT 1" }),
         json!({ "type": "get_autocommit" }),
         execute("DELETE FROM t"),
-        // SQLite reads `$a(')` as one parameter, so these are two statements.
-        json!({ "type": "execute", "stmt": { "sql": "SELECT $a('); SELECT 2 --'", "args": [{ "type": "null" }] } }),
+        json!({ "type": "execute", "stmt": { "sql": two, "args": [{ "type": "null" }] } }),
         execute("SELECT 1; SELECT 2"),
         json!({ "type": "close_sql", "sql_id": 1 }),
         json!({ "type": "close" }),
@@ -65,7 +67,8 @@ async fn every_kind_of_request_is_answered() -> Result<()> {
     assert_eq!(batch["step_errors"][1]["code"], "SQLITE_CONSTRAINT");
     assert_eq!((&batch["step_results"][2], &batch["step_errors"][2]), (&Value::Null, &Value::Null));
     let described = json!({
-        "params": [{ "name": null }, { "name": ":b" }], "cols": [{ "name": "n", "decltype": "INT" }],
+        "params": [{ "name": null }, { "name": ":b" }],
+        "cols": [{ "name": "n", "decltype": "INT" }],
         "is_explain": false, "is_readonly": true,
     });
     assert_eq!(results[2]["response"]["result"], described);

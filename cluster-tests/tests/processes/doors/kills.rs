@@ -125,7 +125,7 @@ async fn each_row_is_there_once_and_the_consumer_has_seen_each_in_order() -> Res
         "the consumer saw other rows"
     );
     println!(
-        "{rows} rows in {took:?}, {kills:?} kills, {repeats:?} repeats, {connections} connections of the consumer"
+        "{rows} rows in {took:?}, {kills:?} kills, {repeats:?} repeats, {connections} consumers"
     );
     Ok(())
 }

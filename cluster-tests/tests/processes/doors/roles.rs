@@ -48,7 +48,7 @@ const SQL: &[(&str, Who)] = &[
     ("INSERT INTO words VALUES('_quire_changes is a table')", Write),
     ("PRAGMA ignore_check_constraints = 1", Schema),
     ("DELETE FROM t WHERE rowid = 2", Write),
-    ("CREATE TABLE $(n)", Schema),
+    ("CREATE TABLE $(n PRIMARY KEY)", Schema),
     ("CREATE INDEX $ ON t(n)", Schema),
     ("CREATE VIEW $ AS SELECT 1", Schema),
     ("CREATE TRIGGER $ AFTER DELETE ON copy BEGIN SELECT 1; END", Schema),

@@ -121,7 +121,8 @@ pub const DIGEST_DEEP: u64 = 1;
 pub struct BatchItem {
     /// SQL text.
     pub sql: Text,
-    /// Number of rows that the statement must change, or a query must return. `None` allows any number.
+    /// Number of rows that the statement must change, or a query must return. `None` allows any
+    /// number.
     pub changes: Option<u64>,
     /// Parameters of the statement.
     pub params: Params,
