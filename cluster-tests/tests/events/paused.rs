@@ -48,15 +48,15 @@ async fn open_when_free(provider: &SqlProvider) -> Result<Arc<dyn DataStore>, Er
 async fn owner() -> Result<()> {
     let Ok(url) = std::env::var("OWNER_URL") else { return Ok(()) };
     let mut lock = LeaseOptions { ttl: Duration::from_secs(1), ..LeaseOptions::default() };
-    let clock = std::env::var("OWNER_CLOCK")?;
-    if clock == "frozen" {
+    if std::env::var("OWNER_CLOCK")? == "frozen" {
         lock.clock = Arc::new(ManualClock::new(SystemTime::now()));
     }
     let provider = SqlProvider::connect(&url, PoolOptions::default())?.lock(lock);
     let store = open_when_free(&provider).await?;
     println!("owner: open");
     for number in 0.. {
-        let event = Operation::save_event(envelope(&format!("{clock}-{number}")));
+        // The test may start several owners on one database.
+        let event = Operation::save_event(envelope(&format!("{}-{number}", std::process::id())));
         if let Err(error) = store.persist(event.into()).await {
             println!("owner: {error}");
             break;
