@@ -779,7 +779,15 @@ fn find_program() -> Result<PathBuf> {
     let target = profile_dir.parent().context("where the tests are")?;
     let profile = if profile == "debug" { "dev" } else { profile };
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let built = Command::new(cargo)
+    let mut cargo = Command::new(cargo);
+    // Cargo sets these variables for a test. The build script of `ring` watches them, so with them
+    // this build would compile `ring` and all above it again, and so would the next `cargo test`.
+    let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    for name in names.filter(|it| it.starts_with("CARGO_PKG_") || it.starts_with("CARGO_MANIFEST_"))
+    {
+        cargo.env_remove(name);
+    }
+    let built = cargo
         .args(["build", "--quiet", "--workspace", "--all-features", "--bin", "quire"])
         .args(["--profile", profile])
         .arg("--target-dir")

@@ -175,3 +175,26 @@ impl Dial for PeerTlsDial {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Without renewal, a cluster would stop on the day that its certificates end.
+    #[test]
+    fn an_old_certificate_is_renewed_even_if_the_files_are_wrong() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, Secret::draw()).unwrap();
+        let files = Files { secret: Some(file.path().to_owned()), ..Files::default() };
+        let tls = Tls::load(files, Vec::new(), true).unwrap();
+        let grow_old = || Arc::get_mut(&mut tls.configs.write()).unwrap().made -= 2 * RENEW_AFTER;
+        assert_eq!(tls.reload(), Ok(false));
+        grow_old();
+        assert_eq!((tls.reload(), tls.reload()), (Ok(true), Ok(false)));
+
+        std::fs::write(&file, "short").unwrap();
+        assert!(tls.reload().is_err());
+        grow_old();
+        assert_eq!((tls.reload(), tls.reload()), (Ok(true), Ok(false)));
+    }
+}
