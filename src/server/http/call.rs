@@ -12,7 +12,7 @@ use axum::extract::{FromRequest, FromRequestParts as _, RawPathParams, Request};
 use axum::http::header::{ACCEPT, AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, HOST, ORIGIN};
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
-use axum::http::{HeaderValue, StatusCode, header::AsHeaderName};
+use axum::http::{HeaderValue, StatusCode, Version, header::AsHeaderName};
 use axum::response::Response;
 use base64::Engine as _;
 use bytes::{Bytes, BytesMut};
@@ -46,8 +46,9 @@ pub(super) const MAIN: &str = "main";
 /// Pause between two attempts to reach a leader.
 const LEADER_PAUSE: Duration = Duration::from_millis(25);
 
-/// Longest wait for the body of a refused request.
-const DISCARD_TIME_MAX: Duration = Duration::from_secs(1);
+/// Longest wait for the body of a refused request: before the answer, and after it.
+const DISCARD_BEFORE_MAX: Duration = Duration::from_secs(1);
+const DISCARD_AFTER_MAX: Duration = Duration::from_secs(10);
 
 /// Largest JSON that is parsed on a thread that serves sockets.
 const QUICK_JSON_BYTES_MAX: usize = 256 << 10;
@@ -110,12 +111,18 @@ impl UnreadBody {
         BodyReader { body, home: self.clone(), limit, time_left: limit, bytes: 0 }
     }
 
-    /// Reads and drops the rest of the body, for a moment. HTTP/2 resets a request with an unread
-    /// body, and curl then does not show the answer.
-    pub(super) async fn discard(&self, access: &Access) {
+    /// Reads and drops the rest of the body, for a moment. An unread body ends with a reset, and
+    /// a client that is still sending then does not show the answer.
+    pub(super) async fn discard(&self, access: &Arc<Access>, version: Version) {
         let Some(mut body) = self.0.lock().take().filter(|it| !it.is_end_stream()) else { return };
-        let read = async { while let Some(Ok(_)) = body.frame().await {} };
-        Box::pin(access.let_stranger_wait(DISCARD_TIME_MAX, read)).await;
+        let read = async move { while let Some(Ok(_)) = body.frame().await {} };
+        if version == Version::HTTP_2 {
+            Box::pin(access.let_stranger_wait(DISCARD_BEFORE_MAX, read)).await;
+        } else {
+            // The answer goes first, or `Expect: 100-continue` would ask the client for the body.
+            let access = access.clone();
+            tokio::spawn(async move { access.let_stranger_wait(DISCARD_AFTER_MAX, read).await });
+        }
     }
 }
 

@@ -131,9 +131,7 @@ impl Http {
         head.extensions.insert(connection);
         head.extensions.insert(body.clone());
         let response = self.router.call(hyper::Request::from_parts(head, Body::empty())).await;
-        if version == hyper::Version::HTTP_2 {
-            body.discard(&self.services.context.access).await;
-        }
+        body.discard(&self.services.context.access, version).await;
         let took = clock.monotonic().saturating_sub(began);
         self.durations[usize::from(!is_sql)].observe(took.as_secs_f64());
         response

@@ -136,9 +136,11 @@ async fn a_request_that_has_committed_a_part_is_not_run_again() -> Result<()> {
         (Http::plain(cluster.address(leader)), Http::plain(cluster.address(leader)));
     http.create("shop", "CREATE TABLE t(n UNIQUE ON CONFLICT FAIL); INSERT INTO t VALUES(1)")
         .await?;
-    let slow = execute(&format!("{MANY} SELECT count(*) FROM n"));
-    let mut requests = vec![slow; 900];
-    requests[0] = execute("INSERT INTO t VALUES(random()), (1)");
+    // A former leader can go on with reads. BEGIN IMMEDIATE needs the leader, and commits nothing.
+    let slow = format!("{MANY} SELECT count(*) FROM n, n AS m WHERE m.i = n.i");
+    let round = [&slow, "BEGIN IMMEDIATE", "ROLLBACK"].map(execute);
+    let mut requests = vec![execute("INSERT INTO t VALUES(random()), (1)")];
+    requests.extend(round.into_iter().cycle().take(900));
     let count = "SELECT count(*) FROM t";
     let hand_over = async {
         wait_for("the row", async || {
@@ -150,7 +152,7 @@ async fn a_request_that_has_committed_a_part_is_not_run_again() -> Result<()> {
     let (reply, handed) =
         tokio::join!(pipeline(&mut http, "shop", &Value::Null, &requests), hand_over);
     handed?;
-    ensure!(reply?.text().contains("OUTCOME_UNKNOWN"));
+    reply?.refuses(400, "OUTCOME_UNKNOWN")?;
     assert_eq!(asker.rows("shop", count).await?, json!([[2]]));
     Ok(())
 }

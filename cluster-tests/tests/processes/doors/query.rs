@@ -3,8 +3,11 @@
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::{Cluster, Options, Shared, wait_for};
+use cluster_tests::{Cluster, Options, PATIENCE, Shared, wait_for};
 use serde_json::json;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 use super::{Http, follower};
 
@@ -180,6 +183,23 @@ async fn files_go_out_and_in_and_damaged_ones_change_nothing() -> Result<()> {
     let reply = http.send_bytes("PUT /db/files/file", file.slice(..4096)).await?;
     ensure!(reply.text().contains("use ?replace"), "{}", reply.text());
     assert_eq!(client.digest("files", false).await?.value(), digest);
+    Ok(())
+}
+
+/// Past bug: the node refused an upload by its first bytes, and closed the socket. A client that
+/// sends everything before it reads, as Python's does, saw only "broken pipe".
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_that_is_still_sending_gets_its_refusal() -> Result<()> {
+    const BYTES: usize = 24 << 20;
+    let mut stream = TcpStream::connect(OPEN.get().await?.address(1)).await?;
+    let head = format!(
+        "PUT /db/noise/file HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
+         Content-Length: {BYTES}\r\n\r\n"
+    );
+    stream.write_all(&[head.as_bytes(), &vec![b'x'; BYTES]].concat()).await?;
+    let mut answer = String::new();
+    timeout(PATIENCE, stream.read_to_string(&mut answer)).await??;
+    ensure!(answer.contains("no SQLite database"), "{answer}");
     Ok(())
 }
 
