@@ -191,7 +191,8 @@ async fn files_go_out_and_in_and_damaged_ones_change_nothing() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_that_is_still_sending_gets_its_refusal() -> Result<()> {
     const BYTES: usize = 24 << 20;
-    let mut stream = TcpStream::connect(OPEN.get().await?.address(1)).await?;
+    let cluster = OPEN.get().await?;
+    let mut stream = TcpStream::connect(cluster.address(1)).await?;
     let head = format!(
         "PUT /db/noise/file HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
          Content-Length: {BYTES}\r\n\r\n"
