@@ -111,8 +111,8 @@ impl UnreadBody {
         BodyReader { body, home: self.clone(), limit, time_left: limit, bytes: 0 }
     }
 
-    /// Reads and drops the rest of the body, for a moment. An unread body ends with a reset, and
-    /// a client that is still sending then does not show the answer.
+    /// Reads and drops the rest of the body, within a time limit. Otherwise the request would be
+    /// reset, and a client that is still sending would not show the answer.
     pub(super) async fn discard(&self, access: &Arc<Access>, version: Version) {
         let Some(mut body) = self.0.lock().take().filter(|it| !it.is_end_stream()) else { return };
         let read = async move { while let Some(Ok(_)) = body.frame().await {} };
