@@ -7,13 +7,15 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::try_join_all;
 use quire_events::db::{
-    Access, Batch, Begun, Database, DbError, Dialect, Done, PoolOptions, ReadLevel, Statement,
-    WriteId,
+    self, Access, Batch, Begun, Database, DbError, Dialect, Done, PoolOptions, ReadLevel,
+    Statement, WriteId,
 };
 use quire_events::erasure::Keys;
 use quire_events::limits::{BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX};
 use quire_events::log::{self, Log};
 use quire_events::schema::{create_schema, drop_schema};
+use tokio::io::copy_bidirectional;
+use tokio::net::{TcpListener, TcpStream};
 
 use super::{HOUR, event, is_cluster, polling, refusal};
 use crate::engines::TestDb;
@@ -127,6 +129,27 @@ pub async fn old_id(test: TestDb) -> Result<()> {
     let done = test.db.write(&id, insert(1).into()).await?;
     assert_eq!(test.db.write(&old, insert(1).into()).await?, done);
     Ok(())
+}
+
+/// MariaDB was killed while a connection was being made, and Linux left the client's side open. The
+/// client waited for the server's greeting until its call failed, long after the server was back.
+pub async fn silent_connection(test: TestDb) -> Result<()> {
+    let url = test.url.as_deref().unwrap_or_default();
+    let Some(server) = url.split_once('@').and_then(|(_, rest)| rest.split('/').next()) else {
+        return Ok(());
+    };
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let url = url.replace(server, &listener.local_addr()?.to_string());
+    let db = db::connect(&url, PoolOptions::default())?;
+    let relay = async {
+        let _silent = listener.accept().await?;
+        let (mut client, _) = listener.accept().await?;
+        copy_bidirectional(&mut client, &mut TcpStream::connect(server).await?).await
+    };
+    tokio::select! {
+        row = db.read_one(Statement::new("SELECT 1")) => Ok(row.map(drop)?),
+        ended = relay => bail!("the second connection has ended: {ended:?}"),
+    }
 }
 
 /// A program ignores an error in a transaction, or gives a call up. It cannot commit the rest, and

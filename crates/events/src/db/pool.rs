@@ -100,9 +100,17 @@ impl Pool {
         let idle = self.idle.lock().pop();
         let (connection, opened) = match idle {
             Some(idle) => (idle.connection, idle.opened),
-            None => (self.connector.connect().await?, Instant::now()),
+            None => (self.connect().await?, Instant::now()),
         };
         Ok(Lent { connection, opened, pool: self.clone(), _permit: permit })
+    }
+
+    /// Leaves time for a retry. A server that dies during the handshake may never close the
+    /// connection, and a client of MariaDB does not notice that: it waits for the server to speak.
+    async fn connect(&self) -> Result<Box<dyn Connection>, DbError> {
+        let limit = self.options.timeout / 3;
+        let late = |_| Err(DbError::Lost(format!("no connection within {limit:?}")));
+        tokio::time::timeout(limit, self.connector.connect()).await.unwrap_or_else(late)
     }
 
     /// Closes all unused connections. After one connection has broken, the others probably have.
