@@ -184,11 +184,10 @@ impl NodeGate {
     /// Handler for clients' requests about the schema gate.
     pub(crate) fn reporter(&self) -> Arc<SchemaReporter> {
         Arc::new(SchemaReporter {
-            node: self.member.id(),
+            member: self.member.clone(),
             cluster: self.cluster.clone(),
             client: self.client.clone(),
             database: self.database.clone(),
-            clock: self.member.env().clock.clone(),
             offline_min: OFFLINE_MIN,
         })
     }

@@ -6,10 +6,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quire_base::{Clock, NodeId};
 use quire_client::wire::{SchemaNode, SchemaStatus};
 use quire_client::{Begin, Client, Text};
 use quire_schema::{Cluster, Error, Gate, NodeStatus, nodes, with_present_names};
+
+use crate::member::Member;
 
 /// Time limit for reading the table of nodes.
 const READ_MAX: Duration = Duration::from_secs(5);
@@ -19,14 +20,12 @@ const PENDING: (&str, &str) = ("Pending", "has not passed its gate yet");
 
 /// Source of reports about the schema gate.
 pub struct SchemaReporter {
-    pub node: NodeId,
+    pub member: Arc<Member>,
     pub cluster: Cluster,
     /// Client that reads the table of nodes from the leader. It connects as a member, so the leader
     /// serves it even while ordinary clients are refused.
     pub client: Client,
     pub database: String,
-    /// Clock that measures the time since the last heartbeats.
-    pub clock: Arc<dyn Clock>,
     /// Lower bound for the offline threshold, which is stored in the database. A node counts as
     /// offline when its last heartbeat is older than the threshold.
     pub offline_min: Duration,
@@ -35,6 +34,9 @@ pub struct SchemaReporter {
 impl SchemaReporter {
     pub async fn report(&self) -> SchemaStatus {
         let gate = self.cluster.gate().borrow().clone();
+        // After the gate has opened, clients are refused until this replica has the new schema.
+        let refusal =
+            if gate == Gate::Ready { self.member.refusal_reason() } else { Some(gate.to_string()) };
         let level = self.cluster.level().unwrap_or_default();
         let (nodes, trouble) = match tokio::time::timeout(READ_MAX, self.nodes(&gate)).await {
             Ok(Ok(nodes)) => (nodes, String::new()),
@@ -42,12 +44,12 @@ impl SchemaReporter {
             Err(_) => (Vec::new(), "the leader did not answer in time".to_owned()),
         };
         SchemaStatus {
-            node: self.node,
+            node: self.member.id(),
             database: Text::from(self.database.as_str()),
             schema: level.schema,
             api_extensions: level.api_extensions,
-            gate: Text::from(gate.to_string()),
-            open: u64::from(gate == Gate::Ready),
+            open: u64::from(refusal.is_none()),
+            gate: Text::from(refusal.unwrap_or_else(|| gate.to_string())),
             nodes,
             trouble: Text::from(trouble),
         }
@@ -61,7 +63,7 @@ impl SchemaReporter {
         let all = nodes::all(&mut *tx).await?;
         let pending = nodes::pending(&mut *tx).await?;
         let threshold = nodes::offline_threshold(&mut *tx).await?.max(self.offline_min);
-        let now = i64::try_from(self.clock.unix().as_secs()).unwrap_or(i64::MAX);
+        let now = i64::try_from(self.member.env().clock.unix().as_secs()).unwrap_or(i64::MAX);
         let migrating =
             if let Gate::Migrating(since) = gate { Some(since.elapsed()) } else { None };
         // A migration holds the write lock, so no heartbeats can be written while it runs. Its
@@ -69,7 +71,7 @@ impl SchemaReporter {
         let statuses =
             NodeStatus::of(&all, now, threshold.saturating_add(migrating.unwrap_or_default()));
         let reply = all.into_iter().zip(statuses).map(|(node, status)| {
-            let own = migrating.filter(|_| node.id == self.node);
+            let own = migrating.filter(|_| node.id == self.member.id());
             let status = own.map_or(status, NodeStatus::Migrating);
             let words = (status.to_string(), status.message());
             line(node, words)

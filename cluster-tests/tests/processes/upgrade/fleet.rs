@@ -153,9 +153,7 @@ impl Fleet {
         let waited = wait_for(&what, async || {
             last = self.report(id).await;
             let found = last.as_ref().is_some_and(|report| report.gate.to_string() == gate);
-            // A node reports that the database is online a moment before it lets clients in.
-            let admits = || self.last_life(id).contains("the schema gate is open");
-            Ok((found && (gate != OPEN || admits())).then_some(()))
+            Ok(found.then_some(()))
         });
         let waited = waited.await;
         waited.with_context(|| format!("it says {:?}", last.map(|last| last.gate)))
