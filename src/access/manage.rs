@@ -42,6 +42,7 @@ const PASSWORD_BYTES: std::ops::RangeInclusive<usize> = 8..=1024;
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct UserChange {
     password: Option<String>,
+    remove_password: bool,
     /// Role by database. It replaces all earlier roles.
     pub roles: Option<BTreeMap<String, String>>,
 }
@@ -159,6 +160,13 @@ impl Access {
         }
         let mut statements =
             vec![statement("INSERT OR IGNORE INTO users(name) VALUES(?)", [name.into()])];
+        if change.remove_password {
+            if change.password.is_some() {
+                return refuse("give either a password or remove_password");
+            }
+            let row = [name.into()];
+            statements.push(statement("UPDATE users SET password = NULL WHERE name = ?", row));
+        }
         if let Some(password) = &change.password {
             if !PASSWORD_BYTES.contains(&password.len()) || Caller::is_token(password) {
                 return refuse("a password has 8 to 1,024 bytes, and does not begin with qt_");
@@ -168,6 +176,10 @@ impl Access {
             statements.push(statement("UPDATE users SET password = ? WHERE name = ?", row));
         }
         self.change(|rules| {
+            // A typing error must not add a user, and leave the password of the right one.
+            if change.remove_password {
+                check_user(rules, name)?;
+            }
             let others = || rules.tables().users.iter().filter(|(other, _)| *other != name);
             check_count(others().count(), "users")?;
             let Some(roles) = &change.roles else { return Ok(statements) };

@@ -2,9 +2,10 @@
 //! 19 MiB, so a good password is remembered for a minute.
 //!
 //! *Invariant*: two checks run at a time. One address gets at most five wrong guesses a second.
+//! All addresses of an IPv6 network (/64) count as one.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -67,6 +68,16 @@ impl Passwords {
         executor.blocking(move || (work(), permit).0).await
     }
 
+    fn queue(&self, from: Option<IpAddr>) -> &Arc<tokio::sync::Mutex<()>> {
+        // A host may use every address of its IPv6 network.
+        let guesser = from.map(|address| match address {
+            IpAddr::V4(_) => address,
+            IpAddr::V6(host) => Ipv6Addr::from_bits(host.to_bits() >> 64 << 64).into(),
+        });
+        let hash = id_and_hash(&format!("{guesser:?} {}", self.salt)).1;
+        &self.queues[usize::from(hash[0]) % QUEUES]
+    }
+
     fn is_remembered(&self, key: &Hash) -> bool {
         self.good.lock().get(key).is_some_and(|at| at.elapsed() < REMEMBERED_FOR)
     }
@@ -110,9 +121,7 @@ impl Access {
     }
 
     async fn wait_for_turn(&self, from: Option<IpAddr>) -> Option<OwnedMutexGuard<()>> {
-        let Passwords { queues, salt, .. } = &self.passwords;
-        let address = from.map(|address| address.to_string()).unwrap_or_default();
-        let queue = &queues[usize::from(id_and_hash(&(address + salt)).1[0]) % QUEUES];
+        let queue = self.passwords.queue(from);
         if let Ok(turn) = queue.clone().try_lock_owned() {
             return Some(turn);
         }
@@ -141,5 +150,24 @@ impl Access {
             tokio::time::sleep_until(began + FAILURE_TAKES).await;
         }
         Some(is_good)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn an_ipv6_network_has_one_queue() {
+        let passwords = Passwords::default();
+        let queues = |pattern: &str| {
+            let address = |n: u8| pattern.replace('N', &n.to_string()).parse().unwrap();
+            let queue = |n| Arc::as_ptr(passwords.queue(Some(address(n))));
+            (1..100).map(queue).collect::<BTreeSet<_>>().len()
+        };
+        assert_eq!(queues("2001:db8:0:1:N::N"), 1);
+        assert!(queues("2001:db8:0:N::1") > 1 && queues("10.0.0.N") > 1);
     }
 }

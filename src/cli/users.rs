@@ -54,6 +54,9 @@ pub(crate) enum UserCommand {
         /// File with a password for HTTP Basic
         #[arg(long, value_name = "FILE")]
         password_file: Option<PathBuf>,
+        /// Remove the user's password; its tokens stay valid
+        #[arg(long, conflicts_with = "password_file")]
+        remove_password: bool,
     },
     /// List the users with their roles and tokens
     List {
@@ -131,7 +134,7 @@ fn grant(text: &str) -> Result<(String, Permission), &'static str> {
 
 pub(crate) async fn user(api: &Api, command: &UserCommand) -> Result<()> {
     match command {
-        UserCommand::Add { name, role, password_file } => {
+        UserCommand::Add { name, role, password_file, remove_password } => {
             let read = |path: &PathBuf| {
                 std::fs::read_to_string(path).with_context(|| path.display().to_string())
             };
@@ -139,8 +142,11 @@ pub(crate) async fn user(api: &Api, command: &UserCommand) -> Result<()> {
             let password = password.as_ref().map(|text| text.trim_end_matches(['\r', '\n']));
             let roles: Map<_, _> =
                 role.iter().map(|(on, role)| (on.clone(), role.name().into())).collect();
-            let change =
-                json!({ "password": password, "roles": (!roles.is_empty()).then_some(roles) });
+            let change = json!({
+                "password": password,
+                "remove_password": remove_password,
+                "roles": (!roles.is_empty()).then_some(roles),
+            });
             api.call(Method::PUT, &format!("/users/{name}"), change).await?;
             say(format_args!("{name}: saved"));
         }

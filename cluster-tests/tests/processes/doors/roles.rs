@@ -406,6 +406,13 @@ async fn a_removed_user_loses_its_transaction_its_streams_and_its_password() -> 
     for wrong in ["Write:wrong", "Read:", "unknown:correct horse"] {
         basic(wrong)?.send("GET /version", "").await?.refuses(401, "UNAUTHORIZED")?;
     }
+    // Its password can be removed alone.
+    ensure!(control(secure.cluster.dir(1), "user add Wirte --remove-password").is_err());
+    control(secure.cluster.dir(1), "user add Write --remove-password")?;
+    basic("Write:correct horse")?.send("GET /version", "").await?.refuses(401, "UNAUTHORIZED")?;
+    admin.ok("PUT /users/Write", json!({ "password": "correct horse" })).await?;
+    basic("Write:correct horse")?.rows("shop", "SELECT 1").await?;
+
     let mut events = Events::open(&mut secure.http(1, writer)?, "shop", "now").await?;
     let mut raw = connect(secure, writer).await?;
     raw.ask(&open("shop")).await?;
