@@ -427,6 +427,12 @@ fn bytes_in(path: &Path) -> u64 {
     }
 }
 
+/// Returns true if the log tells of the end of a snapshot or a transaction in the database.
+fn was_ended(log: &str, database: &str) -> bool {
+    let mut lines = log.lines().filter(|line| line.contains(database));
+    lines.any(|line| line.contains("closed old snapshots") || line.contains("was rolled back"))
+}
+
 async fn end_sessions(client: &Client) -> Result<()> {
     for session in client.sessions().await?.sessions {
         if session.database.to_string().starts_with(OPERATOR.name)
@@ -533,15 +539,23 @@ async fn what_is_there_is_what_the_client_was_told() -> Result<()> {
     stage
         .play(&[GIVEN_UP], async |rows| {
             client.checkpoint("probe").await?;
-            for row in rows {
-                client.database(&row.database).execute(CONTENDER, ()).await?;
-            }
-            // Leaves about 4 MiB free. The node then counts its disk as nearly full, but the
-            // checkpoint still fits.
-            let used = bytes_in(cluster.dir(cluster.wait_for_leader().await?));
-            resize(&format!("{} MiB", (used >> 20) + 4)).await?;
-            client.checkpoint("probe").await?;
-            resize("none").await
+            let (leader, mut open) = (cluster.wait_for_leader().await?, rows.to_vec());
+            // The node may make a checkpoint by itself while it still has space. That one keeps the
+            // old pages, so their database needs another round.
+            wait_for("the snapshots to be closed", async || {
+                for row in &open {
+                    client.database(&row.database).execute(CONTENDER, ()).await?;
+                }
+                // Leaves about 4 MiB free. The node then counts its disk as nearly full, but the
+                // checkpoint still fits.
+                resize(&format!("{} MiB", (bytes_in(cluster.dir(leader)) >> 20) + 4)).await?;
+                client.checkpoint("probe").await?;
+                resize("none").await?;
+                let log = cluster.log(leader);
+                open.retain(|row| !was_ended(&log, &row.database));
+                Ok(open.is_empty().then_some(()))
+            })
+            .await
         })
         .await?;
     stage
