@@ -176,7 +176,7 @@ impl Access {
             statements.push(statement("UPDATE users SET password = ? WHERE name = ?", row));
         }
         self.change(|rules| {
-            // A typing error must not add a user, and leave the password of the right one.
+            // Otherwise a mistyped name would add a user, and no password would be removed.
             if change.remove_password {
                 check_user(rules, name)?;
             }

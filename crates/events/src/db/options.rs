@@ -13,7 +13,7 @@ pub struct PoolOptions {
     /// Age after which a connection is closed. Default: 10 minutes.
     pub lifetime_max: Duration,
     /// Time limit of an attempt, and the time after which no retry begins. Default: 15 s.
-    /// Connecting to a server may take a third of it.
+    /// A third of it is the time limit for a new connection.
     pub timeout: Duration,
     /// Interval at which a watch polls for commits that it cannot learn of. Default: 100 ms.
     pub poll_every: Duration,

@@ -105,8 +105,8 @@ impl Pool {
         Ok(Lent { connection, opened, pool: self.clone(), _permit: permit })
     }
 
-    /// Leaves time for a retry. A server that dies during the handshake may never close the
-    /// connection, and a client of MariaDB does not notice that: it waits for the server to speak.
+    /// Connects, or gives up early enough for a retry. If a server dies during the handshake, the
+    /// connection may stay open. A client of MariaDB would then wait for the server's greeting.
     async fn connect(&self) -> Result<Box<dyn Connection>, DbError> {
         let limit = self.options.timeout / 3;
         let late = |_| Err(DbError::Lost(format!("no connection within {limit:?}")));
