@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, anyhow};
+use futures::future::{join_all, try_join_all};
 use quire_events::async_trait;
 use quire_events::clock::{Clock, ManualClock};
 use quire_events::db::{Database, DbError, Dialect, PoolOptions};
 use quire_events::lease::LeaseOptions;
+use quire_events::limits::BATCH_OPERATIONS_MAX;
 use quire_events::persistence::sql::{self, Driver};
 use quire_events::persistence::{
     self, AggregateMetaData, Batch, DataStore, DataStoreSet, Envelope, Error, Event,
@@ -17,7 +19,7 @@ use quire_events::persistence::{
 };
 use tokio::sync::watch;
 
-use crate::engines::{TestDb, on_engines};
+use crate::engines::{Engine, TestDb, on_engines};
 use quire_events::persistence::provider_tests;
 
 const TTL: Duration = Duration::from_secs(60);
@@ -35,6 +37,7 @@ on_engines!(sqlite, cluster, postgres, mariadb:
     refused_renewal_loses_the_lock,
     failed_renewal_loses_the_lock,
     expired_lock_of_another_application_is_no_obstacle,
+    stale_owner_never_commits_a_group,
 );
 
 async fn suite(provider: Arc<dyn Provider>, twin: Arc<dyn Provider>) -> Result<()> {
@@ -403,6 +406,35 @@ async fn stale_owner_never_commits(test: TestDb) -> Result<()> {
     third.close().await?;
     expect_lost(&second, Error::LockExpired).await;
     Ok(step(&open_at(&test, Duration::ZERO).await?, 0).await?)
+}
+
+/// A stale owner sends many batches at once, so that they share a transaction. All of them fail.
+async fn stale_owner_never_commits_a_group(test: TestDb) -> Result<()> {
+    let (stale, successor) = (open_at(&test, Duration::ZERO).await?, open_at(&test, TTL).await?);
+    let results = join_all((0..20).map(|from| step(&stale, from))).await;
+    assert_eq!(results, vec![Err(Error::LockExpired); 20]);
+    expect_lost(&stale, Error::LockExpired).await;
+    Ok(step(&successor, 0).await?)
+}
+
+/// Batches that wait at the same time share a commit, up to the limit of one batch. The runtime
+/// has one thread, so all batches wait before the store's task runs.
+#[tokio::test]
+async fn waiting_batches_share_a_commit() -> Result<()> {
+    const COMMITS: &str = "SELECT count(*) FROM ev_request";
+    let engine = Engine::Sqlite(tempfile::tempdir()?);
+    let test = engine.database().await?;
+    let store = open_at(&test, Duration::ZERO).await?;
+    for (operations, commits) in [(1, 1), (BATCH_OPERATIONS_MAX / 4, 5)] {
+        let before = test.integer(COMMITS).await?;
+        let batch = |number| {
+            let save = |at| Operation::save_offset(format!("{operations}.{number}.{at}"), 0, 1);
+            store.persist((0..operations).map(save).collect())
+        };
+        try_join_all((0..20).map(batch)).await?;
+        assert_eq!(test.integer(COMMITS).await?, before + commits);
+    }
+    Ok(store.close().await?)
 }
 
 /// An owner sleeps through its time to live. Its lock is lost, although no other owner has come.

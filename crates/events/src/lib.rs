@@ -41,6 +41,7 @@
 pub mod backoff;
 pub mod checkpoint;
 pub mod clock;
+mod combine;
 #[cfg(feature = "conductor")]
 pub mod conductor;
 pub mod db;

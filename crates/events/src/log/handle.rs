@@ -2,21 +2,22 @@
 
 use std::sync::Arc;
 
-use super::combine::Combiner;
 use super::error::Error;
 use super::event::{Condition, Filter, NewEvent};
 use super::plan::{Append, Plan};
 use super::read::{Cursor, Follower};
 use super::table::LogTable;
-use crate::db::{Database, WriteId};
+use crate::combine::{Combiner, Target};
+use crate::db::{Database, Fate, WriteId};
 use crate::lease::Fence;
+use crate::limits::APPEND_EVENTS_MAX;
 
 /// A log. Cheap to clone. Any number of processes may use the same log.
 #[derive(Clone)]
 pub struct Log {
     db: Arc<dyn Database>,
     table: LogTable,
-    combiner: Combiner,
+    combiner: Combiner<Appender>,
 }
 
 impl Log {
@@ -27,7 +28,8 @@ impl Log {
     }
 
     fn of(db: Arc<dyn Database>, table: LogTable) -> Log {
-        Log { combiner: Combiner::spawn(db.clone(), table.clone()), db, table }
+        let combiner = Combiner::spawn(Appender { db: db.clone(), table: table.clone() });
+        Log { db, table, combiner }
     }
 
     /// Sets the size limit of a payload. The default is 1 MiB. A whole write has at most 15 MiB.
@@ -56,7 +58,7 @@ impl Log {
         if events.iter().any(|event| event.source.as_ref().is_some_and(|it| it.version.is_some())) {
             return self.append_if(events, Vec::new()).await;
         }
-        self.combiner.append(events).await
+        self.combiner.write(events).await
     }
 
     /// Appends events if all conditions hold. Returns the position of the last event.
@@ -95,6 +97,39 @@ impl Log {
 
     fn cursor(&self, filter: Filter) -> Cursor {
         Cursor::new(self.db.clone(), self.table.clone(), filter)
+    }
+}
+
+/// Commits the appends without conditions of one [`Log`] and its clones.
+struct Appender {
+    db: Arc<dyn Database>,
+    table: LogTable,
+}
+
+impl Target for Appender {
+    type Item = NewEvent;
+    type Output = u64;
+    type Error = Error;
+
+    const ITEMS_MAX: usize = APPEND_EVENTS_MAX;
+
+    fn bytes(event: &NewEvent) -> usize {
+        event.bytes()
+    }
+
+    fn is_refusal(error: &Error) -> bool {
+        !matches!(error, Error::Db(error) if error.fate() != Fate::Reject)
+    }
+
+    async fn commit(&self, appends: &[Vec<NewEvent>]) -> Result<Vec<u64>, Error> {
+        let all = Append { log: &self.table, events: appends.concat(), only_if: Vec::new() };
+        let mut later = all.events.len() as u64;
+        let head = append_all(&*self.db, &WriteId::random(), vec![all], None).await?[0];
+        let last_position = |events: &Vec<NewEvent>| {
+            later -= events.len() as u64;
+            head - later
+        };
+        Ok(appends.iter().map(last_position).collect())
     }
 }
 

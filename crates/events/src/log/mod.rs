@@ -9,14 +9,12 @@
 //! | `error` | reasons why an append or a read fails |
 //! | `table` | the SQL for one log |
 //! | `plan` | an append as a batch, and the meaning of its results |
-//! | `combine` | appends that wait at the same time share one write |
 //! | `pages`, `read` | pages of rows; cursors and followers |
 //! | `handle` | [`Log`] |
 //!
 //! *Invariant*: number n + 1 is given out only after n was committed or rolled back. So a reader
 //! that sees an event also sees all events before it.
 
-mod combine;
 mod error;
 mod event;
 mod handle;

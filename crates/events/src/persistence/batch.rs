@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use prost::Message as _;
 
 use super::data::ProcessInstance;
-use super::envelope::Envelope;
 use super::error::Error;
 use super::operation::{Operation, OperationVisitor};
 use crate::limits::{
@@ -60,12 +59,12 @@ impl Batch {
     pub fn validate(&self, application_key: &str) -> Result<(), Error> {
         check_count("operations in the batch", self.0.len(), BATCH_OPERATIONS_MAX)
             .map_err(Error::Invalid)?;
-        let mut bytes = 0;
         for (number, operation) in (1..).zip(&self.0) {
-            bytes += check(operation, application_key).map_err(|why| {
+            check(operation, application_key).map_err(|why| {
                 Error::Invalid(format!("operation {number} ({}): {why}", operation.name()))
             })?;
         }
+        let bytes = self.0.iter().map(content_bytes).sum();
         check_size("the batch", bytes, CONTENT_BYTES_MAX).map_err(Error::Invalid)
     }
 }
@@ -92,32 +91,37 @@ fn entity(operation: &Operation) -> Vec<&str> {
     }
 }
 
-/// Checks one operation, and returns the size of its content.
-fn check(operation: &Operation, application_key: &str) -> Result<usize, String> {
-    let envelope = |it: &Envelope| it.validate().map(|()| it.encoded_len());
-    let bytes = match operation {
+/// Returns the size of an operation's envelope or state.
+pub(super) fn content_bytes(operation: &Operation) -> usize {
+    match operation {
+        Operation::SaveProcessInstance(it) => it.instance.packet.data.len(),
+        Operation::SaveEvent(it) => it.envelope.encoded_len(),
+        Operation::SaveQueueMessage(it) => it.message.envelope.encoded_len(),
+        _ => 0,
+    }
+}
+
+fn check(operation: &Operation, application_key: &str) -> Result<(), String> {
+    match operation {
         Operation::SaveAggregateMetaData(it) => {
             check_text("the last event's id", &it.meta_data.last_event_id, NAME_BYTES_MAX)?;
-            0
         }
         Operation::SaveProcessInstance(it) => {
             let packet = &it.instance.packet;
             check_text("the media type", &packet.media_type, NAME_BYTES_MAX)?;
             check_size("the data", packet.data.len(), PAYLOAD_BYTES_MAX)?;
-            packet.data.len()
         }
         Operation::SaveEvent(it) => {
-            let (bytes, source) = (envelope(&it.envelope)?, &it.envelope.source_application.key);
+            it.envelope.validate()?;
+            let source = &it.envelope.source_application.key;
             if source != application_key {
                 return Err(format!(
                     "the event is from the application '{source}', not from '{application_key}'"
                 ));
             }
-            bytes
         }
-        Operation::SaveQueueMessage(it) => envelope(&it.message.envelope)?,
-        _ => 0,
-    };
-    entity(operation).iter().try_for_each(|key| check_name("a key or id", key, NAME_BYTES_MAX))?;
-    Ok(bytes)
+        Operation::SaveQueueMessage(it) => it.message.envelope.validate()?,
+        _ => {}
+    }
+    entity(operation).iter().try_for_each(|key| check_name("a key or id", key, NAME_BYTES_MAX))
 }

@@ -53,6 +53,7 @@ pub(super) const CASES: Table = table! {
     121 "names that differ by case or a last space are different" => similar_names(),
     122 "data is there after the store is opened again" => reopen(),
     123 "one of many concurrent saves of a revision wins" => race(),
+    124 "concurrent batches each get their own result" => concurrent_batches(),
 };
 
 fn data(bytes: usize) -> Bytes {
@@ -400,4 +401,39 @@ async fn race(it: &Fixture<'_>) -> Outcome {
         }
     }
     expect_each(it, 2).await
+}
+
+/// Runs two rounds of batches. In the second, one batch has a conflict and one has a duplicate.
+async fn concurrent_batches(it: &Fixture<'_>) -> Outcome {
+    let stale = Operation::save_aggregate(aggregate("0", 0));
+    let batch = |number: usize| {
+        let events = (0..number % 3).map(|at| it.save_event(&format!("{number}.{at}")));
+        let last = match number {
+            14 => stale.clone(),
+            17 => it.save_event("1.0"),
+            _ => Operation::save_aggregate(aggregate(&number.to_string(), 0)),
+        };
+        events.chain([last]).collect()
+    };
+    let mut results = join_all((0..10).map(|number| it.persist(batch(number)))).await;
+    results.extend(join_all((10..20).map(|number| it.persist(batch(number)))).await);
+    let mut wanted = Vec::new();
+    for (number, result) in results.into_iter().enumerate() {
+        match number {
+            14 => assert_eq!(result, Err(conflict(stale.clone()))),
+            17 => assert_eq!(result, Err(Error::DuplicateEvent("1.0".to_owned()))),
+            _ => {
+                let offsets = result?.event_offsets;
+                assert_eq!(offsets.len(), number % 3, "the events of batch {number}");
+                let ids = (0..number % 3).map(|at| format!("{number}.{at}"));
+                let events: Vec<_> = ids.map(|id| it.event(&id, offsets[&id])).collect();
+                assert!(events.is_sorted_by(|first, next| first.offset + 1 == next.offset));
+                wanted.extend(events);
+                it.expect_aggregate(aggregate(&number.to_string(), 1)).await?;
+            }
+        }
+    }
+    wanted.sort_by_key(|event| event.offset);
+    assert_eq!(it.by_type(&["A"], 0).await?, wanted);
+    Ok(())
 }

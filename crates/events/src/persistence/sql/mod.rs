@@ -4,17 +4,19 @@
 //! | file | content |
 //! |---|---|
 //! | `driver` | the SQL of the six concerns |
-//! | `plan` | a batch of operations as a batch of statements |
+//! | `plan` | an operation as statements |
+//! | `writer` | batches as one transaction |
 //! | `store` | the data store |
 //! | `provider` | [`SqlProvider`] |
 //!
-//! *Invariant*: the first statement of every batch checks the lock's fence. So an owner that was
+//! *Invariant*: the first statement of every write checks the lock's fence. So an owner that was
 //! paused cannot commit after another has taken over.
 
 mod driver;
 mod plan;
 mod provider;
 mod store;
+mod writer;
 
 pub use driver::{
     AggregateDriver, Driver, EventDriver, LockDriver, OffsetDriver, ProcessDriver, QueueDriver,

@@ -8,6 +8,8 @@ use tokio::sync::RwLock;
 use super::driver::Driver;
 use super::plan::Planner;
 use super::store::Store;
+use super::writer::Writer;
+use crate::combine::Combiner;
 use crate::db::{self, Database, DbError, PoolOptions};
 use crate::lease::LeaseOptions;
 use crate::log::LogTable;
@@ -72,8 +74,10 @@ impl Provider for SqlProvider {
         let (db, driver) = (self.db.clone(), self.compatible_driver().await?);
         let log = LogTable::open(&*db, "persistence", application_key).await?;
         let lease = driver.acquire_lock(db.clone(), application_key, &self.lock).await?;
-        let lease = RwLock::new(Some(lease.ok_or(Error::DataStoreLocked)?));
+        let lease = lease.ok_or(Error::DataStoreLocked)?;
         let sql = Planner { driver, dialect: db.dialect(), app: application_key.to_owned(), log };
-        Ok(Arc::new(Store { db, sql: Arc::new(sql), lease }))
+        let (sql, fence) = (Arc::new(sql), lease.fence().clone());
+        let combiner = Combiner::spawn(Writer { db: db.clone(), sql: sql.clone(), fence });
+        Ok(Arc::new(Store { db, sql, combiner, lease: RwLock::new(Some(lease)) }))
     }
 }

@@ -6,7 +6,9 @@ use async_trait::async_trait;
 use tokio::sync::RwLock;
 
 use super::plan::Planner;
-use crate::db::{self, Database, DbError, Done, ReadLevel, WriteId};
+use super::writer::Writer;
+use crate::combine::Combiner;
+use crate::db::{self, Database, DbError, ReadLevel};
 use crate::lease::Lease;
 use crate::log::{Filter, Pages, Window};
 use crate::payload::Packet;
@@ -15,7 +17,6 @@ use crate::persistence::data::{
     AggregateMetaData, BatchResult, Event, ProcessInstance, QueueMessage,
 };
 use crate::persistence::error::Error;
-use crate::persistence::operation::Operation;
 use crate::persistence::store::{
     AggregateRepository, DataStore, EventRepository, EventResult, OffsetRepository, Persister,
     ProcessRepository, QueueRepository,
@@ -24,6 +25,7 @@ use crate::persistence::store::{
 pub(super) struct Store {
     pub(super) db: Arc<dyn Database>,
     pub(super) sql: Arc<Planner>,
+    pub(super) combiner: Combiner<Writer>,
     /// `None` after the store was closed. A running batch holds the lock for reading.
     pub(super) lease: RwLock<Option<Lease>>,
 }
@@ -51,39 +53,14 @@ impl Persister for Store {
         if batch.0.is_empty() {
             return Ok(BatchResult::default());
         }
-        self.write(lease, &batch.0).await
+        match self.combiner.write(batch.0).await {
+            Err(Error::LockExpired) => Err(lease.note_fenced().into()),
+            result => result,
+        }
     }
 }
 
 impl Store {
-    async fn write(&self, lease: &Lease, operations: &[Operation]) -> Result<BatchResult, Error> {
-        let Planner { driver, dialect, log, .. } = &*self.sql;
-        let ids: Vec<&String> = operations.iter().filter_map(event_id).collect();
-        let mut batch = db::Batch::from(lease.fence().check(*dialect));
-        let mut later = ids.len() as u64;
-        if later > 0 {
-            // The log is locked before any other row. Two batches with events then cannot deadlock.
-            batch.statements.push(driver.update_next_offset(log, later));
-            batch.statements.push(driver.select_next_event_offset(log));
-        }
-        let mut causes = vec![None; batch.statements.len()];
-        for operation in operations {
-            later -= u64::from(event_id(operation).is_some());
-            batch.statements.extend(self.sql.plan(operation, later)?);
-            causes.resize(batch.statements.len(), Some(operation));
-        }
-        let done = self.db.write(&WriteId::random(), batch).await.map_err(|error| {
-            match error.statement().map(|index| (index, causes.get(index).copied().flatten())) {
-                Some((0, _)) => lease.note_fenced().into(),
-                Some((_, Some(operation))) => Error::caused_by(operation),
-                _ => Error::Db(error),
-            }
-        })?;
-        let next = if ids.is_empty() { 0 } else { Done::number(&done, 2)? };
-        let offsets = ids.into_iter().cloned().rev().zip((0..next).rev());
-        Ok(BatchResult { event_offsets: offsets.collect() })
-    }
-
     /// Returns the matching events from the offset `from` on.
     async fn events(&self, filter: Filter, from: u64) -> Result<Box<dyn EventResult>, Error> {
         filter.check().map_err(Error::Invalid)?;
@@ -99,13 +76,6 @@ impl Store {
     /// Returns the first value of a query's first row.
     async fn number(&self, query: db::Statement) -> Result<Option<u64>, DbError> {
         self.db.read_one(query).await?.map(|mut row| row.take(0)).transpose()
-    }
-}
-
-fn event_id(operation: &Operation) -> Option<&String> {
-    match operation {
-        Operation::SaveEvent(it) => Some(&it.envelope.message_id),
-        _ => None,
     }
 }
 

@@ -1,0 +1,77 @@
+//! Commits the batches of one data store, several in one transaction if they wait together.
+
+use std::sync::Arc;
+
+use super::plan::Planner;
+use crate::combine::Target;
+use crate::db::{Batch, Database, Done, Fate, WriteId};
+use crate::lease::Fence;
+use crate::limits::BATCH_OPERATIONS_MAX;
+use crate::persistence::batch::content_bytes;
+use crate::persistence::data::BatchResult;
+use crate::persistence::error::Error;
+use crate::persistence::operation::Operation;
+
+pub(super) struct Writer {
+    pub(super) db: Arc<dyn Database>,
+    pub(super) sql: Arc<Planner>,
+    pub(super) fence: Fence,
+}
+
+impl Target for Writer {
+    type Item = Operation;
+    type Output = BatchResult;
+    type Error = Error;
+
+    const ITEMS_MAX: usize = BATCH_OPERATIONS_MAX;
+
+    fn bytes(operation: &Operation) -> usize {
+        content_bytes(operation)
+    }
+
+    fn is_refusal(error: &Error) -> bool {
+        match error {
+            Error::Db(error) => error.fate() == Fate::Reject,
+            other => *other != Error::LockExpired,
+        }
+    }
+
+    async fn commit(&self, batches: &[Vec<Operation>]) -> Result<Vec<BatchResult>, Error> {
+        let Planner { driver, dialect, log, .. } = &*self.sql;
+        let operations = batches.iter().flatten();
+        let events = operations.clone().filter_map(event_id).count() as u64;
+        let mut batch = Batch::from(self.fence.check(*dialect));
+        if events > 0 {
+            // The log is locked before any other row. Two batches with events then cannot deadlock.
+            batch.statements.push(driver.update_next_offset(log, events));
+            batch.statements.push(driver.select_next_event_offset(log));
+        }
+        let (mut causes, mut later) = (vec![None; batch.statements.len()], events);
+        for operation in operations {
+            later -= u64::from(event_id(operation).is_some());
+            batch.statements.extend(self.sql.plan(operation, later)?);
+            causes.resize(batch.statements.len(), Some(operation));
+        }
+        let done = self.db.write(&WriteId::random(), batch).await.map_err(|error| {
+            match error.statement().map(|index| (index, causes.get(index).copied().flatten())) {
+                Some((0, _)) => Error::LockExpired,
+                Some((_, Some(operation))) => Error::caused_by(operation),
+                _ => Error::Db(error),
+            }
+        })?;
+        let next = if events == 0 { 0 } else { Done::number(&done, 2)? };
+        let mut offsets = next.saturating_sub(events)..next;
+        let result = |operations: &Vec<Operation>| {
+            let ids = operations.iter().filter_map(event_id).cloned();
+            BatchResult { event_offsets: ids.zip(&mut offsets).collect() }
+        };
+        Ok(batches.iter().map(result).collect())
+    }
+}
+
+fn event_id(operation: &Operation) -> Option<&String> {
+    match operation {
+        Operation::SaveEvent(it) => Some(&it.envelope.message_id),
+        _ => None,
+    }
+}
