@@ -81,11 +81,11 @@ fn answer(sqlite: &Connection, name: &str, frame: &Frame) -> BytesMut {
     };
     let response = response.unwrap_or_else(|error| match error {
         rusqlite::Error::SqliteFailure(error, message) => Response::failure(
-            u64::try_from(error.extended_code).unwrap(),
+            u64::try_from(error.extended_code.get()).unwrap(),
             &message.unwrap_or_else(|| error.to_string()),
         ),
         rusqlite::Error::SqlInputError { error, msg, .. } => {
-            Response::failure(u64::try_from(error.extended_code).unwrap(), &msg)
+            Response::failure(u64::try_from(error.extended_code.get()).unwrap(), &msg)
         }
         error => Response::failure(1, &error.to_string()),
     });

@@ -50,12 +50,12 @@ impl From<rusqlite::Error> for SqlError {
         let fallback = error.to_string();
         match error {
             rusqlite::Error::SqliteFailure(error, message) => SqlError {
-                code: error.extended_code,
+                code: error.extended_code.into(),
                 message: message.unwrap_or(fallback),
                 cause: None,
             },
             rusqlite::Error::SqlInputError { error, msg, .. } => {
-                SqlError { code: error.extended_code, message: msg, cause: None }
+                SqlError { code: error.extended_code.into(), message: msg, cause: None }
             }
             _ => SqlError { code: ffi::SQLITE_ERROR, message: fallback, cause: None },
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use rusqlite::types::{ToSqlOutput, ValueRef};
+use rusqlite::types::{Null, ValueRef};
 use rusqlite::{ErrorCode, ToSql, ffi, params_from_iter};
 
 use super::database::Database;
@@ -98,7 +98,7 @@ impl Connection for Open {
 fn run(connection: &rusqlite::Connection, statement: &Statement) -> Result<Done, DbError> {
     let mut prepared = connection.prepare_cached(&statement.sql)?;
     let counts = quire_base::sql::Verb::of(&statement.sql).counts_changes() && !prepared.readonly();
-    let mut rows = prepared.query(params_from_iter(&statement.params))?;
+    let mut rows = prepared.query(params_from_iter(statement.params.iter().map(parameter)))?;
     let mut done = Done::default();
     while let Some(row) = rows.next()? {
         if done.rows == 0 {
@@ -112,7 +112,7 @@ fn run(connection: &rusqlite::Connection, statement: &Statement) -> Result<Done,
 fn read(connection: &rusqlite::Connection, query: &Statement) -> Result<Vec<Row>, DbError> {
     let mut prepared = connection.prepare_cached(&query.sql)?;
     let columns = prepared.column_count();
-    let mut rows = prepared.query(params_from_iter(&query.params))?;
+    let mut rows = prepared.query(params_from_iter(query.params.iter().map(parameter)))?;
     let (mut all, mut bytes) = (Vec::new(), 0);
     while bytes < query.bytes_max
         && let Some(row) = rows.next()?
@@ -135,9 +135,21 @@ fn value_of(value: ValueRef<'_>) -> Value {
     }
 }
 
+fn parameter(value: &Value) -> Box<dyn ToSql + '_> {
+    match value {
+        Value::Null => Box::new(Null),
+        Value::Integer(number) => Box::new(number),
+        Value::Real(number) => Box::new(number),
+        Value::Text(text) => Box::new(text),
+        Value::Blob(blob) => Box::new(&blob[..]),
+    }
+}
+
+/// For programs with their own rusqlite 0.41. The trait has another form from 0.44 on.
+#[cfg(rusqlite_0_41)]
 impl ToSql for Value {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(ToSqlOutput::Borrowed(match self {
+    fn to_sql(&self) -> rusqlite::Result<rusqlite::types::ToSqlOutput<'_>> {
+        Ok(rusqlite::types::ToSqlOutput::Borrowed(match self {
             Value::Null => ValueRef::Null,
             Value::Integer(number) => ValueRef::Integer(*number),
             Value::Real(number) => ValueRef::Real(*number),
@@ -147,9 +159,14 @@ impl ToSql for Value {
     }
 }
 
+#[allow(clippy::useless_conversion, reason = "the type depends on the version of rusqlite")]
+fn code_of(error: &ffi::Error) -> i32 {
+    error.extended_code.into()
+}
+
 impl From<rusqlite::Error> for DbError {
     fn from(error: rusqlite::Error) -> DbError {
-        match error.sqlite_error().map(|error| (error.code, error.extended_code)) {
+        match error.sqlite_error().map(|error| (error.code, code_of(error))) {
             Some((_, ffi::SQLITE_CONSTRAINT_UNIQUE | ffi::SQLITE_CONSTRAINT_PRIMARYKEY)) => {
                 DbError::Duplicate { statement: 0 }
             }

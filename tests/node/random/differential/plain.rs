@@ -7,7 +7,7 @@ use quire_base::limits;
 use rusqlite::config::DbConfig;
 use rusqlite::fallible_iterator::FallibleIterator;
 use rusqlite::limits::Limit;
-use rusqlite::types::{self, ToSqlOutput};
+use rusqlite::types;
 use rusqlite::{Batch, Connection, Statement};
 use tempfile::TempDir;
 
@@ -76,7 +76,7 @@ fn step<'a>(
     };
     for number in 1..=statement.parameter_count() {
         let Some(value) = given.next() else { break };
-        let value = ToSqlOutput::Borrowed(theirs(value.as_ref()));
+        let value = theirs(value.as_ref());
         statement.raw_bind_parameter(number, value).map_err(told)?;
     }
     let mut stepped = statement.raw_query();
