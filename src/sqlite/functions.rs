@@ -97,7 +97,7 @@ pub(crate) fn register(connection: &Connection) -> Result<()> {
         })?;
     }
     connection.create_scalar_function("pi", 0, FLAGS, |_| Ok(std::f64::consts::PI))?;
-    connection.create_scalar_function("regexp", 2, FLAGS, regexp)?;
+    connection.create_scalar_function("regexp", 2, FLAGS, |context| regexp(context))?;
     percentile::register(connection)?;
     series::register(connection)
 }

@@ -1,19 +1,18 @@
 //! `generate_series(START, STOP, STEP)`: a table of the integers from START to STOP. The default of
 //! STOP is 4294967295, and of STEP 1. A negative STEP counts down.
 //!
+//! This file uses SQLite's C interface, because rusqlite's traits for virtual tables differ between
+//! the versions that an application may choose.
+//!
 //! SQLite calls this code from C, so a panic would abort the process. The arithmetic therefore uses
 //! 128 bits and cannot overflow.
 #![allow(unsafe_code)]
 
-use std::borrow::Cow;
-use std::ffi::{CStr, c_int};
-use std::marker::PhantomData;
+use std::ffi::{CStr, c_char, c_int, c_void};
+use std::{ptr, slice};
 
+use rusqlite::ffi::{self, sqlite3_vtab, sqlite3_vtab_cursor};
 use rusqlite::types::ValueRef;
-use rusqlite::vtab::{
-    Context, Filters, IndexConstraintOp, IndexInfo, Module, VTab, VTabConfig, VTabConnection,
-    VTabCursor, sqlite3_vtab, sqlite3_vtab_cursor,
-};
 use rusqlite::{Connection, Error, Result};
 
 use super::{Number, number};
@@ -26,150 +25,221 @@ const ARGUMENTS: [c_int; 3] = [1, 2, 3];
 
 const STOP: i64 = 0xffff_ffff;
 
+static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
+    xConnect: Some(connect),
+    xBestIndex: Some(best_index),
+    xDisconnect: Some(disconnect),
+    xOpen: Some(open),
+    xClose: Some(close),
+    xFilter: Some(filter),
+    xNext: Some(next),
+    xEof: Some(eof),
+    xColumn: Some(column),
+    xRowid: Some(rowid),
+    // SAFETY: the other fields are a number and optional functions, for which zero is valid.
+    ..unsafe { std::mem::zeroed() }
+};
+
 pub(super) fn register(connection: &Connection) -> Result<()> {
-    const MODULE: Module<'_, Series> = Module::eponymous_only_module();
-    connection.create_module(c"generate_series", &MODULE, None::<()>)
-}
-
-#[repr(C)]
-struct Series {
-    base: sqlite3_vtab,
-}
-
-// SAFETY: `base` is the first field, and the layout is C's.
-unsafe impl<'vtab> VTab<'vtab> for Series {
-    type Aux = ();
-    type Cursor = Cursor<'vtab>;
-
-    fn connect(
-        connection: &mut VTabConnection,
-        _: Option<&()>,
-        _: &[u8],
-        _: &[u8],
-        _: &[u8],
-        _: &[&[u8]],
-    ) -> Result<(Cow<'static, CStr>, Series)> {
-        connection.config(VTabConfig::Innocuous)?;
-        Ok((Cow::Borrowed(DECLARATION), Series { base: sqlite3_vtab::default() }))
-    }
-
-    /// Selects the arguments that this query plan can supply. `Cursor::filter` receives the
-    /// selection as the bit mask `given`.
-    fn best_index(&self, info: &mut IndexInfo) -> Result<bool> {
-        let (mut given, mut count) = (0, 0);
-        for (bit, column) in ARGUMENTS.into_iter().enumerate() {
-            let mut wanted = false;
-            for (constraint, mut usage) in info.constraints_and_usages() {
-                let equals = constraint.operator() == IndexConstraintOp::SQLITE_INDEX_CONSTRAINT_EQ;
-                if constraint.column() != column || !equals {
-                    continue;
-                }
-                wanted = true;
-                if constraint.is_usable() && given & 1 << bit == 0 {
-                    given |= 1 << bit;
-                    count += 1;
-                    usage.set_argv_index(count);
-                    usage.set_omit(true);
-                }
-            }
-            if column == ARGUMENTS[0] && !wanted {
-                let missing = "first argument to \"generate_series()\" missing or unusable";
-                return Err(Error::ModuleError(missing.to_owned()));
-            }
-            if wanted && given & 1 << bit == 0 {
-                // The argument depends on a table that this plan reads later. Rejecting the plan
-                // makes SQLite try another join order.
-                return Ok(false);
-            }
-        }
-        let bounded = given & 0b11 == 0b11;
-        if bounded {
-            info.set_estimated_cost(2.0);
-        }
-        info.set_estimated_rows(if bounded { 1000 } else { i64::from(i32::MAX) });
-        info.set_idx_num(given);
-        Ok(true)
-    }
-
-    fn open(&'vtab mut self) -> Result<Cursor<'vtab>> {
-        Ok(Cursor::default())
+    let name = c"generate_series".as_ptr();
+    // SAFETY: the connection is open, and the name and the module are static.
+    match unsafe { ffi::sqlite3_create_module(connection.handle(), name, &MODULE, ptr::null_mut()) }
+    {
+        ffi::SQLITE_OK => Ok(()),
+        code => Err(Error::SqliteFailure(ffi::Error::new(code), None)),
     }
 }
 
+/// `base` is the first field, so a pointer to it is a pointer to the cursor.
 #[derive(Default)]
 #[repr(C)]
-struct Cursor<'vtab> {
+struct Cursor {
     base: sqlite3_vtab_cursor,
     value: i128,
     /// Start, stop and step.
     arguments: [i64; 3],
-    table: PhantomData<&'vtab Series>,
 }
 
-impl Cursor<'_> {
-    fn step(&self) -> i128 {
-        let [_, _, step] = self.arguments;
-        i128::from(step)
+impl Cursor {
+    fn rowid(&self) -> i64 {
+        i64::try_from(self.value).unwrap_or_default()
     }
 }
 
-// SAFETY: `base` is the first field, and the layout is C's.
-unsafe impl VTabCursor for Cursor<'_> {
-    fn filter(&mut self, given: c_int, _: Option<&str>, values: &Filters<'_>) -> Result<()> {
-        self.arguments = [0, STOP, 1];
-        let mut next = 0;
-        for (bit, argument) in self.arguments.iter_mut().enumerate() {
-            if given & 1 << bit == 0 {
+unsafe extern "C" fn connect(
+    db: *mut ffi::sqlite3,
+    _: *mut c_void,
+    _: c_int,
+    _: *const *const c_char,
+    table: *mut *mut sqlite3_vtab,
+    _: *mut *mut c_char,
+) -> c_int {
+    // SAFETY: SQLite passes its connection, and a place for the table. `disconnect` frees the table.
+    unsafe {
+        let code = ffi::sqlite3_declare_vtab(db, DECLARATION.as_ptr());
+        if code == ffi::SQLITE_OK {
+            ffi::sqlite3_vtab_config(db, ffi::SQLITE_VTAB_INNOCUOUS);
+            *table = Box::into_raw(Box::default());
+        }
+        code
+    }
+}
+
+unsafe extern "C" fn disconnect(table: *mut sqlite3_vtab) -> c_int {
+    // SAFETY: `connect` made the box, and SQLite does not use it again.
+    drop(unsafe { Box::from_raw(table) });
+    ffi::SQLITE_OK
+}
+
+/// Selects the arguments that this query plan can supply. `filter` receives the selection as the
+/// bit mask `given`.
+unsafe extern "C" fn best_index(
+    table: *mut sqlite3_vtab,
+    info: *mut ffi::sqlite3_index_info,
+) -> c_int {
+    // SAFETY: SQLite passes a valid plan.
+    let info = unsafe { &mut *info };
+    let (mut given, mut count) = (0, 0);
+    for (bit, column) in ARGUMENTS.into_iter().enumerate() {
+        let mut wanted = false;
+        for at in 0..info.nConstraint as usize {
+            // SAFETY: both arrays have `nConstraint` elements.
+            let (constraint, usage) =
+                unsafe { (&*info.aConstraint.add(at), &mut *info.aConstraintUsage.add(at)) };
+            let equals = c_int::from(constraint.op) == ffi::SQLITE_INDEX_CONSTRAINT_EQ;
+            if constraint.iColumn != column || !equals {
                 continue;
             }
-            // Reads the argument without the memory limit, because rusqlite panics if SQLite cannot
-            // allocate a copy of a text.
-            let value: rusqlite::types::Value =
-                crate::sqlite::heap::unlimited(|| values.get(next))?;
-            next += 1;
-            if value == rusqlite::types::Value::Null {
-                // A NULL argument gives no rows, so this sets the empty series from 1 to 0.
-                (self.arguments, self.value) = ([1, 0, 1], 1);
-                return Ok(());
+            wanted = true;
+            if constraint.usable != 0 && given & 1 << bit == 0 {
+                given |= 1 << bit;
+                count += 1;
+                (usage.argvIndex, usage.omit) = (count, 1);
             }
-            *argument = integer(ValueRef::from(&value));
         }
-        let [start, _, step] = &mut self.arguments;
-        if *step == 0 {
-            *step = 1;
+        if column == ARGUMENTS[0] && !wanted {
+            let missing = c"first argument to \"generate_series()\" missing or unusable";
+            // SAFETY: the table is valid, and the text has no `%`. SQLite frees the message.
+            unsafe { (*table).zErrMsg = ffi::sqlite3_mprintf(missing.as_ptr()) };
+            return ffi::SQLITE_ERROR;
         }
-        self.value = i128::from(*start);
-        Ok(())
-    }
-
-    fn next(&mut self) -> Result<()> {
-        self.value += self.step();
-        Ok(())
-    }
-
-    fn eof(&self) -> bool {
-        let stop = i128::from(self.arguments[1]);
-        if self.step() > 0 { self.value > stop } else { self.value < stop }
-    }
-
-    fn column(&self, context: &mut Context, column: c_int) -> Result<()> {
-        let argument = ARGUMENTS.iter().position(|of| *of == column);
-        match argument.and_then(|at| self.arguments.get(at)) {
-            Some(argument) => context.set_result(*argument),
-            None => context.set_result(self.rowid()?),
+        if wanted && given & 1 << bit == 0 {
+            // The argument depends on a table that this plan reads later. Rejecting the plan makes
+            // SQLite try another join order.
+            return ffi::SQLITE_CONSTRAINT;
         }
     }
-
-    fn rowid(&self) -> Result<i64> {
-        Ok(i64::try_from(self.value).unwrap_or_default())
+    let bounded = given & 0b11 == 0b11;
+    if bounded {
+        info.estimatedCost = 2.0;
     }
+    info.estimatedRows = if bounded { 1000 } else { i64::from(i32::MAX) };
+    info.idxNum = given;
+    ffi::SQLITE_OK
 }
 
-/// Converts an argument to an integer. A value that is not a number becomes 0.
-fn integer(value: ValueRef<'_>) -> i64 {
-    match number(value) {
+unsafe extern "C" fn open(_: *mut sqlite3_vtab, cursor: *mut *mut sqlite3_vtab_cursor) -> c_int {
+    // SAFETY: SQLite passes a place for the cursor. `close` frees the cursor.
+    unsafe { *cursor = Box::into_raw(Box::<Cursor>::default()).cast() };
+    ffi::SQLITE_OK
+}
+
+unsafe extern "C" fn close(cursor: *mut sqlite3_vtab_cursor) -> c_int {
+    // SAFETY: `open` made the box, and SQLite does not use it again.
+    drop(unsafe { Box::from_raw(cursor.cast::<Cursor>()) });
+    ffi::SQLITE_OK
+}
+
+unsafe extern "C" fn filter(
+    cursor: *mut sqlite3_vtab_cursor,
+    given: c_int,
+    _: *const c_char,
+    _: c_int,
+    values: *mut *mut ffi::sqlite3_value,
+) -> c_int {
+    // SAFETY: `open` made the cursor.
+    let cursor = unsafe { &mut *cursor.cast::<Cursor>() };
+    cursor.arguments = [0, STOP, 1];
+    for (at, bit) in (0..ARGUMENTS.len()).filter(|bit| given & 1 << bit != 0).enumerate() {
+        // SAFETY: SQLite passes one value for each bit that `best_index` has set.
+        match unsafe { integer(*values.add(at)) } {
+            Ok(Some(argument)) => cursor.arguments[bit] = argument,
+            Ok(None) => {
+                // A NULL argument gives no rows, so this sets the empty series from 1 to 0.
+                cursor.arguments = [1, 0, 1];
+                break;
+            }
+            Err(code) => return code,
+        }
+    }
+    if cursor.arguments[2] == 0 {
+        cursor.arguments[2] = 1;
+    }
+    cursor.value = i128::from(cursor.arguments[0]);
+    ffi::SQLITE_OK
+}
+
+unsafe extern "C" fn next(cursor: *mut sqlite3_vtab_cursor) -> c_int {
+    // SAFETY: `open` made the cursor.
+    let cursor = unsafe { &mut *cursor.cast::<Cursor>() };
+    cursor.value += i128::from(cursor.arguments[2]);
+    ffi::SQLITE_OK
+}
+
+unsafe extern "C" fn eof(cursor: *mut sqlite3_vtab_cursor) -> c_int {
+    // SAFETY: `open` made the cursor.
+    let Cursor { value, arguments: [_, stop, step], .. } = unsafe { &*cursor.cast::<Cursor>() };
+    let stop = i128::from(*stop);
+    c_int::from(if *step > 0 { *value > stop } else { *value < stop })
+}
+
+unsafe extern "C" fn column(
+    cursor: *mut sqlite3_vtab_cursor,
+    context: *mut ffi::sqlite3_context,
+    column: c_int,
+) -> c_int {
+    // SAFETY: `open` made the cursor, and SQLite passes the context of the result.
+    unsafe {
+        let cursor = &*cursor.cast::<Cursor>();
+        let argument = ARGUMENTS.iter().position(|of| *of == column);
+        let value = argument.map_or(cursor.rowid(), |at| cursor.arguments[at]);
+        ffi::sqlite3_result_int64(context, value);
+    }
+    ffi::SQLITE_OK
+}
+
+unsafe extern "C" fn rowid(cursor: *mut sqlite3_vtab_cursor, rowid: *mut i64) -> c_int {
+    // SAFETY: `open` made the cursor, and SQLite passes a place for the rowid.
+    unsafe { *rowid = (*cursor.cast::<Cursor>()).rowid() };
+    ffi::SQLITE_OK
+}
+
+/// Converts an argument to an integer, or to `None` if it is NULL. Any other value that is not a
+/// number becomes 0. The error is SQLite's code.
+///
+/// # Safety
+/// `value` must be an argument of the running callback.
+unsafe fn integer(value: *mut ffi::sqlite3_value) -> std::result::Result<Option<i64>, c_int> {
+    // SAFETY: the value is valid, and so is its text until the callback returns.
+    let number = unsafe {
+        match ffi::sqlite3_value_type(value) {
+            ffi::SQLITE_NULL => return Ok(None),
+            ffi::SQLITE_INTEGER => Some(Number::Integer(ffi::sqlite3_value_int64(value))),
+            ffi::SQLITE_FLOAT => Some(Number::Real(ffi::sqlite3_value_double(value))),
+            ffi::SQLITE_TEXT => {
+                let text = ffi::sqlite3_value_text(value);
+                if text.is_null() {
+                    return Err(ffi::SQLITE_NOMEM);
+                }
+                let length = ffi::sqlite3_value_bytes(value) as usize;
+                number(ValueRef::Text(slice::from_raw_parts(text, length)))
+            }
+            _ => None,
+        }
+    };
+    Ok(Some(match number {
         Some(Number::Integer(integer)) => integer,
         Some(Number::Real(real)) => real as i64,
         None => 0,
-    }
+    }))
 }
