@@ -32,6 +32,7 @@ use quire_base::{DatabaseName, NodeId, Permission, address, limits};
 use super::super::context::ConnectionContext;
 use super::super::sockets::SocketPlace;
 use super::super::visit::Origin;
+use super::flag;
 use super::forward::{Forwarder, Unanswered};
 use super::problem::{Answer, CODE_HEADER, NOT_LEADER, Problem};
 
@@ -280,9 +281,8 @@ impl Asked {
         pairs.find_map(|(name, value)| (name == key).then_some(value))
     }
 
-    /// True when the URL's query has `key`, with no value or a value other than `false`.
-    pub(super) fn flag(&self, key: &str) -> bool {
-        self.option(key).is_some_and(|value| !matches!(value, "false" | "0"))
+    pub(super) fn flag(&self, key: &str) -> Result<bool, Problem> {
+        flag::read(&self.head.uri, key)
     }
 
     /// True when the path asks for this member's own copy: `/db/NAME@local/`.

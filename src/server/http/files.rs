@@ -132,7 +132,7 @@ pub(super) async fn put_file(call: Call) -> Answer {
         }
         Ok((bytes > 0).then(|| (piece.freeze(), (file, sent + bytes as u64))))
     };
-    let (replace, check) = (call.flag("replace"), !call.flag("no_check"));
+    let (replace, check) = (call.flag("replace")?, !call.flag("no_check")?);
     let target = ImportTarget { name: name.as_str().into(), page_size, pages, replace, check };
     upload(&call, target, None, Box::pin(futures::stream::try_unfold((file, 0), next))).await
 }
@@ -171,7 +171,7 @@ pub(super) async fn put_backup(call: Call) -> Answer {
     let next = async |mut decoder: BackupDecoder<Pieces>| {
         Ok(decoder.next().await?.map(|it| (it, decoder)))
     };
-    let (replace, check) = (call.flag("replace"), false);
+    let (replace, check) = (call.flag("replace")?, false);
     let target = ImportTarget { name: name.as_str().into(), page_size, pages, replace, check };
     upload(&call, target, Some(digest), Box::pin(futures::stream::try_unfold(decoder, next))).await
 }

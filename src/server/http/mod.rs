@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `routes` | the table of routes |
 //! | `call` | one request: its caller, its body, and the way to the leader |
+//! | `flag` | options of a URL that mean yes or no |
 //! | `forward` | a follower passes a request on to the leader |
 //! | `problem` | errors as answers |
 //! | `output` | an answer that is sent while it is made |
@@ -23,6 +24,7 @@ mod admin;
 mod call;
 mod changes;
 mod files;
+mod flag;
 mod forward;
 mod hrana;
 mod once;

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use axum::extract::Request;
 use axum::http::StatusCode;
-use axum::response::Response;
+use axum::response::{IntoResponse as _, Response};
 use serde_json::json;
 
 use crate::access::Need;
@@ -36,7 +36,10 @@ pub(super) async fn ready(request: Request) -> Response {
         return live().await;
     };
     let context = &connection.services.context;
-    let must_lead = request.uri().query().is_some_and(|query| query.starts_with("leader"));
+    let must_lead = match super::flag::read(request.uri(), "leader") {
+        Ok(must_lead) => must_lead,
+        Err(problem) => return problem.into_response(),
+    };
     let follows = || {
         (must_lead && context.member.leading_term().is_err())
             .then(|| "this node does not lead".into())

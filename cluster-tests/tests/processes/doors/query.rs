@@ -262,3 +262,35 @@ async fn curl_shows_why_it_is_refused() -> Result<()> {
     ensure!(String::from_utf8_lossy(&output.stdout).contains("no SQLite database"), "{output:?}");
     Ok(())
 }
+
+/// Python writes a false boolean as `False`. An upload with `?replace=False` must replace nothing.
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_clear_yes_replaces_a_database() -> Result<()> {
+    let (_cluster, mut http) = database("flags", "CREATE TABLE t(v)").await?;
+    for route in ["file", "backup"] {
+        let empty = http.send(&format!("GET /db/flags/{route}"), "").await?.body;
+        let upload = |value: &str| format!("PUT /db/flags/{route}?replace{value}");
+        http.ok("POST /db/flags/query", "INSERT INTO t VALUES(1)").await?;
+        for (values, words) in [
+            (&["=False", "=no", "=OFF", "=0"][..], "use ?replace"),
+            (&["=None", "=f", "=2"], "must be true or false"),
+            (&["&replace=false"], "both true and false"),
+        ] {
+            for value in values {
+                let reply = http.send_bytes(&upload(value), empty.clone()).await?;
+                ensure!(reply.text().contains(words), "{value}: {}", reply.text());
+                assert_eq!(http.rows("flags", "SELECT v FROM t").await?, json!([[1]]));
+            }
+        }
+        for value in ["", "=True", "=1", "=yes", "=ON"] {
+            http.ok("POST /db/flags/query", "INSERT INTO t VALUES(2)").await?;
+            let reply = http.send_bytes(&upload(value), empty.clone()).await?;
+            ensure!(reply.status == 200, "{value}: {}", reply.text());
+            assert_eq!(http.rows("flags", "SELECT v FROM t").await?, json!([]));
+        }
+    }
+    let is_ready =
+        async || Ok((http.send("GET /readyz?leader=False", "").await?.status == 200).then_some(()));
+    wait_for("a follower to be ready", is_ready).await?;
+    http.send("GET /readyz?leader=maybe", "").await?.refuses(400, "BAD_REQUEST")
+}
