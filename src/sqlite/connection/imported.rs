@@ -86,12 +86,16 @@ impl Connection {
         if !all {
             return Ok(());
         }
-        let found = self.texts("PRAGMA quick_check(1)", &[], cancel).map_err(broken)?;
+        let found = self.texts("PRAGMA integrity_check(1)", &[], cancel).map_err(broken)?;
         match found.first().and_then(|row| row.first()).map(String::as_str) {
             Some("ok") | None => Ok(()),
             Some(problem) if problem.contains("constraint failed") => {
                 let why = format!("{}: correct the rows, or use --no-check", shown(problem));
                 Err(SqlError::new(ffi::SQLITE_ERROR, &why))
+            }
+            Some(problem) if problem.contains(" index ") => {
+                let cure = "run REINDEX on the file, or use --no-check";
+                Err(SqlError::new(ffi::SQLITE_ERROR, &format!("{}: {cure}", shown(problem))))
             }
             Some(problem) => {
                 let problem = problem.trim_start_matches("*** in database main ***\n");

@@ -294,3 +294,26 @@ async fn only_a_clear_yes_replaces_a_database() -> Result<()> {
     wait_for("a follower to be ready", is_ready).await?;
     http.send("GET /readyz?leader=maybe", "").await?.refuses(400, "BAD_REQUEST")
 }
+
+/// A row is missing from its index. After an import, a query by that index would not find the row.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_import_compares_indexes_with_their_tables() -> Result<()> {
+    let (cluster, dir) = (OPEN.get().await?, tempfile::tempdir()?);
+    let mut http = Http::plain(cluster.address(follower(&cluster).await?));
+    let path = dir.path().join("indexed.db");
+    let edit = |sql| -> Result<bytes::Bytes> {
+        rusqlite::Connection::open(&path)?.execute_batch(sql)?;
+        Ok(std::fs::read(&path)?.into())
+    };
+    let wrong = edit(
+        "CREATE TABLE t(a, b); CREATE INDEX i ON t(a); INSERT INTO t VALUES(1, 2);
+         PRAGMA writable_schema = ON;
+         UPDATE sqlite_schema SET sql = 'CREATE INDEX i ON t(b)' WHERE name = 'i'",
+    )?;
+    let reply = http.send_bytes("PUT /db/indexed/file", wrong.clone()).await?;
+    ensure!(reply.status == 400 && reply.text().contains("run REINDEX"), "{reply:?}");
+    ensure!(http.send_bytes("PUT /db/unchecked/file?no_check", wrong).await?.status == 200);
+    ensure!(http.send_bytes("PUT /db/indexed/file", edit("REINDEX")?).await?.status == 200);
+    assert_eq!(http.rows("indexed", "SELECT a FROM t WHERE b = 2").await?, json!([[1]]));
+    Ok(())
+}
