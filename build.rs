@@ -8,7 +8,7 @@
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-/// The options of libsqlite3-sys, and the hook. A test compares what SQLite reports of both builds.
+/// The options of libsqlite3-sys, and the hook. Compare them at each upgrade of rusqlite.
 const OPTIONS: [&str; 20] = [
     "SQLITE_CORE",
     "SQLITE_DEFAULT_FOREIGN_KEYS=1",

@@ -334,6 +334,12 @@ impl Node {
         let listeners =
             Listeners { public: listener, in_process: arriving, control: control_listener };
         let serving = tokio::spawn(server::serve(listeners, context, stopping.subscribe()));
+        if !crate::sqlite::preupdate::IS_BUILT_IN {
+            tracing::warn!(
+                "this program's SQLite lacks the preupdate hook: while this node leads, writes to \
+                 a database that records its changes fail"
+            );
+        }
         let mut tasks = vec![tokio::spawn(checkpoints::keep(
             member.clone(),
             log.clone(),
