@@ -41,10 +41,9 @@ static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
 };
 
 pub(super) fn register(connection: &Connection) -> Result<()> {
-    let name = c"generate_series".as_ptr();
+    let (name, none) = (c"generate_series".as_ptr(), ptr::null_mut());
     // SAFETY: the connection is open, and the name and the module are static.
-    match unsafe { ffi::sqlite3_create_module(connection.handle(), name, &MODULE, ptr::null_mut()) }
-    {
+    match unsafe { ffi::sqlite3_create_module_v2(connection.handle(), name, &MODULE, none, None) } {
         ffi::SQLITE_OK => Ok(()),
         code => Err(Error::SqliteFailure(ffi::Error::new(code), None)),
     }
