@@ -1,7 +1,6 @@
 //! Nodes and their stores in one process, most of them on fake disks. Also checks the sources and
 //! the documents.
 
-mod bundled;
 #[path = "../common/mod.rs"]
 mod common;
 mod docs;

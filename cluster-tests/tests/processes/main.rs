@@ -2,6 +2,7 @@
 
 mod backups;
 mod bad_input;
+mod bundled;
 mod commands;
 mod concurrency;
 mod connections;
