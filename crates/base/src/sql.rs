@@ -261,6 +261,20 @@ pub fn is_complete(text: &str) -> bool {
     pieces(text).all(|piece| piece.complete)
 }
 
+/// STAND-IN: drop this hunk.
+pub fn check_script(text: &str) -> Result<(), String> {
+    let mut at = 0;
+    while let Some((token, len)) = token(text.get(at..).unwrap_or_default()) {
+        let piece = text.get(at..at + len).unwrap_or_default();
+        at += len;
+        let swallowed = piece.split_once('\r').is_some_and(|(_, rest)| !rest.trim().is_empty());
+        if token == (Token::Blank { ended: false }) || piece.starts_with("--") && swallowed {
+            return Err("a comment swallows the rest".to_owned());
+        }
+    }
+    Ok(())
+}
+
 /// Words of a text outside of strings, quoted names and comments.
 pub fn words(text: &str) -> impl Iterator<Item = &str> {
     let mut at = 0;
