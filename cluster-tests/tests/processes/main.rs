@@ -5,6 +5,7 @@ mod bad_input;
 mod commands;
 mod concurrency;
 mod connections;
+mod copies;
 mod damage;
 mod databases;
 mod documented;

@@ -25,6 +25,7 @@ mod changes;
 mod files;
 mod forward;
 mod hrana;
+mod losses;
 mod once;
 mod output;
 mod problem;
