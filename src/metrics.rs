@@ -71,6 +71,7 @@ macro_rules! metrics {
 metrics! {
     build_info: Series<Gauge> = gauges, "Version of the program";
     ready: Gauge = Gauge::default, "1 if the node can serve clients";
+    concerns: Series<Gauge> = gauges, "1 while a lasting failure needs an operator";
     has_leader: Gauge = Gauge::default, "1 if the node knows a leader";
     is_leader: Gauge = Gauge::default, "1 if the node leads";
     leader_changes_seen: Counter = Counter::default, "New leaders that the node has seen";

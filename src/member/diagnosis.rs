@@ -169,6 +169,7 @@ impl Member {
         let removed = self.check_belongs().err().map(|failure| failure.to_string());
         removed
             .or_else(silent)
+            .or_else(|| self.concerns.failure())
             .or_else(|| {
                 self.refusal_reason().map(|why| format!("it accepts no clients yet: {why}"))
             })

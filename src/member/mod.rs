@@ -14,6 +14,7 @@
 //! | [`roles`], `keeper` | choice of the next change of a role; the task that makes it |
 //! | [`repair`] | repair of a damaged copy from other members |
 //! | [`diagnosis`] | reasons why there is no leader |
+//! | `concerns` | lasting failures of background tasks |
 //! | `options`, `failure` | settings; reasons why a request fails |
 //! | `entry` | admission of clients |
 //! | `places`, `sql_threads` | limits on the threads that short and other statements use |
@@ -24,6 +25,7 @@
 //! appends deltas to the log. A connection that has seen a dropped version is never used again.
 
 mod catalog;
+mod concerns;
 pub(crate) mod database;
 pub(crate) mod diagnosis;
 mod entry;
@@ -65,6 +67,7 @@ use quire_base::{DatabaseId, DatabaseName, Env, Memory, NodeId, Worker, limits};
 use quire_store::log::Log;
 use quire_store::pages::{Catalog, Store};
 
+pub(crate) use concerns::{Concern, Concerns};
 use database::Database;
 pub use failure::Failure;
 pub use import::ImportTarget;
@@ -127,6 +130,7 @@ pub struct Member {
     reads: rounds::Rounds,
     repairs: repair::Repairs,
     diagnosis: diagnosis::Diagnosis,
+    concerns: Concerns,
     keeper: state::Keeper,
     entry: watch::Sender<state::Entry>,
     weight: AtomicU64,
@@ -166,6 +170,10 @@ impl Member {
 
     pub fn metrics(&self) -> &Metrics {
         &self.metrics
+    }
+
+    pub(crate) fn concerns(&self) -> &Concerns {
+        &self.concerns
     }
 
     pub fn core(&self) -> &Core {

@@ -79,6 +79,7 @@ impl Member {
             reads: Rounds::default(),
             repairs: repair::Repairs::default(),
             diagnosis: diagnosis::Diagnosis::default(),
+            concerns: super::Concerns::default(),
             keeper: Keeper::default(),
             entry: watch::Sender::new(Entry::Open),
             weight,

@@ -12,6 +12,7 @@ use serde_json::json;
 
 use crate::access::Need;
 use crate::backup::schedule;
+use crate::member::Concern;
 use crate::metrics::{Gauge, Series, series};
 use quire_base::{ReadLevel, address};
 
@@ -82,6 +83,7 @@ pub(super) async fn cluster(call: Call) -> Answer {
         "leader": context.member.leadership().leader.map(|(id, _)| id),
         "members": status.members.iter().map(member).collect::<Vec<_>>(),
         "trouble": why_not_ready(context),
+        "warnings": context.member.concerns().warnings(),
         "access": if context.access.rules().is_open() { "open" } else { "users" },
         "authorities": secret.map(|secret| secret.fingerprints()).unwrap_or_default(),
     })))
@@ -145,6 +147,8 @@ fn set_node(context: &ConnectionContext) {
     let (member, metrics) = (&context.member, context.member.metrics());
     set_all(&metrics.build_info, "version", [(VERSION, 1.0)]);
     metrics.ready.set(f64::from(why_not_ready(context).is_none()));
+    let concerns = Concern::ALL.map(|it| (it.name(), f64::from(member.concerns().has(it))));
+    set_all(&metrics.concerns, "kind", concerns);
     let (in_memory, in_files) = member.catalog().overlay_held();
     metrics.pages_overlay_bytes.set((in_memory + in_files) as f64);
     metrics.disk_free_bytes.set(member.catalog().room().beyond_bytes() as f64);

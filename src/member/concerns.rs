@@ -1,0 +1,79 @@
+//! Lasting failures that an operator must hear of, from tasks that no client waits for.
+//!
+//! *Invariant*: a concern shows in `quire health`, in `/cluster` and in `quire_concerns` until the
+//! task that reported it withdraws it.
+
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Concern {
+    /// The cluster lacks writes that it has acknowledged.
+    LostWrites,
+    /// Checkpoints fail, so the log grows.
+    Checkpoints,
+    /// A backup schedule fails.
+    Backups,
+    /// A certificate is not valid, or its new file was refused.
+    Certificates,
+    /// The SQLite of a member lacks an option.
+    Build,
+}
+
+impl Concern {
+    pub(crate) const ALL: [Concern; 5] = [
+        Concern::LostWrites,
+        Concern::Checkpoints,
+        Concern::Backups,
+        Concern::Certificates,
+        Concern::Build,
+    ];
+
+    /// Label in the metrics.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Concern::LostWrites => "lost_writes",
+            Concern::Checkpoints => "checkpoints",
+            Concern::Backups => "backups",
+            Concern::Certificates => "certificates",
+            Concern::Build => "build",
+        }
+    }
+
+    /// True if the node fails its probes. The other concerns are warnings: a bucket that is down
+    /// must not make an orchestrator take every member out of service.
+    fn is_unhealthy(self) -> bool {
+        matches!(self, Concern::LostWrites | Concern::Checkpoints)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Concerns(Mutex<BTreeMap<Concern, String>>);
+
+impl Concerns {
+    /// Sets the text of a concern: what failed, why, and what to do. `None` withdraws it.
+    pub(crate) fn report(&self, concern: Concern, text: Option<String>) {
+        let mut all = self.0.lock();
+        match text {
+            Some(text) => all.insert(concern, text),
+            None => all.remove(&concern),
+        };
+    }
+
+    pub(crate) fn has(&self, concern: Concern) -> bool {
+        self.0.lock().contains_key(&concern)
+    }
+
+    /// Returns the gravest concern that makes the node unhealthy.
+    pub(crate) fn failure(&self) -> Option<String> {
+        let all = self.0.lock();
+        all.iter().find(|(concern, _)| concern.is_unhealthy()).map(|(_, text)| text.clone())
+    }
+
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let all = self.0.lock();
+        let warnings = all.iter().filter(|(concern, _)| !concern.is_unhealthy());
+        warnings.map(|(_, text)| text.clone()).collect()
+    }
+}
