@@ -2,7 +2,8 @@
 //!
 //! A script runs in one session, so it can use BEGIN .. COMMIT. The script stops at the first
 //! failed statement. The command then prints SQLite's message and the statement's line number, and
-//! exits with 1. The interactive shell continues after a failed statement.
+//! exits with 1. So does a script that ends without the COMMIT for its changes. The interactive
+//! shell continues after a failed statement.
 //!
 //! *Invariant*: the output of statements and dot commands goes to standard output. Errors and
 //! notices go to standard error.
@@ -30,7 +31,7 @@ use super::table::{Mode, Output};
 use editor::{Names, ShellPrompt};
 use pager::Pager;
 use quire_client::params;
-use quire_client::sql::{self, Piece};
+use quire_client::sql::Piece;
 use quire_client::wire::code;
 use quire_client::{Client, DriverError, Options, ReadLevel, Session, Value};
 use script::{Script, Step};
@@ -56,9 +57,13 @@ pub(crate) struct SqlArgs {
     #[arg(long, short, conflicts_with = "sql")]
     pub file: Option<PathBuf>,
 
-    /// Create the database if it does not exist
+    /// Create the database if it does not exist (the default for a script with a CREATE statement)
     #[arg(long)]
     pub create: bool,
+
+    /// Never create the database
+    #[arg(long, conflicts_with = "create")]
+    pub no_create: bool,
 
     /// Name of the database
     pub database: String,
@@ -73,8 +78,12 @@ enum ScriptEnd {
         line: usize,
         message: String,
     },
-    /// The user typed `.quit`, or the output was closed.
+    /// The script as a whole is wrong.
+    Refused(String),
+    /// The user typed `.quit`.
     Quit,
+    /// The reader of the output has ended.
+    Closed,
     /// Error of a file or of standard output.
     Io(io::Error),
 }
@@ -82,7 +91,7 @@ enum ScriptEnd {
 impl From<io::Error> for ScriptEnd {
     fn from(error: io::Error) -> ScriptEnd {
         if error.kind() == io::ErrorKind::BrokenPipe {
-            ScriptEnd::Quit
+            ScriptEnd::Closed
         } else {
             ScriptEnd::Io(error)
         }
@@ -100,6 +109,8 @@ struct Shell<W> {
     timer: bool,
     /// Number of nested `.read` commands that are running now.
     depth: usize,
+    /// True while the open transaction may have changes.
+    has_uncommitted: bool,
 }
 
 pub(crate) async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
@@ -112,16 +123,23 @@ pub(crate) async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
         (None, None) => read(Path::new("-"))?,
     };
     let mut shell = connect(&args, io::BufWriter::new(io::stdout()))?;
-    let result = shell.script(&text).await;
+    let may_create = !args.create && !args.no_create && script::creates(&text);
+    let result = match may_create && script::check(&text).is_ok() {
+        true => shell.create_if_missing(&args.database).await,
+        false => Ok(()),
+    };
+    let result = match result {
+        Ok(()) => shell.whole_script(&text).await,
+        failed => failed,
+    };
     let flushed = shell.output.flush().map_err(ScriptEnd::from);
     match result.and(flushed) {
-        Ok(()) | Err(ScriptEnd::Quit) => Ok(ExitCode::SUCCESS),
-        Err(ScriptEnd::Failed { line, message }) => {
-            eprintln!("Error: near line {line}: {message}");
-            Ok(ExitCode::FAILURE)
-        }
-        Err(ScriptEnd::Io(error)) => Err(error).context("cannot write the results"),
+        Ok(()) | Err(ScriptEnd::Quit | ScriptEnd::Closed) => return Ok(ExitCode::SUCCESS),
+        Err(ScriptEnd::Failed { line, message }) => eprintln!("Error: near line {line}: {message}"),
+        Err(ScriptEnd::Refused(message)) => eprintln!("Error: {message}"),
+        Err(ScriptEnd::Io(error)) => return Err(error).context("cannot write the results"),
     }
+    Ok(ExitCode::FAILURE)
 }
 
 fn connect<W: Write>(args: &SqlArgs, out: W) -> anyhow::Result<Shell<W>> {
@@ -140,7 +158,8 @@ fn connect<W: Write>(args: &SqlArgs, out: W) -> anyhow::Result<Shell<W>> {
     };
     let database = client.database(&args.database).read_level(args.read);
     let output = Output::new(out, args.mode);
-    Ok(Shell { admin, session: database.session(), output, timer: false, depth: 0 })
+    let session = database.session();
+    Ok(Shell { admin, session, output, timer: false, depth: 0, has_uncommitted: false })
 }
 
 /// Returns the message of an error, with advice for two frequent mistakes.
@@ -190,11 +209,56 @@ fn read(file: &Path) -> anyhow::Result<String> {
 }
 
 impl<W: Write> Shell<W> {
+    async fn create_if_missing(&mut self, name: &str) -> Result<(), ScriptEnd> {
+        let failed = |error: DriverError| ScriptEnd::Failed { line: 1, message: advise(&error) };
+        match self.session.query("SELECT 1", params![]).await {
+            Err(error) if is_missing_database(&error) => {}
+            found => return found.map(drop).map_err(failed),
+        }
+        match self.admin.create_database(name).await {
+            Ok(()) => eprintln!("created the database {name}"),
+            // Another client may have created the database meanwhile.
+            Err(_) if self.session.query("SELECT 1", params![]).await.is_ok() => {}
+            Err(error) => return Err(failed(error)),
+        }
+        Ok(())
+    }
+
+    /// Runs a script after which the session ends.
+    async fn whole_script(&mut self, text: &str) -> Result<(), ScriptEnd> {
+        match self.script(text).await {
+            Ok(()) | Err(ScriptEnd::Quit | ScriptEnd::Closed) if self.has_uncommitted => {
+                let why = "the script ends without COMMIT, so its transaction was rolled back";
+                Err(ScriptEnd::Refused(why.to_owned()))
+            }
+            ended => ended,
+        }
+    }
+
     async fn script(&mut self, text: &str) -> Result<(), ScriptEnd> {
+        script::check(text).map_err(ScriptEnd::Refused)?;
         let mut steps = Script::new(text);
-        let progress = progress_bar(text.len() as u64);
+        let ended = self.steps(&mut steps, text.len()).await;
+        // `quire sql .. | head` is no error, unless that skips changes.
+        let is_change = |step: &Step<'_>| match step {
+            Step::Dot { text, .. } if text.starts_with(".read") => true,
+            Step::Dot { text, .. } if text.starts_with(".database") => words(text).len() > 2,
+            step => step.may_write(),
+        };
+        if matches!(ended, Err(ScriptEnd::Closed))
+            && let Some(skipped) = steps.find(is_change)
+        {
+            let message = "the output was closed, so the rest of the script did not run".to_owned();
+            return Err(ScriptEnd::Failed { line: skipped.line(), message });
+        }
+        ended
+    }
+
+    async fn steps(&mut self, steps: &mut Script<'_>, bytes: usize) -> Result<(), ScriptEnd> {
+        let progress = progress_bar(bytes as u64);
         for step in steps.by_ref() {
             let began = Instant::now();
+            self.has_uncommitted |= self.session.in_transaction() && step.may_write();
             match step {
                 Step::Dot { text, line } => Box::pin(self.dot(text, line)).await?,
                 Step::Statement(piece) => self.statement(piece).await?,
@@ -203,6 +267,7 @@ impl<W: Write> Shell<W> {
                     self.batch(&batch).await?;
                 }
             }
+            self.has_uncommitted &= self.session.in_transaction();
             if self.timer {
                 self.output.line(&format!("Run time: {:.3} s", began.elapsed().as_secs_f64()))?;
             }
@@ -218,9 +283,6 @@ impl<W: Write> Shell<W> {
     async fn statement(&mut self, piece: Piece<'_>) -> Result<(), ScriptEnd> {
         let failed =
             |error: DriverError| ScriptEnd::Failed { line: piece.line, message: advise(&error) };
-        if !sql::may_yield_rows(piece.text) {
-            return self.session.execute(piece.text, params![]).await.map(drop).map_err(failed);
-        }
         let rows = self.session.query_stream(piece.text, params![]).await;
         let mut rows = rows.map_err(failed)?;
         let mut result = self.output.begin(rows.columns());
@@ -276,7 +338,13 @@ impl<W: Write> Shell<W> {
         let failed = |message: String| ScriptEnd::Failed { line, message };
         let words = words(text);
         let (command, arguments) = words.split_first().unwrap_or((&"", &[]));
+        let is_comment = |word: &&str| word.starts_with("--") || word.starts_with('#');
         match (*command, arguments.first().copied()) {
+            (".mode" | ".timer" | ".read", _)
+                if arguments.get(1).is_some_and(|it| !is_comment(it)) =>
+            {
+                Err(failed(format!("{command} takes one argument: put the rest on its own line")))
+            }
             (".import", _) => {
                 let imported = csv::import(&mut self.session, arguments).await;
                 let rows = imported.map_err(|error| failed(format!("{error:#}")))?;
@@ -322,6 +390,7 @@ impl<W: Write> Shell<W> {
                     ScriptEnd::Failed { line, message } => {
                         ScriptEnd::Failed { line, message: format!("{message} (in {file})") }
                     }
+                    ScriptEnd::Refused(message) => failed(format!("{message} (in {file})")),
                     stop => stop,
                 })
             }
@@ -431,8 +500,8 @@ async fn interactive<W: Write>(database: &str, mut shell: Shell<W>) -> anyhow::R
         };
         match result {
             Some(Ok(())) => {}
-            Some(Err(ScriptEnd::Quit)) => break,
-            Some(Err(ScriptEnd::Failed { message, .. })) => {
+            Some(Err(ScriptEnd::Quit | ScriptEnd::Closed)) => break,
+            Some(Err(ScriptEnd::Failed { message, .. } | ScriptEnd::Refused(message))) => {
                 shell.output.flush()?;
                 eprintln!("Error: {message}");
             }
@@ -460,6 +529,9 @@ async fn interactive<W: Write>(database: &str, mut shell: Shell<W>) -> anyhow::R
         }
     }
     shell.output.flush()?;
+    if shell.session.in_transaction() {
+        eprintln!("The open transaction was rolled back");
+    }
     Ok(ExitCode::SUCCESS)
 }
 

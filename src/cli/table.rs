@@ -6,18 +6,23 @@
 //! | jsonl | `null` | a string of hexadecimal digits | a string |
 //! | csv (RFC 4180) | empty | hexadecimal digits | quoted where needed, `""` if empty |
 //!
-//! Bytes that are not UTF-8 appear as U+FFFD. The column widths of a table depend on all its rows,
-//! so the rows are kept in memory until the table is drawn. To limit that memory, a table has at
-//! most [`TABLE_ROWS_MAX`] rows. The other modes write each row as it arrives.
+//! A text that is not UTF-8 keeps its bytes: a table escapes them, CSV writes them, and jsonl has
+//! `{"base64":"..."}`.
+//!
+//! The column widths of a table depend on all its rows, so the rows are kept in memory until the
+//! table is drawn. To limit that memory, a table has at most [`TABLE_ROWS_MAX`] rows. The other
+//! modes write each row as it arrives.
 //!
 //! *Invariant*: only [`Output`] writes results. It keeps at most one table's rows in memory.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::io::{self, Write};
 
 use comfy_table::{ContentArrangement, Table};
 
-use quire_client::wire::{Text, Value};
+use crate::sqlite::json;
+use quire_client::wire::Value;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Mode {
@@ -100,8 +105,7 @@ impl<W: Write> ResultWriter<'_, W> {
             Mode::Jsonl => writeln!(self.output.out, "{}", json_object(&self.columns, row)),
             Mode::Csv => {
                 self.csv_header()?;
-                let fields: Vec<String> = row.iter().map(csv_field).collect();
-                write!(self.output.out, "{}\r\n", fields.join(","))
+                csv_line(&mut self.output.out, row.iter().map(csv_field))
             }
         }
     }
@@ -118,8 +122,7 @@ impl<W: Write> ResultWriter<'_, W> {
         if std::mem::replace(&mut self.begun, true) || self.columns.is_empty() {
             return Ok(());
         }
-        let fields: Vec<String> = self.columns.iter().map(|name| csv_text(name)).collect();
-        write!(self.output.out, "{}\r\n", fields.join(","))
+        csv_line(&mut self.output.out, self.columns.iter().map(|name| csv_text(name.as_bytes())))
     }
 
     fn draw(&mut self) -> io::Result<()> {
@@ -130,24 +133,21 @@ impl<W: Write> ResultWriter<'_, W> {
         let mut table = Table::new();
         table.load_style(comfy_table::presets::UTF8_FULL_CONDENSED);
         table.set_content_arrangement(ContentArrangement::Disabled);
-        table.set_header(self.columns.iter().map(|name| printable(name)));
+        table.set_header(self.columns.iter().map(|name| printable(name.as_bytes())));
         table.add_rows(self.pending.drain(..));
         self.pending_bytes = 0;
         writeln!(self.output.out, "{table}")
     }
 }
 
-/// Adds a number to repeated column names, because a JSON object has each key only once.
+/// Adds a number to repeated column names, because a JSON object has each key only once. The new
+/// key is never the name of another column.
 fn make_unique(columns: &mut [String]) {
-    for at in 1..columns.len() {
-        let (before, rest) = columns.split_at_mut(at);
-        let Some(name) = rest.first_mut() else { return };
-        let original = name.clone();
-        let mut number = 2;
-        while before.contains(name) {
-            *name = format!("{original}_{number}");
-            number += 1;
-        }
+    let mut taken: BTreeSet<String> = columns.iter().cloned().collect();
+    let mut seen = BTreeSet::new();
+    for name in columns.iter_mut().filter(|name| !seen.insert(String::clone(name))) {
+        let mut numbered = (2_u32..).map(|number| format!("{name}_{number}"));
+        *name = numbered.find(|key| taken.insert(key.clone())).unwrap_or_default();
     }
 }
 
@@ -159,16 +159,21 @@ fn hex(blob: &[u8]) -> String {
     })
 }
 
-/// Escapes control characters except `\n`, so that stored bytes cannot control the terminal.
-fn printable(text: &str) -> String {
-    text.chars().fold(String::with_capacity(text.len()), |mut shown, c| {
-        if c.is_control() && c != '\n' {
-            shown.extend(c.escape_default());
-        } else {
-            shown.push(c);
+/// Escapes control characters except `\n`, so that stored bytes cannot control the terminal. Also
+/// escapes bytes that are not UTF-8.
+fn printable(text: &[u8]) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for chunk in text.utf8_chunks() {
+        for c in chunk.valid().chars() {
+            if c.is_control() && c != '\n' {
+                shown.extend(c.escape_default());
+            } else {
+                shown.push(c);
+            }
         }
-        shown
-    })
+        shown.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    shown
 }
 
 /// Formats a float so that it never looks like an integer: `2.0`, `1e16`, `Inf`.
@@ -185,7 +190,7 @@ fn table_cell(value: &Value) -> String {
         Value::Null | Value::Refused(_) => "NULL".to_owned(),
         Value::Integer(value) | Value::UnixTime(value) => value.to_string(),
         Value::Float(value) => float(*value),
-        Value::Text(text) | Value::Iso8601(text) => printable(&text.to_string_lossy()),
+        Value::Text(text) | Value::Iso8601(text) => printable(text.as_bytes()),
         Value::Blob(blob) => format!("x'{}'", hex(blob)),
         Value::Boolean(value) => u8::from(*value).to_string(),
     }
@@ -202,7 +207,6 @@ fn json_object(columns: &[String], row: &[Value]) -> String {
 }
 
 fn json_value(value: &Value) -> String {
-    let text = |text: &Text| serde_json::Value::from(text.to_string_lossy()).to_string();
     match value {
         Value::Null | Value::Refused(_) => "null".to_owned(),
         Value::Integer(value) | Value::UnixTime(value) => value.to_string(),
@@ -211,28 +215,40 @@ fn json_value(value: &Value) -> String {
         Value::Float(f64::NEG_INFINITY) => "-9.0e999".to_owned(),
         Value::Float(value) if value.is_nan() => "null".to_owned(),
         Value::Float(value) => format!("{value:?}"),
-        Value::Text(value) | Value::Iso8601(value) => text(value),
+        Value::Text(_) | Value::Iso8601(_) => {
+            let mut text = Vec::new();
+            json::put_value(&mut text, value.as_ref());
+            String::from_utf8_lossy(&text).into_owned()
+        }
         Value::Blob(blob) => format!("\"{}\"", hex(blob)),
         Value::Boolean(value) => value.to_string(),
     }
 }
 
-fn csv_field(value: &Value) -> String {
+fn csv_line(out: &mut impl Write, fields: impl Iterator<Item = Vec<u8>>) -> io::Result<()> {
+    out.write_all(&fields.collect::<Vec<_>>().join(&b','))?;
+    out.write_all(b"\r\n")
+}
+
+fn csv_field(value: &Value) -> Vec<u8> {
     match value {
-        Value::Null => String::new(),
-        Value::Text(text) | Value::Iso8601(text) => csv_text(&text.to_string_lossy()),
-        Value::Blob(blob) => hex(blob),
-        value => table_cell(value),
+        Value::Null => Vec::new(),
+        Value::Text(text) | Value::Iso8601(text) => csv_text(text.as_bytes()),
+        // An empty field means NULL.
+        Value::Blob(blob) => csv_text(hex(blob).as_bytes()),
+        value => table_cell(value).into_bytes(),
     }
 }
 
 /// Quotes a text if RFC 4180 requires it, or if it begins or ends with white space. Also quotes the
 /// empty text, because an empty field means NULL.
-fn csv_text(text: &str) -> String {
-    if text.is_empty() || text.contains(['"', ',', '\r', '\n']) || text.trim() != text {
-        format!("\"{}\"", text.replace('"', "\"\""))
+fn csv_text(text: &[u8]) -> Vec<u8> {
+    let shown = String::from_utf8_lossy(text);
+    if text.is_empty() || shown.contains(['"', ',', '\r', '\n']) || shown.trim() != shown {
+        let parts: Vec<&[u8]> = text.split(|byte| *byte == b'"').collect();
+        [&b"\""[..], &parts.join(&b"\"\""[..]), b"\""].concat()
     } else {
-        text.to_owned()
+        text.to_vec()
     }
 }
 
@@ -282,7 +298,9 @@ mod tests {
             serde_json::from_str::<serde_json::Value>(line).unwrap();
         }
         assert_eq!(json_value(&Value::Float(f64::INFINITY)), "9.0e999");
-        assert_eq!(json_value(&Value::Text(vec![b'a', 0xFF].into())), "\"a\u{FFFD}\"");
+        let row = vec![Value::Integer(1), Value::Integer(2), Value::Integer(3)];
+        let shown = show(Mode::Jsonl, &["n", "n", "n_2"], &[row]);
+        assert_eq!(shown, "{\"n\":1,\"n_3\":2,\"n_2\":3}\n");
         assert_eq!(show(Mode::Jsonl, &["n"], &[]), "");
     }
 
@@ -300,6 +318,15 @@ mod tests {
         );
         assert_eq!(show(Mode::Table, &["a"], &[]).lines().count(), 4);
         assert_eq!(show(Mode::Table, &[], &[]), "");
+    }
+
+    #[test]
+    fn no_mode_loses_bytes() {
+        let latin = Value::Text(b"\"\xE4".to_vec().into());
+        assert_eq!(table_cell(&latin), "\"\\xe4");
+        assert_eq!(csv_field(&latin), b"\"\"\"\xE4\"");
+        assert_eq!(json_value(&latin), r#"{"base64":"IuQ="}"#);
+        assert_eq!(csv_field(&Value::Blob(Vec::new().into())), b"\"\"");
     }
 
     #[test]

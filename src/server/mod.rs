@@ -36,6 +36,7 @@ mod closings;
 mod context;
 mod cores;
 mod databases;
+mod denied;
 mod dump;
 pub(crate) mod gateway;
 mod http;

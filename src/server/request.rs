@@ -34,6 +34,7 @@ use super::admin;
 use super::change::change;
 use super::closings::Closings;
 use super::context::ConnectionContext;
+use super::denied;
 use super::dump::{DumpFailure, Dumping};
 use super::refusal::Refusal;
 use super::schema::SchemaReporter;
@@ -340,7 +341,8 @@ impl Client {
             Request::Outcome { outcome, .. } => self.outcome(&outcome),
             Request::Batch { database, statements } => {
                 // Without the box, the future of every other request would be larger.
-                return Box::pin(self.batch(database, &statements, cancel, out)).await;
+                let served = Box::pin(self.batch(database, &statements, cancel, out)).await;
+                return served.inspect_err(|refusal| self.log_denied_batch(&statements, refusal));
             }
             Request::Watch { database, seen } => {
                 Box::pin(self.watch(database, seen, cancel)).await?
@@ -510,7 +512,13 @@ impl Client {
         if is_plain && open.session.met_replacement(&described) {
             described = Box::pin(open.session.describe(sql)).await;
         }
-        let (described, bytes) = described?;
+        let (described, bytes) = match described {
+            Ok(described) => described,
+            Err(failure) => {
+                self.log_denied(sql, denied::reason(&failure));
+                return Err(failure.into());
+            }
+        };
         let rest = sql.get(bytes..).unwrap_or_default();
         if !tail && !sql::is_blank(rest) {
             return Err(Failure::NonemptyTail.into());
@@ -587,8 +595,25 @@ impl Client {
             Ok(Ran { last_insert_rowid: last_insert_id, changes, .. }) => {
                 Ok(Response::Result { last_insert_id, rows_affected: affected(changes) })
             }
-            Err(failure) => already_executed(failure).map_err(Refusal::from),
+            Err(failure) => {
+                self.log_denied(sql, denied::reason(&failure));
+                already_executed(failure).map_err(Refusal::from)
+            }
         }
+    }
+
+    fn log_denied(&self, sql: &str, reason: Option<&str>) {
+        if let (Some(open), Some(reason)) = (&self.open, reason) {
+            denied::log(&self.access, &self.caller, open.session.name(), sql, reason);
+        }
+    }
+
+    /// Logs the statement that the refusal names: "statement 2 of the batch: ...".
+    fn log_denied_batch(&self, statements: &[wire::BatchItem], refusal: &Refusal) {
+        let number = refusal.text.split(' ').nth(1).and_then(|number| number.parse().ok());
+        let item = statements.get(number.unwrap_or(1_usize).saturating_sub(1));
+        let sql = item.and_then(|item| item.sql.as_str()).unwrap_or_default();
+        self.log_denied(sql, (refusal.code == code::AUTH).then_some(&refusal.text));
     }
 
     async fn query(
@@ -611,6 +636,7 @@ impl Client {
             open.waited = open.session.waited();
             // A client of one member would not retry after "not leader", so the node does.
             if !(std::mem::take(&mut may_repeat) && open.session.met_replacement(&answer)) {
+                self.log_denied(sql, answer.as_ref().err().and_then(denied::reason));
                 return self.rows(answer, cancel, out).map(Served::Written);
             }
         }

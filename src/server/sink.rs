@@ -52,7 +52,8 @@ pub(crate) struct RowsSink {
 }
 
 impl RowsSink {
-    /// Creates an empty sink. Without `takes_nul`, each text ends at its first NUL.
+    /// Creates an empty sink. Without `takes_nul`, a text with a NUL is sent as a blob: the client
+    /// would take the NUL for the end of the text.
     pub(crate) fn new(takes_nul: bool, account: &Arc<Account>) -> RowsSink {
         RowsSink {
             held: account.hold_nothing(),
@@ -132,8 +133,12 @@ impl RowSink for RowsSink {
         let shown: smallvec::SmallVec<[ValueRef<'_>; 16]> = values
             .iter()
             .zip(&self.declared)
-            .map(|(value, declared)| declared.convert(*value))
-            .map(|value| if self.takes_nul { value } else { value.cut() })
+            .map(|(value, declared)| match *value {
+                ValueRef::Text(text) if !self.takes_nul && text.contains(&0) => {
+                    ValueRef::Blob(text)
+                }
+                value => declared.convert(value),
+            })
             .collect();
         self.begin_message();
         match self.encoder.row(&mut self.out, &shown) {

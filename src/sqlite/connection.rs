@@ -199,9 +199,10 @@ impl Connection {
             options.cache_kib
         ))?;
         raw.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
-        raw.set_db_config(DbConfig::SQLITE_DBCONFIG_TRUSTED_SCHEMA, false)?;
+        // Views and triggers need this for MATCH, `bm25` and the like. The guard judges their
+        // actions as it judges those of any statement.
+        raw.set_db_config(DbConfig::SQLITE_DBCONFIG_TRUSTED_SCHEMA, true)?;
         raw.set_limit(Limit::SQLITE_LIMIT_SQL_LENGTH, SQL_BYTES_MAX)?;
-        raw.set_limit(Limit::SQLITE_LIMIT_LENGTH, limits::VALUE_BYTES_MAX)?;
         functions::register(raw)?;
         raw.set_prepared_statement_cache_capacity(OWN_STATEMENTS_MAX);
         let guard = self.guard.clone();
@@ -320,8 +321,14 @@ impl Connection {
             None => {
                 // Preparing may load the schema and the statistics of ANALYZE. If the budget of
                 // steps interrupted that, SQLite would silently keep incomplete statistics.
-                let statement = self.stop.uncounted(|| Statement::prepare(&self.raw, &sql))?;
-                let needed = self.guard.needed(&sql, statement.is_readonly());
+                let prepare =
+                    |sql: &str| self.stop.uncounted(|| Statement::prepare(&self.raw, sql));
+                let statement = prepare(&sql)?;
+                let is_valid = |sql: &str| match prepare(sql) {
+                    Err(error) if error.code == ffi::SQLITE_ERROR => Ok(false),
+                    prepared => prepared.map(|_| true),
+                };
+                let needed = self.guard.needed(&sql, statement.is_readonly(), is_valid)?;
                 Prepared::new(&sql, statement, needed)
             }
         };
@@ -480,14 +487,20 @@ impl Connection {
         self.within_budget(cancel, work)
     }
 
-    /// Runs `work` with a limit on the steps of SQLite's virtual machine. Returns `None` if that
-    /// limit or the sink interrupted `work`.
+    /// Runs `work` with limits on the steps of SQLite's virtual machine, and on the size of values.
+    /// Returns `None` if such a limit or the sink interrupted `work`.
     fn within_budget(
         &self,
         cancel: &Cancel,
         work: impl FnOnce() -> Result<Ran, SqlError>,
     ) -> Option<Result<Ran, SqlError>> {
-        match self.stop.quickly(work) {
+        // One step can take seconds with a huge value, and cannot be interrupted.
+        let usual = self.raw.set_limit(Limit::SQLITE_LIMIT_LENGTH, limits::VALUE_BYTES_MAX).ok()?;
+        let ran = self.stop.quickly(work);
+        // This fails only for a negative limit.
+        let _ = self.raw.set_limit(Limit::SQLITE_LIMIT_LENGTH, usual);
+        match ran {
+            Err(error) if error.primary() == ffi::SQLITE_TOOBIG => None,
             Err(error) if error.primary() == ffi::SQLITE_INTERRUPT => cancel
                 .is_cancelled()
                 .then(|| Err(SqlError::new(ffi::SQLITE_INTERRUPT, INTERRUPTED))),
@@ -680,7 +693,7 @@ impl Connection {
     }
 
     /// Steps a statement that writes and returns rows. Undoes the statement if the sink fails or a
-    /// row does not fit in memory. A reset alone would keep the changes. If SQLite itself fails, it
+    /// row is too large. A reset alone would keep the changes. If SQLite itself fails, it
     /// undoes the statement (except with `OR FAIL`).
     fn step_returning(
         &self,
@@ -699,7 +712,8 @@ impl Connection {
         let mut sink = RefusalNotingSink { sink, refused: false };
         self.in_savepoint(|| {
             let stepped = step_all(statement, &mut sink);
-            let undo = sink.refused || stepped.as_ref().is_err_and(SqlError::undoes);
+            let lacks_row = |error: &SqlError| error.undoes() || error.code == ffi::SQLITE_TOOBIG;
+            let undo = sink.refused || stepped.as_ref().is_err_and(lacks_row);
             (stepped, undo)
         })
     }
@@ -776,8 +790,6 @@ impl Connection {
             // SQLite reports a refused function with a different code and text than a refused
             // action. The client gets the same code for both.
             (error.code, error.message) = (ffi::SQLITE_AUTH, format!("not authorized: {what}"));
-            tracing::warn!(database = %self.link.store().name(), refused = %what,
-                "a statement was refused: not authorized");
         }
         error
     }

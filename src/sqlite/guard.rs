@@ -21,7 +21,7 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
 use super::pragma;
 use quire_base::Permission;
-use quire_base::sql::Verb;
+use quire_base::sql::{self, Verb};
 
 /// Findings of the authorizer about the statement that SQLite prepares. A statement from the cache
 /// is not prepared again, so the authorizer finds nothing. Statements that are denied or that set
@@ -85,30 +85,57 @@ pub fn is_reserved(name: &str) -> bool {
     head.is_some_and(|head| head.eq_ignore_ascii_case(RESERVED_PREFIX.as_bytes()))
 }
 
-/// True when `sql` begins with CREATE or ALTER and any word in it has the reserved prefix. Words in
-/// string literals count too. Such a statement could give a table a reserved name, or use a
-/// reserved table in a foreign key or trigger. A text search is enough, because SQL has no escape
-/// sequence that could hide the prefix.
+/// True when `sql` begins with CREATE or ALTER and may name a reserved table. Such a statement
+/// could give a table a reserved name, or use a reserved table in a foreign key, view or trigger.
+/// SQLite cannot be asked, because it looks these names up only when they are used.
 pub(crate) fn defines_reserved(sql: &str) -> bool {
-    matches!(Verb::of(sql), Verb::Create | Verb::Alter) && has_word(sql, RESERVED_PREFIX)
-}
-
-/// True when `sql` names a reserved table, and has a form in which SQLite reads columns without
-/// asking the authorizer: `INSERT INTO t SELECT * FROM u`, or a join by USING or NATURAL.
-fn may_read_reserved_unseen(sql: &str, is_readonly: bool) -> bool {
-    has_word(sql, RESERVED_PREFIX) && {
-        let sql = sql.to_ascii_uppercase();
-        !is_readonly && sql.contains("SELECT") || sql.contains("USING") || sql.contains("NATURAL")
+    if !matches!(Verb::of(sql), Verb::Create | Verb::Alter) || reserved_words(sql).next().is_none()
+    {
+        return false;
     }
+    let is_any = |word: &str, of: &[&str]| of.iter().any(|it| it.eq_ignore_ascii_case(word));
+    let mut before = "";
+    sql::tokens(sql).any(|token| {
+        let before = std::mem::replace(&mut before, token);
+        // A virtual table finds names within its strings. After the sign of a parameter, SQLite may
+        // divide the text into other tokens. In both cases the prefix counts anywhere.
+        let is_unclear = is_any(before, &["VIRTUAL"]) && is_any(token, &["TABLE"])
+            || token.starts_with(['?', ':', '@', '$', '#']);
+        // SQLite takes a string as the name of a table, except where only a value can stand.
+        let is_value = token.starts_with('\'')
+            && is_any(before, &["LIKE", "GLOB", "REGEXP", "DEFAULT", "=", "<", ">"]);
+        is_unclear || !is_value && is_reserved(token.trim_start_matches(['\'', '"', '`', '[']))
+    })
 }
 
-/// True when a word of `sql` begins with `prefix`.
-fn has_word(sql: &str, prefix: &str) -> bool {
+/// If `sql` could read a reserved table unnoticed, returns it with other reserved names, which no
+/// table has. SQLite reads columns without asking the authorizer in a join by USING or NATURAL.
+/// Older versions also do so in `INSERT INTO t SELECT * FROM u`.
+fn with_unused_reserved_names(sql: &str, is_readonly: bool) -> Option<String> {
+    reserved_words(sql).next()?;
+    let upper = sql.to_ascii_uppercase();
+    if !(!is_readonly && upper.contains("SELECT")
+        || upper.contains("USING")
+        || upper.contains("NATURAL"))
+    {
+        return None;
+    }
+    let (mut renamed, mut copied) = (String::new(), 0);
+    for end in reserved_words(sql).map(|at| at + RESERVED_PREFIX.len()) {
+        renamed.extend([&sql[copied..end], "0"]);
+        copied = end;
+    }
+    Some(renamed + &sql[copied..])
+}
+
+/// Positions of the words with the reserved prefix, also in strings and comments.
+fn reserved_words(sql: &str) -> impl Iterator<Item = usize> {
     let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b"_$".contains(&byte);
-    let (sql, prefix) = (sql.as_bytes(), prefix.as_bytes());
-    sql.windows(prefix.len()).enumerate().any(|(at, window)| {
+    let (sql, prefix) = (sql.as_bytes(), RESERVED_PREFIX.as_bytes());
+    sql.windows(prefix.len()).enumerate().filter_map(move |(at, window)| {
         let before = at.checked_sub(1).and_then(|before| sql.get(before));
-        window.eq_ignore_ascii_case(prefix) && !before.is_some_and(|before| is_name(*before))
+        let is_start = !before.is_some_and(|before| is_name(*before));
+        (window.eq_ignore_ascii_case(prefix) && is_start).then_some(at)
     })
 }
 
@@ -246,16 +273,29 @@ impl Guard {
     }
 
     /// Returns the permission that `sql` needs. SQLite must have just prepared it.
-    pub(crate) fn needed(&self, sql: &str, is_readonly: bool) -> Permission {
+    /// `is_valid` says if SQLite can prepare another text.
+    pub(crate) fn needed<E>(
+        &self,
+        sql: &str,
+        is_readonly: bool,
+        is_valid: impl FnOnce(&str) -> Result<bool, E>,
+    ) -> Result<Permission, E> {
         // R-tree prepares its own writes even for a query. So SQLite's flag must agree.
         let writes = !is_readonly && self.seen.writes_main.load(Ordering::Relaxed);
-        let by_text = match Verb::of(sql) {
+        let needed = match Verb::of(sql) {
             Verb::Vacuum => Permission::Admin,
-            _ if may_read_reserved_unseen(sql, is_readonly) => Permission::Admin,
             _ if writes => Permission::Write,
             _ => Permission::Read,
         };
-        by_text.max(self.seen.needed.get())
+        let needed = needed.max(self.seen.needed.get());
+        // A statement that is also valid with other names uses no reserved table.
+        if needed < Permission::Admin
+            && let Some(renamed) = with_unused_reserved_names(sql, is_readonly)
+            && !is_valid(&renamed)?
+        {
+            return Ok(Permission::Admin);
+        }
+        Ok(needed)
     }
 
     /// True when the present user has the permission `needed`. Otherwise notes the refusal.
@@ -392,10 +432,18 @@ mod tests {
             // SQLite treats byte order marks as blanks.
             "\u{feff}CREATE TRIGGER r AFTER INSERT ON _quire_requests BEGIN SELECT 1; END",
             "ALTER TABLE t RENAME TO \u{feff}_quire_requests",
+            "CREATE VIEW v AS SELECT * FROM t, '_quire_requests'",
+            "CREATE VIRTUAL TABLE f USING fts5(change, content='_quire_changes')",
         ] {
             assert!(defines_reserved(sql), "{sql}");
         }
-        for sql in ["CREATE TABLE my_quire_x(a)", "SELECT * FROM _quire_x", "CREATE"] {
+        for sql in [
+            "CREATE TABLE my_quire_x(a)",
+            "SELECT * FROM _quire_x",
+            "CREATE",
+            "CREATE VIEW v AS SELECT name FROM sqlite_schema WHERE name NOT LIKE '_quire_%'",
+            "CREATE TABLE t(a CHECK (a IN ('see _quire_changes'))) -- unlike _quire_requests",
+        ] {
             assert!(!defines_reserved(sql), "{sql}");
         }
         assert!(is_reserved("_QUIRE_requests") && !is_reserved("_quire") && !is_reserved("é"));

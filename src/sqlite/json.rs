@@ -7,13 +7,14 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::ValueRef;
 
-/// Appends a value in its natural form. A blob is `{"base64":"..."}`.
+/// Appends a value in its natural form. A blob is `{"base64":"..."}`. So is a text that is not
+/// UTF-8, because a string cannot hold its bytes.
 pub(crate) fn put_value(out: &mut Vec<u8>, value: ValueRef<'_>) {
     match value.stored() {
         ValueRef::Integer(integer) => put(out, &integer),
         ValueRef::Float(float) => put_float(out, float),
-        ValueRef::Text(text) => put_text(out, text),
-        ValueRef::Blob(blob) => {
+        ValueRef::Text(text) if let Ok(text) = str::from_utf8(text) => put(out, text),
+        ValueRef::Text(blob) | ValueRef::Blob(blob) => {
             out.extend_from_slice(b"{\"base64\":");
             put_base64(out, blob);
             out.push(b'}');

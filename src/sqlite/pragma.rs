@@ -65,6 +65,7 @@ const DECIDED: &[(&str, &str)] = &[
     ("synchronous", ""),
     ("temp_store", ""),
     ("threads", "PRAGMA threads"),
+    ("trusted_schema", ""),
     ("wal_autocheckpoint", "PRAGMA wal_autocheckpoint"),
     // SQLite's answer for a database without a write-ahead log.
     ("wal_checkpoint", "SELECT 0 AS busy, -1 AS log, -1 AS checkpointed"),
@@ -78,7 +79,6 @@ const FIXED: &[(&str, bool)] = &[
     ("full_column_names", false),
     ("reverse_unordered_selects", false),
     ("short_column_names", true),
-    ("trusted_schema", false),
     ("writable_schema", false),
 ];
 
@@ -240,7 +240,6 @@ mod tests {
     fn pragmas_that_change_the_file_or_the_node_are_denied() {
         for (name, value) in [
             ("writable_schema", Some("1")),
-            ("trusted_schema", Some("ON")),
             ("temp_store_directory", Some("/tmp")),
             ("schema_version", Some("7")),
             ("max_page_count", Some("1")),

@@ -40,6 +40,16 @@ fn no_memory() -> SqlError {
     SqlError::new(ffi::SQLITE_NOMEM, "out of memory")
 }
 
+#[cold]
+fn too_big_for_answer(bytes: usize) -> SqlError {
+    let text = format!(
+        "string or blob too big: a value has {bytes} bytes, but an answer takes at most {}: read \
+         it in parts with substr()",
+        limits::VALUE_BYTES_MAX
+    );
+    SqlError::new(ffi::SQLITE_TOOBIG, &text)
+}
+
 /// Reads a C string of SQLite. `None` for null.
 ///
 /// # Safety
@@ -203,7 +213,13 @@ impl Statement {
 
     pub(crate) fn read_row<'a>(&'a self, row: &mut Row<'a>) -> Result<(), SqlError> {
         for at in self.column_numbers() {
-            row.push(self.value(at).ok_or_else(no_memory)?);
+            let value = self.value(at).ok_or_else(no_memory)?;
+            if let ValueRef::Text(bytes) | ValueRef::Blob(bytes) = value
+                && bytes.len() > limits::VALUE_BYTES_MAX as usize
+            {
+                return Err(too_big_for_answer(bytes.len()));
+            }
+            row.push(value);
         }
         Ok(())
     }

@@ -26,7 +26,6 @@ fn pragmas_that_would_change_the_file_or_the_node() {
         ("PRAGMA Schema_Version=99", "PRAGMA schema_version"),
         ("PRAGMA temp_store_directory='/tmp'", "PRAGMA temp_store_directory"),
         ("PRAGMA data_store_directory='/tmp'", "PRAGMA data_store_directory"),
-        ("PRAGMA trusted_schema=ON", "PRAGMA trusted_schema"),
         ("PRAGMA cell_size_check=OFF", "PRAGMA cell_size_check"),
         ("PRAGMA hard_heap_limit=1", "PRAGMA hard_heap_limit"),
         ("PRAGMA shrink_memory", "PRAGMA shrink_memory"),
@@ -77,6 +76,7 @@ fn settings_that_the_node_decides_are_accepted_and_change_nothing() {
         ("PRAGMA automatic_index=OFF", ""),
         ("PRAGMA read_uncommitted=1", ""),
         ("PRAGMA trusted_schema=OFF", ""),
+        ("PRAGMA trusted_schema=ON", ""),
         ("PRAGMA cell_size_check=1", ""),
         ("PRAGMA writable_schema=OFF", ""),
         ("PRAGMA foreign_keys=ON", ""),
@@ -130,6 +130,8 @@ fn files_cannot_be_named() {
     }
     for name in ["load_extension", "fts3_tokenizer"] {
         refused(&writer, &format!("SELECT {name}('/tmp/x.so')"));
+        run(&writer, &format!("CREATE VIEW v_{name} AS SELECT {name}('/tmp/x.so')"));
+        refused(&writer, &format!("SELECT * FROM v_{name}"));
     }
     for sql in [format!("VACUUM INTO '{outside}'"), format!("VACUUM INTO 'file:'||'{outside}'")] {
         fails(&writer, &sql);

@@ -241,3 +241,85 @@ fn a_change_that_leaves_the_change_counter_alone_is_seen() {
         assert_eq!(one(connection, "SELECT a FROM t"), "behind");
     }
 }
+
+/// SQLite before 3.55.0 gives a wrong answer in each of these cases.
+#[test]
+fn the_bundled_sqlite_has_none_of_its_known_wrong_answers() {
+    // Statements, the one that must fail after them, and a query with its right answer.
+    for (before, failing, question, answer) in [
+        (
+            "CREATE TABLE a(id INTEGER PRIMARY KEY, ver INTEGER); INSERT INTO a VALUES(1, 10);
+             INSERT INTO a VALUES(1, '5') ON CONFLICT(id) DO UPDATE SET ver = max(ver, excluded.ver)",
+            None,
+            "SELECT ver FROM a",
+            "10",
+        ),
+        (
+            "CREATE TABLE p(k TEXT PRIMARY KEY); CREATE TABLE c(r REFERENCES p);
+             INSERT INTO p VALUES('1'); INSERT INTO c VALUES(1)",
+            Some("DELETE FROM p"),
+            "SELECT count(*) FROM p",
+            "1",
+        ),
+        (
+            "CREATE TABLE s(n INT) STRICT; BEGIN",
+            Some("INSERT INTO s VALUES(1), ('x')"),
+            "COMMIT; SELECT count(*) FROM s",
+            "0",
+        ),
+        (
+            "CREATE TABLE d(n); INSERT INTO d VALUES(1), (1)",
+            None,
+            "SELECT EXISTS(SELECT DISTINCT n FROM d LIMIT 1 OFFSET 1)",
+            "0",
+        ),
+        (
+            "CREATE TABLE parent(id INTEGER PRIMARY KEY); CREATE TABLE staged(id INTEGER PRIMARY KEY);
+             CREATE TABLE child(r REFERENCES parent DEFERRABLE INITIALLY DEFERRED);
+             INSERT INTO staged VALUES(1);
+             BEGIN; INSERT INTO child VALUES(1); INSERT INTO parent SELECT * FROM staged; COMMIT",
+            None,
+            "SELECT count(*) FROM child",
+            "1",
+        ),
+        (
+            "",
+            None,
+            "WITH u AS (SELECT 'a' UNION SELECT 'A' ORDER BY 1 COLLATE NOCASE) SELECT count(*) FROM u",
+            "2",
+        ),
+    ] {
+        let replicas = Replicas::new();
+        let writer = replicas.writer();
+        run(&writer, before);
+        if let Some(sql) = failing {
+            assert_eq!(fails(&writer, sql).primary(), ffi::SQLITE_CONSTRAINT, "{sql}");
+        }
+        assert_eq!(one(&writer, question), answer, "{question}");
+    }
+}
+
+#[test]
+fn a_stored_schema_can_use_search_and_the_nodes_functions() {
+    let mut replicas = Replicas::new();
+    let writer = replicas.writer();
+    run(
+        &writer,
+        "CREATE VIRTUAL TABLE doc USING fts5(body); INSERT INTO doc VALUES ('green tea'), ('salt');
+         CREATE VIRTUAL TABLE old USING fts4(body); INSERT INTO old VALUES ('black tea');
+         CREATE TABLE t(n CHECK (n REGEXP '^[0-9]+$'), root AS (sqrt(n)) STORED, seen,
+             version DEFAULT (fts5_source_id()));
+         CREATE INDEX i ON t(floor(root)) WHERE n REGEXP '9';
+         CREATE TRIGGER r AFTER INSERT ON t BEGIN
+             UPDATE t SET seen = (SELECT highlight(doc, 0, '[', ']') FROM doc('tea')) || changes();
+         END;
+         CREATE VIEW v AS SELECT (SELECT snippet(old, '[', ']') FROM old WHERE old MATCH 'tea'),
+             (SELECT median(value) FROM generate_series(1, 5)),
+             (SELECT group_concat(name) FROM pragma_table_info('doc'));
+         INSERT INTO t(n) VALUES (9)",
+    );
+    assert_eq!(fails(&writer, "INSERT INTO t(n) VALUES ('x')").primary(), ffi::SQLITE_CONSTRAINT);
+    replicas.replicate();
+    assert_eq!(replicas.both("SELECT root, seen FROM t"), [["3", "green [tea]1"]]);
+    assert_eq!(replicas.both("SELECT * FROM v"), [["black [tea]", "3", "body"]]);
+}

@@ -764,7 +764,7 @@ async fn a_first_write_waits_for_the_write_slot_before_it_takes_its_snapshot() {
 }
 
 /// Past bug: a text with a NUL inside was cut at the NUL, even for Quire's own client. Clients of
-/// dqlite still get the cut text, because in their protocol a NUL ends a text.
+/// dqlite get a blob, because in their protocol a NUL ends a text.
 #[tokio::test(start_paused = true)]
 async fn a_text_with_a_nul_inside_is_whole_for_our_driver() {
     let (trio, _) = session().await;
@@ -802,8 +802,7 @@ fn functions_in_indexes_generated_columns_and_views() {
     assert_eq!(replicas.both("SELECT m, (SELECT sum(value) FROM n) FROM v"), [["25", "6"]]);
 }
 
-/// Past bug: a blob of 63.9 MiB could be written but not read, because the answer was larger than a
-/// frame of the protocol.
+/// A value that is too large for a frame of the protocol can be stored, and is read in parts.
 #[test]
 fn a_value_that_can_be_written_can_be_read() {
     struct Encoded(usize);
@@ -823,17 +822,17 @@ fn a_value_that_can_be_written_can_be_read() {
     let replicas = Replicas::new();
     let writer = replicas.writer();
     run(&writer, "CREATE TABLE t(x)");
-    // SQLite's length limit applies to the whole row, so the blob leaves room for the row's header.
-    let longest = usize::try_from(limits::VALUE_BYTES_MAX).unwrap() - 16;
-    try_run(&writer, "INSERT INTO t VALUES(?)", &[Value::Blob(vec![7; longest].into())]).unwrap();
+    let longest = usize::try_from(limits::VALUE_BYTES_MAX).unwrap();
+    try_run(&writer, "INSERT INTO t VALUES(?)", &[Value::Blob(vec![7; longest + 1].into())])
+        .unwrap();
     let mut encoded = Encoded(0);
     let none = Cancel::default();
-    writer.run("SELECT x FROM t", &[], Surplus::Kept, &none, &mut encoded).unwrap();
+    writer.run("SELECT substr(x, 2) FROM t", &[], Surplus::Kept, &none, &mut encoded).unwrap();
     assert_eq!(encoded.0, longest);
-    let too_long = vec![Value::Blob(vec![7; longest + 17].into())];
-    let error = try_run(&writer, "INSERT INTO t VALUES(?)", &too_long).map(|_| ()).unwrap_err();
-    assert_eq!(error.code, ffi::SQLITE_TOOBIG);
-    for sql in ["SELECT length(hex(zeroblob(300000000)))", "SELECT length(x || x) FROM t"] {
+    // A write is undone if its answer is too large.
+    let insert = "INSERT INTO t VALUES(1) RETURNING zeroblob(70000000)";
+    for sql in ["SELECT x FROM t", insert, &format!("BEGIN; {insert}")] {
         assert_eq!(fails(&writer, sql).code, ffi::SQLITE_TOOBIG, "{sql}");
     }
+    assert_eq!(one(&writer, "SELECT count(*) FROM t"), "1");
 }

@@ -280,7 +280,6 @@ async fn what_would_reach_the_file_system_is_refused_and_said_in_the_log() -> Re
     let (here, root) = (std::env::current_dir()?, cluster.dir(1).with_file_name(""));
     let (before_here, before_root) = (names(&here)?, names(&root)?);
     for (sql, what) in [
-        ("PRAGMA trusted_schema = ON", "PRAGMA trusted_schema"),
         ("PRAGMA writable_schema = ON", "PRAGMA writable_schema"),
         ("PRAGMA schema_version = 7", "PRAGMA schema_version"),
         ("PRAGMA temp_store_directory = '/tmp/quire-bad'", "PRAGMA temp_store_directory"),

@@ -19,13 +19,13 @@ async fn create(cluster: &Cluster, name: &str, n: i64) -> Result<()> {
     cluster.raw(name).await?.run(&format!("CREATE TABLE t AS SELECT {n} AS n")).await.map(drop)
 }
 
-/// A user misspells a name in each command that takes one. Only `--create` creates the database,
+/// A user misspells a name in each command that takes one. Here `--create` creates the database,
 /// and so does the Open of a dqlite client.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_typing_error_creates_nothing() -> Result<()> {
     let cluster = CLUSTER.get().await?;
     let path = cluster.scratch("sohp");
-    refused(&cluster.quire(&["sql", "sohp", "CREATE TABLE t(a)"])?, "--create")?;
+    refused(&cluster.quire(&["sql", "sohp", "INSERT INTO t VALUES(1)"])?, "--create")?;
     for command in [
         &["sql", "sohp", "SELECT 1"][..],
         &["sql", "--read", "local", "sohp", ".tables"],

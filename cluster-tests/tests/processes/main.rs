@@ -33,6 +33,7 @@ mod recover;
 mod relay;
 mod requests;
 mod snapshots;
+mod sql;
 mod start;
 mod up;
 mod upgrade;

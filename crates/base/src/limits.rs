@@ -9,7 +9,8 @@ pub const DATABASE_NAME_BYTES_MAX: usize = 128;
 /// database.
 pub const FRAME_BYTES_MAX: usize = 64 << 20;
 
-/// Largest value or table row, so that each fits into a frame. Larger ones get SQLite's error 18.
+/// Largest value in an answer, so that it fits into a frame. A larger one gets SQLite's error 18.
+/// A stored value may be larger, and is read in parts.
 pub const VALUE_BYTES_MAX: i32 = 63 << 20;
 
 const _: () = assert!(VALUE_BYTES_MAX as usize + (1 << 20) == FRAME_BYTES_MAX);

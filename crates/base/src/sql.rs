@@ -261,34 +261,81 @@ pub fn is_complete(text: &str) -> bool {
     pieces(text).all(|piece| piece.complete)
 }
 
-/// Words of a text outside of strings, quoted names and comments.
+/// Fails if a comment hides a part of a script, most likely by mistake. SQLite would skip that part
+/// without an error. The message names the line.
+pub fn check_script(script: &str) -> Result<(), String> {
+    let mut at = 0;
+    while let Some((found, len)) = token(script.get(at..).unwrap_or_default()) {
+        let text = script.get(at..at + len).unwrap_or_default();
+        let mistake = match found {
+            Token::Blank { ended: false } => {
+                "is never closed, so the rest of the script would be skipped: add */"
+            }
+            Token::Blank { .. } if text.starts_with("--") && hides_line(text) => {
+                "goes on after a carriage return (CR), so the next lines would be skipped: save \
+                 the script with LF or CRLF line ends"
+            }
+            _ => "",
+        };
+        if !mistake.is_empty() {
+            let before = script.get(..at).unwrap_or_default();
+            let ends = before.matches(['\r', '\n']).count() - before.matches("\r\n").count();
+            let start = text.get(..2).unwrap_or_default();
+            return Err(format!("the {start} comment in line {} {mistake}", ends + 1));
+        }
+        at += len;
+    }
+    Ok(())
+}
+
+/// True when SQL follows a CR in a `--` comment. Editors end a line there, but SQLite does not.
+fn hides_line(comment: &str) -> bool {
+    comment.trim_end().contains('\r') && !is_blank(&comment.replace('\r', "\n"))
+}
+
+/// Tokens of a text without blanks and comments: words, strings and names with their quotes, and
+/// single signs.
+pub fn tokens(text: &str) -> impl Iterator<Item = &str> {
+    let mut rest = text;
+    std::iter::from_fn(move || {
+        loop {
+            let (found, len) = token(rest)?;
+            let (text, after) = rest.split_at_checked(len)?;
+            rest = after;
+            if !matches!(found, Token::Blank { .. }) {
+                return Some(text);
+            }
+        }
+    })
+}
+
+/// Words of a text outside of strings, quoted names and comments. The name of a parameter such as
+/// `:update` is not a word.
 pub fn words(text: &str) -> impl Iterator<Item = &str> {
     let mut at = 0;
     std::iter::from_fn(move || {
         loop {
             let (token, len) = token(text.get(at..).unwrap_or_default())?;
+            let is_parameter = matches!(text.as_bytes().get(..at), Some([.., b':' | b'@']));
             at += len;
-            if let Token::Word(word) = token {
+            if let (Token::Word(word), false) = (token, is_parameter) {
                 return Some(word);
             }
         }
     })
 }
 
+fn unquoted(name: &str) -> &str {
+    name.trim_matches(['\'', '"', '`', '[', ']'])
+}
+
 /// True when a statement calls `function` without arguments. The name may be in quotes.
 pub fn calls(statement: &str, function: &str) -> bool {
-    let (mut at, mut last) = (0, [""; 3]);
-    while let Some((found, len)) = token(statement.get(at..).unwrap_or_default()) {
-        let text = statement.get(at..at + len).unwrap_or_default();
-        at += len;
-        if !matches!(found, Token::Blank { .. }) {
-            last = [last[1], last[2], text.trim_matches(['"', '`', '[', ']'])];
-        }
-        if last[1..] == ["(", ")"] && last[0].eq_ignore_ascii_case(function) {
-            return true;
-        }
-    }
-    false
+    let mut last = [""; 3];
+    tokens(statement).any(|text| {
+        last = [last[1], last[2], text.trim_matches(['"', '`', '[', ']'])];
+        last[1..] == ["(", ")"] && last[0].eq_ignore_ascii_case(function)
+    })
 }
 
 fn is_any(word: &str, of: &[&str]) -> bool {
@@ -299,9 +346,9 @@ fn is_any(word: &str, of: &[&str]) -> bool {
 pub fn is_read_only(statement: &str) -> bool {
     match Verb::of(statement) {
         Verb::Select | Verb::Explain => true,
-        Verb::With => {
-            words(statement).all(|word| !is_any(word, &["INSERT", "UPDATE", "DELETE", "REPLACE"]))
-        }
+        // These three words are reserved: no function and no unquoted name can be one of them.
+        // REPLACE is not reserved, but a statement has INTO after it.
+        Verb::With => !words(statement).any(|word| is_any(word, &["INTO", "UPDATE", "DELETE"])),
         _ => false,
     }
 }
@@ -309,6 +356,7 @@ pub fn is_read_only(statement: &str) -> bool {
 /// PRAGMAs that change what later statements of the connection do.
 const LASTING_PRAGMAS: &[&str] = &[
     "case_sensitive_like",
+    "defer_foreign_keys",
     "foreign_keys",
     "ignore_check_constraints",
     "legacy_alter_table",
@@ -316,30 +364,37 @@ const LASTING_PRAGMAS: &[&str] = &[
     "recursive_triggers",
 ];
 
+/// Name and argument of a PRAGMA that has an argument, without their quotes. EXPLAIN may precede
+/// the PRAGMA, because SQLite changes a setting while it prepares the statement.
+pub fn pragma_argument(statement: &str) -> Option<(&str, &str)> {
+    let explains = |word: &&str| is_any(word, &["EXPLAIN", "QUERY", "PLAN"]);
+    let mut tokens = tokens(skip_blank(statement)).skip_while(explains);
+    tokens.next().filter(|word| is_any(word, &["PRAGMA"]))?;
+    let (mut name, mut sign) = (tokens.next()?, tokens.next()?);
+    if sign == "." {
+        (name, sign) = (tokens.next()?, tokens.next()?);
+    }
+    let argument = tokens.find(|text| !["=", "+"].contains(text))?;
+    ["=", "("].contains(&sign).then(|| (unquoted(name), unquoted(argument)))
+}
+
 /// True when a statement leaves state in its connection: a setting, a temporary object, or an
 /// attached database.
 pub fn leaves_state(statement: &str) -> bool {
     match Verb::of(statement) {
         Verb::Attach => true,
-        // EXPLAIN leaves no state, unless it explains a PRAGMA. SQLite executes the
-        // `LASTING_PRAGMAS` while it prepares them, so they take effect even after EXPLAIN.
-        Verb::Explain if !words(statement).take(4).any(|word| is_any(word, &["PRAGMA"])) => false,
-        // Names may be in quotes, and `words` skips quoted names. So the arms for PRAGMA and CREATE
-        // search the raw text.
         Verb::Pragma | Verb::Explain => {
-            skip_blank(statement).split_once(['=', '(']).is_some_and(|(name, _)| {
-                let name = name.to_ascii_lowercase();
-                LASTING_PRAGMAS.iter().any(|lasting| name.contains(lasting))
-            })
+            pragma_argument(statement).is_some_and(|(name, _)| is_any(name, LASTING_PRAGMAS))
         }
         Verb::Create => {
-            let head = skip_blank(statement).split('(').next().unwrap_or_default();
-            let in_temp = head.split_once('.').is_some_and(|(before, _)| {
-                let mut parts = before.rsplit(|c: char| !c.is_alphanumeric() && c != '_');
-                parts.find(|part| !part.is_empty()).is_some_and(|last| is_any(last, &["TEMP"]))
-                    && !words(before).any(|word| is_any(word, &["AS"]))
-            });
-            in_temp || words(statement).nth(1).is_some_and(|it| is_any(it, &["TEMP", "TEMPORARY"]))
+            let head: Vec<&str> = tokens(skip_blank(statement)).skip(1).take(7).collect();
+            let before_name = ["UNIQUE", "VIRTUAL", "TABLE", "VIEW", "INDEX", "TRIGGER"];
+            let is_keyword =
+                |word: &&&str| is_any(word, &before_name) || is_any(word, &["IF", "NOT", "EXISTS"]);
+            let mut name = head.iter().skip_while(is_keyword);
+            let in_temp = name.next().is_some_and(|schema| is_any(unquoted(schema), &["TEMP"]))
+                && name.next() == Some(&".");
+            in_temp || head.first().is_some_and(|word| is_any(word, &["TEMP", "TEMPORARY"]))
         }
         _ => false,
     }
@@ -385,16 +440,8 @@ pub fn control(statement: &str) -> Option<Control> {
 
 /// Name of the savepoint in a SAVEPOINT or RELEASE statement, in lower case and without quotes.
 pub fn savepoint(statement: &str) -> Option<String> {
-    let (mut at, mut name) = (0, None);
-    while let Some((found, len)) = token(statement.get(at..).unwrap_or_default()) {
-        let text = statement.get(at..at + len).unwrap_or_default();
-        at += len;
-        if matches!(found, Token::Word(_) | Token::Quoted { .. }) {
-            name = Some(text);
-        }
-    }
-    let quotes = ['\'', '"', '`', '[', ']'];
-    name.map(|name| name.trim_matches(quotes).to_ascii_lowercase())
+    let name = tokens(statement).filter(|text| *text != ";").last();
+    name.map(|name| unquoted(name).to_ascii_lowercase())
 }
 
 /// Largest parameter number that SQLite allows: the NNN in `?NNN`.
@@ -473,192 +520,4 @@ pub fn without_literals(text: &str) -> Vec<u8> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn cut(text: &str) -> Vec<(&str, usize, bool)> {
-        pieces(text).map(|piece| (piece.text, piece.line, piece.complete)).collect()
-    }
-
-    #[test]
-    fn some_statements_leave_state_in_their_connection() {
-        for (statement, leaves) in [
-            ("pragma main.FOREIGN_KEYS(0)", true),
-            ("PRAGMA foreign_keys", false),
-            ("EXPLAIN QUERY PLAN PRAGMA foreign_keys = OFF", true),
-            ("EXPLAIN SELECT * FROM t WHERE foreign_keys = 1", false),
-            ("PRAGMA journal_mode = WAL", false),
-            ("CREATE TEMPORARY TRIGGER t", true),
-            ("CREATE TABLE IF NOT EXISTS temp.t(a)", true),
-            ("CREATE TABLE t(temp DEFAULT 1.5)", false),
-            ("CREATE TABLE \"temp\".t(a)", true),
-            ("CREATE TABLE t AS SELECT temp.a FROM temp", false),
-            ("ATTACH ':memory:' AS m", true),
-        ] {
-            assert_eq!(leaves_state(statement), leaves, "{statement}");
-        }
-    }
-
-    #[test]
-    fn a_call_is_not_confused_with_a_column_or_a_string() {
-        assert!(calls("SELECT CHANGES /* */ ( )", "changes") && calls("SELECT [f]()", "f"));
-        assert!(!calls("INSERT INTO changes(a) SELECT changes, 'changes()'", "changes"));
-    }
-
-    #[test]
-    fn statements_end_at_their_semicolon() {
-        assert_eq!(cut("SELECT 1; SELECT 2"), [("SELECT 1;", 1, true), ("SELECT 2", 1, false)]);
-        assert_eq!(cut("  ;; -- nothing; here\n/* nor; here */"), []);
-        assert_eq!(
-            cut("-- a comment;\n\nSELECT ';' , \";\", `;`, [;], 'it''s;' -- ;\n, 2 /* ; */;\n\n x"),
-            [
-                ("SELECT ';' , \";\", `;`, [;], 'it''s;' -- ;\n, 2 /* ; */;", 3, true),
-                ("x", 6, false)
-            ]
-        );
-        assert_eq!(
-            cut("SELECT 'ä;ö' || 'ß';ü"),
-            [("SELECT 'ä;ö' || 'ß';", 1, true), ("ü", 1, false)]
-        );
-        assert_eq!(cut("SELECT 1 - -1, 4 / 2; x;").len(), 2);
-    }
-
-    #[test]
-    fn blanks_and_comments() {
-        for blank in ["", " ;\n", "-- x", "/* x */ ; -- y\n", "/* open", ";;", "\u{feff}", " \x0B"]
-        {
-            assert!(is_blank(blank), "{blank:?}");
-        }
-        assert_eq!(skip_blank(" -- a\n /* b */ SELECT 1"), "SELECT 1");
-        assert!(!is_blank("- 1"));
-    }
-
-    #[test]
-    fn single_or_perhaps_not() {
-        assert_eq!(single_bytes("SELECT 1; -- done"), Some(9));
-        assert_eq!(single_bytes("SELECT ';'; SELECT 2"), None);
-        assert_eq!(single_bytes("SELECT 1 ;; -- done"), Some(10));
-        assert_eq!(single_bytes("SELECT 1 -- done"), Some(16));
-        assert_eq!(single_bytes("SELECT 'a';"), Some(11));
-        // Past bug: these texts were cut at a semicolon inside quotes or inside a comment.
-        for sql in ["SELECT 'Stop; -- now'", "SELECT \"a; -- b\"", "SELECT 1 -- a;\n", "SELECT [;"]
-        {
-            assert_eq!(single_bytes(sql), None, "{sql}");
-        }
-    }
-
-    #[test]
-    fn verbs() {
-        for counts in ["insert into t values(1)", " /* */REPLACE INTO t", "With c AS (SELECT 1)"] {
-            assert!(Verb::of(counts).counts_changes(), "{counts}");
-        }
-        for other in ["CREATE TABLE t(a)", "", "selection", "\"select\""] {
-            assert!(!Verb::of(other).counts_changes(), "{other}");
-            assert_ne!(Verb::of(other), Verb::Select);
-        }
-        assert_eq!((Verb::of("END;"), Verb::of("detach x")), (Verb::Commit, Verb::Attach));
-    }
-
-    #[test]
-    fn a_trigger_ends_at_its_end() {
-        let trigger = "CREATE TEMP TRIGGER t AFTER INSERT ON a BEGIN\n UPDATE b SET x = 1;\n \
-                       SELECT CASE WHEN 1 THEN 2 END;\nEND;";
-        assert_eq!(
-            cut(&format!("{trigger} SELECT 1;")),
-            [(trigger, 1, true), ("SELECT 1;", 4, true)]
-        );
-        let explained = format!("EXPLAIN QUERY PLAN {trigger}");
-        assert_eq!(cut(&explained), [(explained.as_str(), 1, true)]);
-        assert!(!is_complete("CREATE TRIGGER t AFTER INSERT ON a BEGIN DELETE FROM b;"));
-        // Neither text has a CREATE TRIGGER, so each semicolon ends a statement.
-        assert_eq!(cut("CREATE TABLE trigger_log(a); SELECT 1;").len(), 2);
-        assert_eq!(cut("BEGIN; SELECT 1; END; SELECT 2;").len(), 4);
-    }
-
-    #[test]
-    fn complete_means_nothing_is_missing() {
-        for text in ["", "  -- x", "SELECT 1;", "SELECT 1; -- done", "SELECT ';';", "/* ; */"] {
-            assert!(is_complete(text), "{text}");
-        }
-        for text in ["SELECT 1", "SELECT ';", "SELECT 1; SELECT", "/* ;", "SELECT \"a;", "x[;"] {
-            assert!(!is_complete(text), "{text}");
-        }
-    }
-
-    #[test]
-    fn kinds_of_statements() {
-        for text in [
-            "select 1",
-            "/* hm */ SELECT 'INSERT'",
-            "VALUES (1)",
-            "EXPLAIN DELETE FROM t",
-            "WITH c AS (SELECT 1) SELECT \"delete\" FROM c",
-        ] {
-            assert!(is_read_only(text), "{text}");
-            assert!(may_yield_rows(text), "{text}");
-        }
-        for text in
-            ["INSERT INTO t VALUES(1)", "with c as (select 1) delete from t", "PRAGMA x", ""]
-        {
-            assert!(!is_read_only(text), "{text}");
-        }
-        assert!(may_yield_rows("INSERT INTO t VALUES(1) RETURNING a"));
-        assert!(!may_yield_rows("INSERT INTO t VALUES('RETURNING')"));
-        assert!(may_yield_rows("PRAGMA table_info(t)"));
-        assert_eq!(control("begin immediate"), Some(Control::Begin));
-        assert_eq!(control("END"), Some(Control::Commit));
-        assert_eq!(control("ROLLBACK"), Some(Control::Rollback));
-        assert_eq!(control("ROLLBACK TRANSACTION TO SAVEPOINT a"), Some(Control::Release));
-        assert_eq!(control("SELECT 'BEGIN'"), None);
-        for release in ["RELEASE a", "release savepoint \"A\"; -- b", "SAVEPOINT [a]"] {
-            assert_eq!(savepoint(release).as_deref(), Some("a"), "{release}");
-        }
-    }
-
-    #[test]
-    fn parameters_are_counted_as_sqlite_counts_them() {
-        for (text, count) in [
-            ("INSERT INTO \"?\" VALUES ('?', [?]) -- ?", 0),
-            ("INSERT INTO t VALUES (?, ?,?)", 3),
-            ("SELECT ?2, ?1", 2),
-            ("SELECT ?5, ?", 6),
-            ("SELECT :a, @a, $a, :a, :b", 4),
-            ("SELECT ?1, :a", 2),
-            (&"?,".repeat(100_000), PARAMETERS_MAX + 1),
-        ] {
-            assert_eq!(parameters(text), count, "{text}");
-            let sqlite = rusqlite::Connection::open_in_memory().unwrap();
-            if text.starts_with("SELECT") {
-                assert_eq!(sqlite.prepare(text).unwrap().parameter_count(), count, "{text}");
-            }
-        }
-    }
-
-    #[test]
-    fn a_fingerprint_tells_statements_apart_and_not_their_values() {
-        let one = fingerprint("SELECT a FROM t WHERE b = 'x' AND c = 12 -- hm");
-        assert_eq!(one, fingerprint("select a\n from T where B='secret' and c = 7"));
-        assert_ne!(one, fingerprint("SELECT a FROM t WHERE b = 'x' AND d = 12"));
-        assert_ne!(one, fingerprint("SELECT a FROM t WHERE b = \"x\" AND c = 12"));
-        assert_eq!(operation("/* x */ insert into t"), "insert");
-    }
-
-    proptest::proptest! {
-        #[test]
-        fn any_text_is_cut_in_order(
-            text in "(['\"`\\[\\];*/\n -]|BEGIN|END|CREATE|TRIGGER|ä|x){0,40}",
-        ) {
-            let mut end = 0;
-            for piece in pieces(&text) {
-                proptest::prop_assert!(piece.start >= end);
-                end = piece.start + piece.text.len();
-                proptest::prop_assert_eq!(&text[piece.start..end], piece.text);
-                let line = 1 + text[..piece.start].matches('\n').count();
-                proptest::prop_assert_eq!(piece.line, line);
-                let _ = (is_read_only(piece.text), may_yield_rows(piece.text), control(piece.text));
-                let _ = (parameters(piece.text), fingerprint(piece.text));
-            }
-            is_complete(&text);
-        }
-    }
-}
+mod tests;

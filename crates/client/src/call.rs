@@ -332,6 +332,13 @@ impl Inner {
                 let text = format!("{address} does not know {what}; nothing was sent");
                 AttemptError::Fail(DriverError::Invalid(text))
             }
+            // A follower refuses most settings.
+            None if !follower && self.pool.settings.are_newer_than(connection) => {
+                match Box::pin(self.pool.settings.repeat_on(connection, deadline)).await {
+                    Ok(()) => return Ok(lent),
+                    Err(failure) => failure,
+                }
+            }
             None => return Ok(lent),
             Some(Response::Failure { code, message }) => {
                 classify_failure(Effect::Read, code, &message)

@@ -71,6 +71,8 @@ pub(super) struct Connection {
     /// True when an answer missed its deadline. The answer may still come.
     answer_overdue: bool,
     in_transaction: bool,
+    /// Generation of the client's `Settings` that this connection has.
+    pub(super) settings: u64,
     /// True when this connection may read from a server that is not the leader. The Hello request
     /// sends this as a flag.
     follower: bool,
@@ -169,6 +171,7 @@ impl Connection {
             interruptible: false,
             answer_overdue: false,
             in_transaction: false,
+            settings: 0,
             follower,
             create: true,
             database: None,

@@ -1,8 +1,9 @@
 //! Handles on a database: statements as text, and prepared statements.
 //!
 //! Each call borrows a connection from the pool. So the next call cannot rely on the state of that
-//! connection (transactions, temporary tables, pragmas). For such state use
-//! [`Database::transaction`], [`Database::begin`] or [`Database::session`].
+//! connection (transactions, temporary tables). For such state use [`Database::transaction`],
+//! [`Database::begin`] or [`Database::session`]. A PRAGMA such as `foreign_keys = OFF` holds for
+//! all later calls that this client sends to the leader for this database.
 //!
 //! A handle holds settings: read level, members that serve reads, time limit. It is cheap to clone,
 //! so a clone can have settings for a single call.
@@ -149,13 +150,23 @@ impl Database {
         let id = self.own_id(sql, shape.effect);
         let call = self.call(shape.effect, shape.controls).with_id(id.as_ref());
         let (_lent, response) = self.client.inner.run(call, &op).await?;
+        self.note_settings(sql, shape.effect, shape.controls);
         ExecResult::from_response(&response)
+    }
+
+    /// Gives the PRAGMAs of `sql`, which has succeeded, to the other connections of the pool.
+    fn note_settings(&self, sql: &str, effect: Effect, controls: bool) {
+        if effect == Effect::Script || sql::Verb::of(sql) == sql::Verb::Pragma {
+            self.client.inner.pool.settings.note(&self.name, sql, controls);
+        }
     }
 
     pub(super) async fn run_query(&self, sql: &str, params: Params) -> Result<Rows, DriverError> {
         let (call, op) = self.query_call(sql, params)?;
         let id = self.own_id(sql, call.effect);
-        self.client.inner.collect(call.with_id(id.as_ref()), &op).await
+        let rows = self.client.inner.collect(call.with_id(id.as_ref()), &op).await?;
+        self.note_settings(sql, call.effect, false);
+        Ok(rows)
     }
 
     pub(super) async fn run_stream(
@@ -165,6 +176,7 @@ impl Database {
     ) -> Result<RowStream<'static>, DriverError> {
         let (call, op) = self.query_call(sql, params)?;
         let (lent, first) = self.client.inner.run(call, &op).await?;
+        self.note_settings(sql, call.effect, false);
         RowStream::new(Source::Own(lent), &first, call.effect, self.timeout)
     }
 
@@ -252,6 +264,7 @@ impl Statement {
         let id = self.database.own_id(&self.sql, self.effect);
         let call = self.database.call(self.effect, false).with_id(id.as_ref());
         let (_lent, response) = self.database.client.inner.run(call, &op).await?;
+        self.database.note_settings(&self.sql, self.effect, false);
         ExecResult::from_response(&response)
     }
 
@@ -259,13 +272,16 @@ impl Statement {
         let op = Op::QueryPrepared(self.sql.clone(), params);
         let id = self.database.own_id(&self.sql, self.effect);
         let call = self.database.call(self.effect, false).with_id(id.as_ref());
-        self.database.client.inner.collect(call, &op).await
+        let rows = self.database.client.inner.collect(call, &op).await?;
+        self.database.note_settings(&self.sql, self.effect, false);
+        Ok(rows)
     }
 
     async fn run_stream(&self, params: Params) -> Result<RowStream<'static>, DriverError> {
         let op = Op::QueryPrepared(self.sql.clone(), params);
         let call = self.database.call(self.effect, false);
         let (lent, first) = self.database.client.inner.run(call, &op).await?;
+        self.database.note_settings(&self.sql, self.effect, false);
         RowStream::new(Source::Own(lent), &first, self.effect, self.database.timeout)
     }
 }

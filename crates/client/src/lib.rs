@@ -93,6 +93,7 @@ mod pool;
 mod request_id;
 mod rows;
 mod session;
+mod settings;
 mod spread;
 mod statements;
 pub mod store;

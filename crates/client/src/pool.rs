@@ -45,6 +45,7 @@ pub(super) struct Pool {
     closed: AtomicBool,
     counters: Arc<Counters>,
     background: Arc<Background>,
+    pub(super) settings: super::settings::Settings,
 }
 
 #[derive(Clone, Copy)]
@@ -89,6 +90,7 @@ impl Pool {
             closed: AtomicBool::new(false),
             counters,
             background,
+            settings: Default::default(),
         })
     }
 

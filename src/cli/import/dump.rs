@@ -53,6 +53,7 @@ pub(super) fn load(mut dump: impl BufRead, target: &Path) -> Result<()> {
         let is_setting = start == 0 && line.starts_with(".dbconfig");
         if is_setting || is_end || line.ends_with(';') && sql::is_complete(&text) {
             if !is_setting {
+                check_comments(&text, first)?;
                 let ran = run(&sqlite, &text);
                 ensure!(ran.is_ok() || !is_end || sqlite.is_autocommit(), CUT);
                 ran.map_err(|error| anyhow!("near line {first}: {error}"))?;
@@ -70,8 +71,32 @@ pub(super) fn load(mut dump: impl BufRead, target: &Path) -> Result<()> {
     sqlite.close().map_err(|(_, error)| error.into())
 }
 
+/// Fails if a comment hides a part of `text`, which begins in line `first` of the dump.
+fn check_comments(text: &str, first: usize) -> Result<()> {
+    // The second check counts the lines from the start of the dump.
+    let checked = sql::check_script(text);
+    checked
+        .or_else(|_| sql::check_script(&("\n".repeat(first - 1) + text)))
+        .map_err(|why| anyhow!(why))
+}
+
 fn run(sqlite: &Connection, text: &str) -> Result<()> {
     ensure!(!text.contains('\0'), "the text has a NUL");
+    for piece in sql::pieces(text) {
+        run_statement(sqlite, piece.text)?;
+        // SQLite ignores this PRAGMA in a transaction. A DROP TABLE would then delete other rows.
+        if let Some((name, value)) = sql::pragma_argument(piece.text)
+            && name.eq_ignore_ascii_case("foreign_keys")
+            && ["0", "off", "no", "false"].iter().any(|off| off.eq_ignore_ascii_case(value))
+            && sqlite.pragma_query_value(None, "foreign_keys", |row| row.get::<_, bool>(0))?
+        {
+            bail!("PRAGMA foreign_keys has no effect in a transaction: put it before BEGIN");
+        }
+    }
+    Ok(())
+}
+
+fn run_statement(sqlite: &Connection, text: &str) -> Result<()> {
     let run = || {
         let mut statements = rusqlite::Batch::new(sqlite, text);
         while let Some(mut statement) = statements.next()? {

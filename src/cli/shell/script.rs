@@ -14,7 +14,7 @@
 //! such as BEGIN or COMMIT.
 
 use crate::sqlite::is_reserved;
-use quire_client::sql::{self, Piece};
+use quire_client::sql::{self, Piece, Verb};
 
 /// Limit of the text of a batch, in bytes.
 pub(crate) const BATCH_BYTES: usize = 256 << 10;
@@ -27,6 +27,49 @@ pub(crate) enum Step<'a> {
     Statement(Piece<'a>),
     /// At least two statements without result rows.
     Batch(Vec<Piece<'a>>),
+}
+
+impl Step<'_> {
+    pub(crate) fn line(&self) -> usize {
+        match self {
+            Step::Dot { line, .. } | Step::Statement(Piece { line, .. }) => *line,
+            Step::Batch(batch) => batch.first().map_or(1, |piece| piece.line),
+        }
+    }
+
+    /// False when the text proves that the step changes no data by itself.
+    pub(crate) fn may_write(&self) -> bool {
+        match self {
+            Step::Dot { text, .. } => text.starts_with(".import"),
+            Step::Statement(piece) => {
+                !sql::is_read_only(piece.text) && sql::control(piece.text).is_none()
+            }
+            Step::Batch(_) => true,
+        }
+    }
+}
+
+/// Fails if a comment hides a part of the script. Dot commands are not SQL, so `/*` in the name of
+/// a file begins no comment.
+pub(crate) fn check(text: &str) -> Result<(), String> {
+    let (mut script, mut without_dots, mut copied) = (Script::new(text), String::new(), 0);
+    while let Some(piece) = script.read_piece() {
+        if piece.text.starts_with('.') {
+            without_dots.extend([&text[copied..piece.start], " "]);
+            copied = piece.start + piece.text.len();
+        }
+    }
+    match copied {
+        0 => sql::check_script(text),
+        _ => sql::check_script(&(without_dots + &text[copied..])),
+    }
+}
+
+/// True when a statement of the script creates something that stays in the database.
+pub(crate) fn creates(text: &str) -> bool {
+    let mut script = Script::new(text);
+    std::iter::from_fn(|| script.piece())
+        .any(|piece| Verb::of(piece.text) == Verb::Create && !sql::leaves_state(piece.text))
 }
 
 pub(crate) struct Script<'a> {
@@ -67,7 +110,7 @@ impl<'a> Script<'a> {
         let mut piece = sql::pieces(rest).next()?;
         if piece.text.starts_with('.') {
             let line = rest.get(piece.start..).unwrap_or_default();
-            piece.text = line.lines().next().unwrap_or_default();
+            piece.text = line.split(['\r', '\n']).next().unwrap_or_default();
         }
         let end = piece.start + piece.text.len();
         let lines = rest.get(..end).map_or(0, |passed| passed.matches('\n').count());

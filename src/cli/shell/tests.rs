@@ -160,13 +160,15 @@ impl Server {
             timeout: Duration::from_secs(10),
             file: None,
             create: false,
+            no_create: false,
             database: "db".to_owned(),
             sql: None,
         };
         let mut out = Vec::new();
         let mut shell = connect(&args, &mut out).unwrap();
-        let error = match shell.script(text).await {
-            Ok(()) | Err(ScriptEnd::Quit) => None,
+        let error = match shell.whole_script(text).await {
+            Ok(()) | Err(ScriptEnd::Quit | ScriptEnd::Closed) => None,
+            Err(ScriptEnd::Refused(message)) => Some((0, message)),
             Err(ScriptEnd::Failed { line, message }) => Some((line, message)),
             Err(ScriptEnd::Io(error)) => panic!("{error}"),
         };

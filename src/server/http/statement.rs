@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::access::Need;
+use crate::access::{Access, Caller, Need};
 use crate::member::session::{Answer, WAITED_TOO_LONG};
 use crate::member::{Failure, Session};
 use crate::sqlite::{Cancel, Ran, SqlError, Value};
 use quire_base::sql::{self, Verb};
 use quire_base::{DatabaseName, Permission, ReadLevel};
 
+use super::super::denied;
 use super::super::sessions::{Ended, SessionRecord};
 use super::call::{Call, MAIN};
 use super::output::Output;
@@ -23,6 +24,8 @@ use super::sink::{JsonSink, RowForm};
 pub(super) struct HttpSession {
     pub session: Session,
     pub record: Arc<SessionRecord>,
+    /// For the log line of a refused statement.
+    asker: (Arc<Access>, Caller),
     /// Term in which the session began. `None` if it reads this member's own copy.
     term: Option<u64>,
     /// Set while the client has asked for a transaction that only reads.
@@ -114,6 +117,7 @@ impl HttpSession {
         Ok(HttpSession {
             session,
             record,
+            asker: (context.access.clone(), call.caller.clone()),
             term,
             is_read_only: false,
             waited: Duration::ZERO,
@@ -152,6 +156,9 @@ impl HttpSession {
         let cancel = &*self.cancel.insert(Cancel::default());
         let answer =
             unless_ended(&self.record, cancel, self.session.query(sql, params, cancel, sink)).await;
+        if let Some(why) = answer.as_ref().err().and_then(denied::reason) {
+            denied::log(&self.asker.0, &self.asker.1, self.session.name(), sql, why);
+        }
         self.after_slice(answer)
     }
 

@@ -72,7 +72,7 @@ async fn a_greedy_client_is_refused_and_the_others_write_on() {
     assert_eq!(ask(&mut modest, "SELECT count(*) FROM t").await.unwrap(), "4");
     let mut session = another(&trio).await;
     let refused = ask(&mut session, "SELECT length(hex(zeroblob(300000000)))").await.unwrap_err();
-    assert_eq!(refused.to_string(), "string or blob too big");
+    assert!(is_out_of_memory(&refused), "{refused}");
     drop((session, modest));
     let used = trio.member(1).memory().used_bytes();
     assert!(used < 16 << 20, "{used} bytes are in use without a client");

@@ -46,6 +46,13 @@ const SQL: &[(&str, Who)] = &[
     ("WITH two AS (SELECT 2) INSERT INTO t(n) SELECT * FROM two RETURNING n", Write),
     ("UPDATE t SET n = n + 1", Write),
     ("INSERT INTO words VALUES('_quire_changes is a table')", Write),
+    ("INSERT INTO t(n) VALUES('please select from _quire_changes')", Write),
+    ("INSERT INTO t(n) SELECT '_quire_changes' /* from _quire_changes */", Write),
+    (
+        "SELECT name FROM sqlite_schema JOIN pragma_table_list USING(name) \
+         WHERE name NOT LIKE '_quire_%'",
+        Read,
+    ),
     ("PRAGMA ignore_check_constraints = 1", Schema),
     ("DELETE FROM t WHERE rowid = 2", Write),
     ("CREATE TABLE $(n PRIMARY KEY)", Schema),
@@ -60,6 +67,7 @@ const SQL: &[(&str, Who)] = &[
     ("SELECT change FROM _quire_changes", Admin),
     ("REPLACE INTO copy SELECT * FROM _quire_requests", Admin),
     ("SELECT 1 FROM (SELECT 1 at) JOIN _quire_requests USING(at)", Admin),
+    ("SELECT 1 FROM (SELECT 1 at) NATURAL JOIN main.'_QUIRE_requests'", Admin),
     ("VACUUM", Admin),
 ];
 
@@ -387,6 +395,33 @@ async fn what_an_admin_prepared_does_not_run_for_a_reader() -> Result<()> {
         ensure!(is_refused(&raw.ask(&run).await?), "{sql} in a transaction");
         ensure!(callers.state().await? == before, "{sql}");
     }
+    Ok(())
+}
+
+/// An operator wants to know who was refused, and what for. The log must not show their values.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refused_statement_is_logged_with_its_user_and_without_its_values() -> Result<()> {
+    let callers = Callers::start(1).await?;
+    let (secure, reader) = (&callers.secure, &callers.tokens[4].1);
+    let sql =
+        |mark: &str| format!("DELETE FROM t AS \"{mark}\n\u{1b}\" WHERE n IN ('hush', 987654321)");
+    for door in [Door::Cursor, Door::AuthRequest] {
+        ensure!(!run_sql(secure, door, (Read, reader), &sql(&format!("{door:?}"))).await?);
+    }
+    secure.http(1, reader)?.send("POST /db/shop/query", sql("Query")).await?;
+    let mut raw = connect(secure, reader).await?;
+    raw.ask(&open("shop")).await?;
+    raw.exec(&sql("Exec")).await?;
+    raw.ask(&Request::Prepare { database: 0, sql: sql("Prepare").into(), tail: false }).await?;
+    logged(&secure.cluster, 1, "Prepare").await?;
+    let log = secure.cluster.log(1);
+    for mark in ["Cursor", "AuthRequest", "Query", "Exec", "Prepare"] {
+        let statement = format!(r#"delete from t as \"{mark}\n\u{{1b}}\" where n in ( ? , ? )"#);
+        let parts = ["was refused", "role write", "shop", "\"Read\"", "127.0.0.1:", &statement];
+        let lines = log.lines().filter(|line| parts.iter().all(|part| line.contains(part)));
+        ensure!(lines.count() == 1, "{mark}: {log}");
+    }
+    ensure!(!log.contains("hush") && !log.contains("987654321"), "{log}");
     Ok(())
 }
 

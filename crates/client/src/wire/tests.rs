@@ -290,7 +290,9 @@ fn declared_types_dress_values() {
     assert_eq!(time.convert(ValueRef::Null), ValueRef::Null);
     assert_eq!(time.convert(ValueRef::Float(0.5)), ValueRef::Float(0.5));
     let boolean = Declared::of(Some("BOOLEAN"));
-    assert_eq!(boolean.convert(ValueRef::Integer(7)), ValueRef::Boolean(true));
+    assert_eq!(time.convert(ValueRef::Text(b"")), ValueRef::Text(b""));
+    assert_eq!(boolean.convert(ValueRef::Integer(1)), ValueRef::Boolean(true));
+    assert_eq!(boolean.convert(ValueRef::Integer(7)), ValueRef::Integer(7));
     assert_eq!(boolean.convert(ValueRef::Text(b"no")), ValueRef::Text(b"no"));
     for plain in [None, Some("DATETIME(6)"), Some("TIME"), Some("Bool"), Some("")] {
         assert_eq!(Declared::of(plain), Declared::Plain);

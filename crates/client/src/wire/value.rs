@@ -124,13 +124,16 @@ impl Declared {
         }
     }
 
-    /// Converts an integer or a text in a `Time` column to a time, and an integer in a `Boolean`
+    /// Converts an integer or a text in a `Time` column to a time, and 0 or 1 in a `Boolean`
     /// column to a boolean. All other values stay unchanged.
     pub fn convert(self, value: ValueRef<'_>) -> ValueRef<'_> {
         match (self, value) {
             (Declared::Time, ValueRef::Integer(seconds)) => ValueRef::UnixTime(seconds),
-            (Declared::Time, ValueRef::Text(text)) => ValueRef::Iso8601(text),
-            (Declared::Boolean, ValueRef::Integer(value)) => ValueRef::Boolean(value != 0),
+            // dqlite's clients read an empty time as NULL.
+            (Declared::Time, ValueRef::Text(text)) if !text.is_empty() => ValueRef::Iso8601(text),
+            (Declared::Boolean, ValueRef::Integer(value @ (0 | 1))) => {
+                ValueRef::Boolean(value == 1)
+            }
             (_, value) => value,
         }
     }

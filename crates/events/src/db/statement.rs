@@ -50,9 +50,12 @@ impl Statement {
 
     /// Refuses a statement that may write.
     pub fn check_reads(&self) -> Result<(), DbError> {
-        // On PostgreSQL, EXPLAIN ANALYZE and SELECT INTO write.
-        let writes =
-            |word: &str| ["ANALYZE", "INTO"].iter().any(|it| it.eq_ignore_ascii_case(word));
+        // On PostgreSQL, EXPLAIN ANALYZE and SELECT INTO write. Elsewhere `analyze` can be a name.
+        let writing: &[&str] = match sql::Verb::of(&self.sql) {
+            sql::Verb::Explain => &["ANALYZE", "ANALYSE", "INTO"],
+            _ => &["INTO"],
+        };
+        let writes = |word: &str| writing.iter().any(|it| it.eq_ignore_ascii_case(word));
         if sql::is_read_only(&self.sql) && !sql::words(&self.sql).any(writes) {
             return Ok(());
         }
@@ -117,5 +120,25 @@ impl Done {
         let value = done.get(index).and_then(|done| done.value).map(i64::cast_unsigned);
         // A stored answer of another write has other statements.
         value.ok_or_else(|| DbError::Refused("the write's id was used for another write".into()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Statement;
+
+    #[test]
+    fn a_function_or_a_name_does_not_make_a_read_a_write() {
+        for (sql, reads) in [
+            ("WITH w(s) AS (VALUES ('a-b')) SELECT replace(s, '-', '+') FROM w", true),
+            ("WITH w(s) AS (SELECT 'ab') SELECT insert(s, 1, 1, 'x') FROM w", true),
+            ("SELECT analyze FROM t WHERE a = :into", true),
+            ("WITH gone AS (DELETE FROM t RETURNING a) SELECT * FROM gone", false),
+            ("WITH w AS (SELECT 1) REPLACE INTO t SELECT * FROM w", false),
+            ("EXPLAIN (ANALYSE) DELETE FROM t", false),
+            ("SELECT 1 INTO t", false),
+        ] {
+            assert_eq!(Statement::new(sql).check_reads().is_ok(), reads, "{sql}");
+        }
     }
 }

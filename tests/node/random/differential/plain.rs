@@ -3,10 +3,8 @@
 //! node.
 
 use quire::sqlite::{SqlError, Value, ValueRef};
-use quire_base::limits;
 use rusqlite::config::DbConfig;
 use rusqlite::fallible_iterator::FallibleIterator;
-use rusqlite::limits::Limit;
 use rusqlite::types;
 use rusqlite::{Batch, Connection, Statement};
 use tempfile::TempDir;
@@ -28,8 +26,6 @@ impl Plain {
                 PRAGMA foreign_keys = ON; PRAGMA cell_size_check = ON; PRAGMA busy_timeout = 0";
             connection.execute_batch(settings).unwrap();
             connection.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true).unwrap();
-            connection.set_db_config(DbConfig::SQLITE_DBCONFIG_TRUSTED_SCHEMA, false).unwrap();
-            connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, limits::VALUE_BYTES_MAX).unwrap();
             connection
         };
         Plain { connections: (0..sessions).map(|_| connect()).collect(), _dir: dir }

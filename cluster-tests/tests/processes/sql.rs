@@ -1,0 +1,6 @@
+//! SQL does the same at each door as in SQLite, or is refused with the reason.
+
+mod differential;
+mod doors;
+mod scripts;
+mod shell;
