@@ -23,6 +23,7 @@ mod believed;
 mod debts;
 mod departure;
 mod describe;
+mod keys;
 mod once;
 mod reader;
 mod route;
@@ -49,6 +50,7 @@ use super::write::SlotGuard;
 use super::{Failure, Member};
 use believed::{ClientTransaction, leaves_none};
 use debts::Debts;
+use keys::TransactionKeys;
 use once::OnceTransaction;
 use route::Kind;
 use work::Work;
@@ -129,6 +131,9 @@ pub struct Session {
     own: Option<Own>,
     /// Set while the own connection has state that outlives a transaction.
     keeps: bool,
+    keys: TransactionKeys,
+    /// Set by [`Session::serve_single_request`].
+    is_single_request: bool,
     busy_timeout: Duration,
     believed: ClientTransaction,
     /// Set after state of the client (temp tables, pragmas) was lost with its connection.
@@ -163,6 +168,8 @@ impl Session {
             counters: Counters::default(),
             own: None,
             keeps: false,
+            keys: TransactionKeys::default(),
+            is_single_request: false,
             busy_timeout,
             believed: ClientTransaction::default(),
             state_lost: false,
@@ -213,6 +220,17 @@ impl Session {
 
     pub fn set_level(&mut self, level: impl Into<Freshness>) {
         self.level = level.into();
+    }
+
+    /// Marks the session as one request, which is one transaction without a BEGIN of the client.
+    /// A failed [`Session::query`] then changes nothing, even with the conflict rule FAIL. And
+    /// `PRAGMA foreign_keys` takes effect anywhere.
+    pub(crate) fn serve_single_request(&mut self) {
+        self.is_single_request = true;
+    }
+
+    pub(crate) fn permission(&self) -> Permission {
+        self.permission
     }
 
     pub fn in_transaction(&self) -> bool {
@@ -358,8 +376,11 @@ impl Session {
         let outside = self.believed.is_none();
         let checked = self.check_query(sql);
         let request = self.request;
-        let work = checked
-            .map(|statement| Work::new(statement, params, Surplus::Refused, request, cancel, sink));
+        let work = checked.map(|statement| {
+            let mut work = Work::new(statement, params, Surplus::Refused, request, cancel, sink);
+            work.is_whole = self.is_single_request && outside && work.verb.counts_changes();
+            work
+        });
         let answer = self.answer(work).await;
         answer.map_err(|failure| self.after_failure(leaves_none(sql, outside), failure))
     }
@@ -474,7 +495,7 @@ impl Session {
                 }
                 // These two futures are large. The boxes keep the future of a short read small.
                 Where::Slot => Box::pin(self.run_in_slot(work, debts)).await?,
-                Where::Own => return Box::pin(self.run_on_own(work, debts)).await,
+                Where::Own => return Box::pin(self.run_following_keys(work, debts)).await,
             };
             match next {
                 Attempt::Answer(answer) => return Ok(answer),

@@ -31,8 +31,10 @@ mod changes;
 mod counters;
 mod error;
 mod imported;
+pub(crate) mod keys;
 mod once;
 mod rows;
+mod whole;
 
 use super::guard::{Guard, Notes, defines_reserved};
 use super::heap::{self, Heap};
@@ -147,6 +149,8 @@ pub struct Connection {
     refuses_commit: Arc<AtomicBool>,
     /// SQLite's `PRAGMA schema_version` that the cached statements were prepared on.
     schema_version: AtomicI64,
+    /// A schema version, and true if that schema has the conflict rule FAIL.
+    fail_in_schema: Cell<Option<(i64, bool)>>,
 }
 
 impl Connection {
@@ -180,6 +184,7 @@ impl Connection {
             requests: options.requests.clone(),
             counters: Arc::default(),
             schema_version: AtomicI64::new(-1),
+            fail_in_schema: Cell::new(None),
             query: RefCell::default(),
             ran: Cell::new(None),
             refuses_commit: Arc::default(),

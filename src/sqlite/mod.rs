@@ -19,6 +19,7 @@ mod query;
 mod stop;
 mod stored;
 mod temp;
+pub(crate) mod tokens;
 mod vfs;
 
 pub use connection::{

@@ -15,8 +15,9 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use super::guard::Verdict;
+use super::tokens::{tokens, unquote};
 use quire_base::limits;
-use quire_base::sql::skip_blank;
+use quire_base::sql::{Verb, skip_blank};
 
 /// PRAGMAs that only read, with or without an argument.
 const INFORMING: &[&str] = &[
@@ -82,11 +83,15 @@ const FIXED: &[(&str, bool)] = &[
     ("writable_schema", false),
 ];
 
+pub(crate) const FOREIGN_KEYS: &str = "foreign_keys";
+pub(crate) const DEFER_FOREIGN_KEYS: &str = "defer_foreign_keys";
+
 /// Boolean PRAGMAs that each session may set for itself, with their value on a new connection.
+/// The order must stay, because Hrana's batons carry [`Setting::bit`].
 const SESSION: &[(&str, bool)] = &[
     ("case_sensitive_like", false),
-    ("defer_foreign_keys", false),
-    ("foreign_keys", true),
+    (DEFER_FOREIGN_KEYS, false),
+    (FOREIGN_KEYS, true),
     ("ignore_check_constraints", false),
     ("legacy_alter_table", false),
     ("query_only", false),
@@ -219,6 +224,84 @@ pub(crate) fn writes(sql: &str) -> bool {
     parse(sql).is_some_and(|(name, _)| name.eq_ignore_ascii_case("optimize"))
 }
 
+/// A value for one of the PRAGMAs that each session may set for itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Setting {
+    /// Index in [`SESSION`].
+    at: usize,
+    pub is_on: bool,
+}
+
+impl Setting {
+    /// Returns each setting with the opposite of its default.
+    pub(crate) fn all_changed() -> impl Iterator<Item = Setting> {
+        SESSION.iter().enumerate().map(|(at, (_, default))| Setting { at, is_on: !default })
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        SESSION.get(self.at).map_or("", |(name, _)| name)
+    }
+
+    /// True when a new session has this value.
+    pub(crate) fn is_default(self) -> bool {
+        SESSION.get(self.at).is_some_and(|(_, default)| *default == self.is_on)
+    }
+
+    /// Returns a different bit for each name.
+    pub(crate) fn bit(self) -> u8 {
+        1 << self.at
+    }
+}
+
+/// Returns the name and the value of `PRAGMA name = value` or `PRAGMA name(value)`. For a negative
+/// number, the value is only the sign.
+fn assignment(sql: &str) -> Option<(&str, String)> {
+    if Verb::of(sql) != Verb::Pragma {
+        return None;
+    }
+    let (name, rest) = parse(sql)?;
+    let mut tokens = tokens(rest);
+    tokens.next().filter(|sign| ["=", "("].contains(sign))?;
+    Some((name, unquote(tokens.find(|token| !["=", "+"].contains(token))?)))
+}
+
+/// Reads a number as SQLite's PRAGMAs do. Any other text is 0, and so is a number above 31 bits.
+fn small_number(value: &str) -> i32 {
+    let hex = value.strip_prefix("0x").or_else(|| value.strip_prefix("0X"));
+    let (digits, radix) = hex.map_or((value, 10), |digits| (digits, 16));
+    let digits = digits.split(|c: char| !c.is_digit(radix)).next().unwrap_or_default();
+    i32::from_str_radix(digits, radix).unwrap_or(0)
+}
+
+/// Returns the session's setting that `sql` sets. As in SQLite, an unknown word means off.
+pub(crate) fn setting(sql: &str) -> Option<Setting> {
+    let (name, value) = assignment(sql)?;
+    let at = SESSION.iter().position(|(known, _)| known.eq_ignore_ascii_case(name))?;
+    Some(Setting { at, is_on: switch(&value).unwrap_or_else(|| small_number(&value) != 0) })
+}
+
+/// Returns the mode that `PRAGMA auto_vacuum = ..` asks for.
+pub(crate) fn auto_vacuum(sql: &str) -> Option<i64> {
+    let (_, value) =
+        assignment(sql).filter(|(name, _)| name.eq_ignore_ascii_case("auto_vacuum"))?;
+    let mode = find(&[("full", 1), ("incremental", 2)], &value).unwrap_or(small_number(&value));
+    Some(if mode <= 2 { mode.into() } else { 0 })
+}
+
+/// True when `sql` sets a value on which no data depends, such as `PRAGMA journal_mode = WAL`.
+pub(crate) fn is_harmless(sql: &str) -> bool {
+    assignment(sql).is_some_and(|(name, _)| {
+        find(DECIDED, name).is_some()
+            || find(FIXED, name).is_some()
+            || name.eq_ignore_ascii_case("busy_timeout")
+    })
+}
+
+/// True when `sql` sets a value of the connection.
+pub(crate) fn is_setting(sql: &str) -> bool {
+    setting(sql).is_some() || auto_vacuum(sql).is_some() || is_harmless(sql)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -290,6 +373,27 @@ mod tests {
         }
         for sql in ["PRAGMA", "PRAGMAoptimize", "PRAGMA optimized", "SELECT optimize", "", "é"] {
             assert!(!writes(sql), "{sql}");
+        }
+    }
+
+    #[test]
+    fn each_spelling_of_a_setting_means_what_it_means_in_sqlite() {
+        let sqlite = rusqlite::Connection::open_in_memory().unwrap();
+        let values = "0 1 2 00 01 -1 +1 '+1' 0.5 1.5 .5 1e0 0x0 0X1f 4294967297 2147483648 on OFF \
+            'no' \"yes\" [true] `False` full maybe '' '1x' /**/1";
+        for value in values.split(' ') {
+            for sql in [
+                format!("PRAGMA foreign_keys={value};"),
+                format!("/* a */ pragma main . \"Foreign_Keys\" ( {value} )"),
+                format!("PRAGMA foreign_keys -- b\n == {value}"),
+            ] {
+                sqlite.execute_batch(&sql).unwrap();
+                let is_on = sqlite.query_row("PRAGMA foreign_keys", [], |row| row.get(0)).unwrap();
+                assert_eq!(setting(&sql).map(|it| it.is_on), Some(is_on), "{sql}");
+            }
+        }
+        for sql in ["PRAGMA foreign_keys", "PRAGMA foreign_keys;", "PRAGMA table_info(t)"] {
+            assert_eq!(setting(sql), None, "{sql}");
         }
     }
 

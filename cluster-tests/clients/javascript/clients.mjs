@@ -127,7 +127,7 @@ async function libsql() {
     await tx.commit();
   };
   await assert.rejects(addTwo(killLeader), { code: LOST });
-  await assert.rejects(tx.commit(), { code: "TRANSACTION_CLOSED" });
+  await assert.rejects(tx.commit(), { code: LOST });
   same(await names(), "a,d,e,f,g");
   await addTwo();
   await checkEverywhere("SELECT group_concat(name, '' ORDER BY id) FROM author", [["adefghi"]]);

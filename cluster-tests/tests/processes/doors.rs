@@ -11,6 +11,7 @@ mod kills;
 mod query;
 mod roles;
 mod seeing;
+mod settings;
 
 use std::path::Path;
 use std::process::{Command, Stdio};

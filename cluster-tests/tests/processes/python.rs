@@ -15,17 +15,18 @@ static CLUSTER: Shared = Shared::new(|| Options::new(3));
 
 async fn run(scenario: &str) -> Result<()> {
     let Some(python) = python() else { return Ok(()) };
-    run_on(&*CLUSTER.get().await?, &python, scenario).await
+    run_on(&*CLUSTER.get().await?, &python, "clients.py", scenario).await
 }
 
-async fn run_on(cluster: &Cluster, python: &str, scenario: &str) -> Result<()> {
+async fn run_on(cluster: &Cluster, python: &str, program: &str, scenario: &str) -> Result<()> {
     let leader = cluster.wait_for_leader().await?;
     let mut addresses = cluster.addresses();
     addresses.swap(0, leader - 1);
     let output = Command::new(python)
-        .arg("cluster-tests/clients/python/clients.py")
+        .arg(format!("cluster-tests/clients/python/{program}"))
         .arg(addresses.join(","))
         .arg(scenario)
+        .env("PYTHONPATH", "clients/python")
         .env("PYTHONDONTWRITEBYTECODE", "1")
         .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
         .stdin(Stdio::null())
@@ -47,7 +48,7 @@ async fn the_asyncio_client() -> Result<()> {
 #[tokio::test]
 async fn its_administration_of_members() -> Result<()> {
     let Some(python) = python() else { return Ok(()) };
-    run_on(&Cluster::start_by_hand(3).await?, &python, "members").await
+    run_on(&Cluster::start_by_hand(3).await?, &python, "clients.py", "members").await
 }
 
 #[tokio::test]
@@ -58,4 +59,11 @@ async fn the_dbapi() -> Result<()> {
 #[tokio::test]
 async fn sqlalchemys_orm() -> Result<()> {
     run("orm").await
+}
+
+#[tokio::test]
+#[ignore = "needs Python with cluster-tests/clients/python/requirements.txt"]
+async fn outside_alembics_batch_mode_keeps_the_rows() -> Result<()> {
+    let python = python().context("Python or a package is missing")?;
+    run_on(&*CLUSTER.get().await?, &python, "alembic_batch.py", "alembic").await
 }

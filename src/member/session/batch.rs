@@ -3,7 +3,7 @@
 
 use rusqlite::ffi;
 
-use crate::sqlite::{BatchStatement, Cancel, RowSink, SqlError};
+use crate::sqlite::{BatchStatement, Cancel, RowSink, SqlError, pragma};
 use quire_base::sql;
 
 use super::super::Failure;
@@ -29,10 +29,13 @@ impl Session {
     }
 
     /// Checks that each text is one statement, and that none begins or ends a transaction or a
-    /// savepoint.
+    /// savepoint. A setting is refused here, because preparing its PRAGMA would apply it.
     fn check_batch(&mut self, statements: &[BatchStatement]) -> Result<(), Failure> {
         for (number, BatchStatement { sql, .. }) in (1..).zip(statements) {
             let wrong = match only_statement(sql) {
+                Ok(statement) if pragma::setting(statement).is_some_and(|it| !it.is_default()) => {
+                    "it changes a setting or a temporary table of the connection: run it alone"
+                }
                 Ok(statement) if sql::control(statement).is_none() => continue,
                 Ok(_) => "it begins or ends a transaction",
                 Err(_) => "it is not one statement",

@@ -146,8 +146,12 @@ impl Session {
     /// Refuses all statements until the client sends ROLLBACK. Call this after a failed COMMIT, if
     /// the client expects its transaction to be open still, as it is in SQLite.
     pub fn demand_rollback(&mut self) {
-        let why = "its COMMIT failed".to_owned();
-        self.believed = ClientTransaction::Ended { savepoint: None, why };
+        self.inherit_lost_transaction("its COMMIT failed");
+    }
+
+    /// Refuses all statements until the client ends a transaction that this session does not have.
+    pub(crate) fn inherit_lost_transaction(&mut self, why: &str) {
+        self.believed = ClientTransaction::Ended { savepoint: None, why: why.to_owned() };
     }
 
     pub(super) fn roll_back(&mut self) {

@@ -103,7 +103,7 @@ impl Session {
     pub(super) fn begin_once(&mut self, debts: &mut Debts) -> Result<(), Failure> {
         let (Some(request), Some(own)) = (self.request.take(), &self.own) else { return Ok(()) };
         let connection = &own.borrowed.connection;
-        let found = connection.find_request(&request);
+        let found = connection.keeping_deferral(|| connection.find_request(&request));
         debts.add(Debts::of(connection));
         match found? {
             None => {

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use crate::sqlite::connection::Surplus;
+use crate::sqlite::connection::keys::dropped_table;
 use crate::sqlite::{
     BatchStatement, Cancel, Connection, Delivery, Ran, Request, RowSink, SqlError, Value,
 };
@@ -32,6 +33,8 @@ pub(crate) struct Work<S> {
     batch: Vec<BatchStatement>,
     /// Request id, if the statement has one.
     pub request: Option<Request>,
+    /// Set if an error must undo the statement, even with the conflict rule FAIL.
+    pub is_whole: bool,
     pub cancel: Cancel,
     pub sink: S,
 }
@@ -72,7 +75,8 @@ impl<S: RowSink> Work<S> {
         sink: S,
     ) -> Work<S> {
         let (verb, kind, cancel) = (Verb::of(sql), kind_of(sql), cancel.clone());
-        Work { sql: sql.into(), verb, kind, params, surplus, batch: vec![], request, cancel, sink }
+        let (sql, batch, is_whole) = (sql.into(), vec![], false);
+        Work { sql, verb, kind, params, surplus, batch, request, is_whole, cancel, sink }
     }
 
     /// Creates the work for several statements that run as one transaction.
@@ -125,6 +129,9 @@ impl<S: RowSink> Work<S> {
 
     /// Runs a writing statement in autocommit mode. Returns `None` without effect if it is slow.
     pub(crate) fn try_short_write(&mut self, connection: &Connection) -> Option<Done> {
+        if self.dropped_table().is_some() || self.needs_undo(connection) {
+            return None;
+        }
         let Work { sql, params, surplus, batch, request, cancel, sink, .. } = self;
         let result = match request {
             _ if !batch.is_empty() => {
@@ -139,14 +146,32 @@ impl<S: RowSink> Work<S> {
     }
 
     pub(crate) fn write(&mut self, connection: &Connection) -> Done {
-        let Work { sql, params, surplus, batch, request, cancel, sink, .. } = self;
-        sink.begin(Delivery::Hold);
-        let result = match request {
-            _ if !batch.is_empty() => connection.run_batch(request.as_ref(), batch, cancel, sink),
-            None => connection.run(sql, params, *surplus, cancel, sink),
-            Some(request) => connection.run_once(request, sql, params, *surplus, cancel, sink),
+        self.sink.begin(Delivery::Hold);
+        let result = match self.dropped_table() {
+            Some(table) => connection.keeping_children(&table, || self.run(connection)),
+            None => self.run(connection),
         };
         done(connection, result)
+    }
+
+    fn run(&mut self, connection: &Connection) -> Result<Ran, SqlError> {
+        let needs_undo = self.needs_undo(connection);
+        let Work { sql, params, surplus, batch, request, cancel, sink, .. } = self;
+        match request {
+            _ if !batch.is_empty() => connection.run_batch(request.as_ref(), batch, cancel, sink),
+            _ if needs_undo => connection.run_whole(request.as_ref(), sql, params, cancel, sink),
+            None => connection.run(sql, params, *surplus, cancel, sink),
+            Some(request) => connection.run_once(request, sql, params, *surplus, cancel, sink),
+        }
+    }
+
+    fn dropped_table(&self) -> Option<String> {
+        let may_drop = self.verb == Verb::Other && self.batch.is_empty();
+        may_drop.then(|| dropped_table(&self.sql)).flatten()
+    }
+
+    fn needs_undo(&self, connection: &Connection) -> bool {
+        self.is_whole && connection.may_keep_part(&self.sql)
     }
 }
 

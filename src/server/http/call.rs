@@ -86,7 +86,7 @@ pub(super) struct Asked {
     pub caller: Caller,
     /// The variable part of the route's path, if it has one.
     pub name: Option<String>,
-    is_forwarded: bool,
+    pub is_forwarded: bool,
     unread: UnreadBody,
     body: OnceLock<Bytes>,
     /// Memory of a large body, before and after it is parsed.

@@ -22,6 +22,7 @@ pub(super) const CODE_HEADER: &str = "quire-error";
 pub(super) const NOT_LEADER: &str = "NOT_LEADER";
 pub(super) const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";
 pub(super) const TRANSACTION_LOST: &str = "TRANSACTION_LOST";
+pub(super) const STREAM_EXPIRED: &str = "STREAM_EXPIRED";
 
 /// Names of SQLite's primary codes, from 1 on.
 const SQLITE_CODES: &str = "SQLITE_ERROR SQLITE_INTERNAL SQLITE_PERM SQLITE_ABORT SQLITE_BUSY \
@@ -29,6 +30,13 @@ const SQLITE_CODES: &str = "SQLITE_ERROR SQLITE_INTERNAL SQLITE_PERM SQLITE_ABOR
     SQLITE_NOTFOUND SQLITE_FULL SQLITE_CANTOPEN SQLITE_PROTOCOL SQLITE_EMPTY SQLITE_SCHEMA \
     SQLITE_TOOBIG SQLITE_CONSTRAINT SQLITE_MISMATCH SQLITE_MISUSE SQLITE_NOLFS SQLITE_AUTH \
     SQLITE_FORMAT SQLITE_RANGE SQLITE_NOTADB";
+
+/// Names of SQLite's extended codes for constraints, from 1 on.
+const CONSTRAINT_CODES: &str = "SQLITE_CONSTRAINT_CHECK SQLITE_CONSTRAINT_COMMITHOOK \
+    SQLITE_CONSTRAINT_FOREIGNKEY SQLITE_CONSTRAINT_FUNCTION SQLITE_CONSTRAINT_NOTNULL \
+    SQLITE_CONSTRAINT_PRIMARYKEY SQLITE_CONSTRAINT_TRIGGER SQLITE_CONSTRAINT_UNIQUE \
+    SQLITE_CONSTRAINT_VTAB SQLITE_CONSTRAINT_ROWID SQLITE_CONSTRAINT_PINNED \
+    SQLITE_CONSTRAINT_DATATYPE";
 
 pub(super) type Answer = Result<Response, Problem>;
 
@@ -38,11 +46,14 @@ pub(super) struct Problem {
     pub status: StatusCode,
     pub code: &'static str,
     pub message: String,
+    /// SQLite's name for the kind of a constraint that has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub extended_code: Option<&'static str>,
 }
 
 impl Problem {
     pub(super) fn new(status: StatusCode, code: &'static str, message: impl ToString) -> Problem {
-        Problem { status, code, message: message.to_string() }
+        Problem { status, code, message: message.to_string(), extended_code: None }
     }
 
     pub(super) fn bad(code: &'static str, message: impl ToString) -> Problem {
@@ -83,8 +94,11 @@ impl From<SqlError> for Problem {
             ffi::SQLITE_IOERR | ffi::SQLITE_CORRUPT => StatusCode::INTERNAL_SERVER_ERROR,
             _ => StatusCode::BAD_REQUEST,
         };
-        let at = usize::try_from(error.primary() - 1).unwrap_or(0);
-        Problem::new(status, SQLITE_CODES.split(' ').nth(at).unwrap_or("SQLITE_ERROR"), error)
+        let name = |names: &'static str, at: i32| names.split(' ').nth((at - 1).try_into().ok()?);
+        let code = name(SQLITE_CODES, error.primary()).unwrap_or("SQLITE_ERROR");
+        let is_constraint = error.primary() == ffi::SQLITE_CONSTRAINT;
+        let extended_code = name(CONSTRAINT_CODES, error.code >> 8).filter(|_| is_constraint);
+        Problem { extended_code, ..Problem::new(status, code, error) }
     }
 }
 

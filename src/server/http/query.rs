@@ -5,23 +5,27 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::http::header::ACCEPT;
+use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderValue, StatusCode};
 use base64::Engine as _;
 use serde::Deserialize;
 
 use crate::member::Failure;
-use crate::sqlite::{Ran, Value, json};
-use quire_base::{Permission, limits, sql};
+use crate::sqlite::{Ran, Value, json, pragma, tokens};
+use quire_base::sql::{self, Verb};
+use quire_base::{Permission, limits};
 
 use super::call::Call;
 use super::once::{self, Key, POSITION_HEADER};
 use super::output::{Output, respond};
 use super::problem::{Answer, JSON, Problem};
 use super::sink::{JsonSink, RowForm};
-use super::statement::{HttpSession, bind, changes, check_all_bound};
+use super::statement::{HttpSession, bind, changes, check_all_bound, check_script, unused};
 
 const NDJSON: &str = "application/x-ndjson";
+
+/// Content type that `curl -d` sends.
+const FORM: &str = "application/x-www-form-urlencoded";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -82,6 +86,25 @@ fn reused() -> Problem {
     Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "KEY_INVALID", why)
 }
 
+/// Fails if `sql` looks like a file from which `curl -d @FILE` has removed the line ends. A `--`
+/// comment then hides the rest of the file, which may be the condition of a DELETE.
+fn check_line_ends(sql: &str) -> Result<(), Problem> {
+    if !sql.contains("--") || sql.contains('\n') {
+        return Ok(());
+    }
+    let comment = tokens::with_comments(sql).find(|token| token.starts_with("--"));
+    let comment = comment.unwrap_or_default().to_ascii_uppercase();
+    let is_open_write = |last: sql::Piece<'_>| !last.complete && !sql::is_read_only(last.text);
+    let hides_condition = ["WHERE ", " AND "].iter().any(|word| comment.contains(word))
+        && sql::pieces(sql).last().is_some_and(is_open_write);
+    if !comment.contains(';') && !hides_condition {
+        return Ok(());
+    }
+    let why = "the body has no line end, so its -- comment hides the SQL after it. `curl -d @FILE` \
+               removes line ends: use `--data-binary @FILE`, or leave out the comment";
+    Err(Problem::bad("SQL_INPUT_ERROR", why))
+}
+
 impl Query {
     async fn read(call: &Call) -> Result<Query, Problem> {
         let (key, body) = (Key::of(call)?, call.read_body().await?);
@@ -90,8 +113,12 @@ impl Query {
         } else {
             let sql = str::from_utf8(body)
                 .map_err(|_| Problem::bad("BAD_REQUEST", "the SQL is not UTF-8"))?;
+            if call.header(CONTENT_TYPE).is_some_and(|kind| kind.starts_with(FORM)) {
+                check_line_ends(sql)?;
+            }
             QueryBody { sql: sql.to_owned(), args: serde_json::Value::Null }
         };
+        check_script(&sql)?;
         let (mut positional, mut named) = (Vec::new(), BTreeMap::new());
         match args {
             serde_json::Value::Null => {}
@@ -136,9 +163,21 @@ impl Query {
         mut out: Output,
     ) -> Result<Output, Problem> {
         session.follow_rules(call)?;
-        self.key.iter().try_for_each(|key| key.give_to(call, &mut session.session))?;
+        session.session.serve_single_request();
+        for sql in unused(self.texts()) {
+            Box::pin(session.refusal_of_unused(sql)).await?.map_or(Ok(()), Err)?;
+        }
+        // These PRAGMAs have no effect on the file once a transaction has begun.
+        let pragmas = self.texts().take_while(|sql| Verb::of(sql) == Verb::Pragma);
+        for sql in pragmas.filter(|sql| pragma::auto_vacuum(sql).is_some()) {
+            Box::pin(session.run(sql)).await?;
+        }
         let ran = match &self.statements[..] {
-            [(sql, params)] => self.stream(call, &mut session, sql, params, &mut out).await,
+            [(sql, params)] => {
+                self.give_key(call, &mut session)?;
+                self.stream(call, &mut session, sql, params, &mut out).await
+            }
+            _ if self.only_vacuums() => Box::pin(self.vacuum(call, &mut session, &mut out)).await,
             _ => Box::pin(self.run_transaction(call, &mut session, &mut out)).await,
         };
         match ran {
@@ -152,6 +191,61 @@ impl Query {
             }
             ran => ran.map(|()| out),
         }
+    }
+
+    fn texts(&self) -> impl DoubleEndedIterator<Item = &str> {
+        self.statements.iter().map(|(sql, _)| sql.as_str())
+    }
+
+    fn give_key(&self, call: &Call, session: &mut HttpSession) -> Result<(), Problem> {
+        self.key.iter().try_for_each(|key| key.give_to(call, &mut session.session))
+    }
+
+    /// True when the request is a VACUUM after settings.
+    fn only_vacuums(&self) -> bool {
+        let mut texts = self.texts();
+        texts.next_back().is_some_and(|last| Verb::of(last) == Verb::Vacuum)
+            && texts.all(pragma::is_setting)
+    }
+
+    /// Runs the statements without BEGIN, because VACUUM is a transaction of its own.
+    async fn vacuum(
+        &self,
+        call: &Call,
+        session: &mut HttpSession,
+        out: &mut Output,
+    ) -> Result<(), Problem> {
+        let Some(((vacuum, params), settings)) = self.statements.split_last() else {
+            return Ok(());
+        };
+        for (sql, _) in settings {
+            session.run(sql).await?;
+        }
+        self.give_key(call, session)?;
+        self.stream(call, session, vacuum, params, out).await
+    }
+
+    /// True when no statement can write to the database. SQLite is asked where words do not tell.
+    async fn only_reads(&self, session: &mut HttpSession) -> bool {
+        if session.session.permission() == Permission::Read {
+            return true;
+        }
+        let is_known_read = |sql: &str| {
+            sql::is_read_only(sql) || pragma::is_setting(sql) && pragma::auto_vacuum(sql).is_none()
+        };
+        for sql in self.texts() {
+            if is_known_read(sql) {
+                continue;
+            }
+            // Preparing a setting would apply it before its turn.
+            let may_read = matches!(Verb::of(sql), Verb::With | Verb::Pragma)
+                && !pragma::is_setting(sql)
+                && !pragma::writes(sql);
+            if !may_read || !session.session.describe(sql).await.is_ok_and(|(it, _)| it.readonly) {
+                return false;
+            }
+        }
+        true
     }
 
     /// Runs one statement, and sends its rows as they come.
@@ -177,7 +271,8 @@ impl Query {
         session: &mut HttpSession,
         out: &mut Output,
     ) -> Result<(), Problem> {
-        let only_reads = self.statements.iter().all(|(sql, _)| sql::is_read_only(sql));
+        let only_reads = self.only_reads(session).await;
+        self.give_key(call, session)?;
         match session.run(if only_reads { "BEGIN" } else { "BEGIN IMMEDIATE" }).await {
             Err(Failure::AlreadyExecuted { outcome, .. }) => {
                 let answer = outcome.strip_prefix(&self.outcome_head()[..]).ok_or_else(reused)?;

@@ -2,6 +2,7 @@
 //!
 //! *Invariant*: the memory for a row is charged to the client before the row is written.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rusqlite::ffi;
@@ -66,10 +67,27 @@ fn json_bytes_max(value: &ValueRef<'_>) -> usize {
     let escaped =
         |text: &[u8]| text.iter().filter(|byte| **byte < b' ' || b"\"\\".contains(byte)).count();
     match value {
-        ValueRef::Text(text) if text.len() > BYTES_FREE => 48 + text.len() + 5 * escaped(text),
+        ValueRef::Text(text) if text.len() > BYTES_FREE && str::from_utf8(text).is_ok() => {
+            48 + text.len() + 5 * escaped(text)
+        }
         ValueRef::Text(bytes) | ValueRef::Blob(bytes) => 48 + bytes.len() / 3 * 4,
         _ => 48,
     }
+}
+
+/// Returns the key for a column: `id`, and `id_2` for the next column with that name. `taken` has
+/// each name and key, with the last number that it has got, or 0 before its first use.
+fn distinct_key(name: &str, taken: &mut BTreeMap<String, usize>) -> String {
+    let (mut key, mut number) = (name.to_owned(), taken.get(name).map_or(1, |last| last + 1));
+    while number > 1 {
+        key = format!("{name}_{number}");
+        if !taken.contains_key(&key) {
+            break;
+        }
+        number += 1;
+    }
+    taken.extend([(key.clone(), 1), (name.to_owned(), number)]);
+    key
 }
 
 fn put_hrana_value(out: &mut Vec<u8>, value: ValueRef<'_>) {
@@ -84,11 +102,11 @@ fn put_hrana_value(out: &mut Vec<u8>, value: ValueRef<'_>) {
             out.extend_from_slice(br#"{"type":"float","value":"#);
             json::put_float(out, float);
         }
-        ValueRef::Text(text) => {
+        ValueRef::Text(text) if str::from_utf8(text).is_ok() => {
             out.extend_from_slice(br#"{"type":"text","value":"#);
             json::put_text(out, text);
         }
-        ValueRef::Blob(blob) => {
+        ValueRef::Text(blob) | ValueRef::Blob(blob) => {
             out.extend_from_slice(br#"{"type":"blob","base64":"#);
             json::put_base64(out, blob);
         }
@@ -101,13 +119,19 @@ impl RowSink for JsonSink {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
         self.make_room(columns.names().map(str::len).sum())?;
         let JsonSink { form, columns: out, keys, .. } = self;
+        let mut taken = BTreeMap::new();
+        if *form == RowForm::Objects {
+            taken.extend(columns.names().map(|name| (name.to_owned(), 0)));
+        }
         let put = |column: crate::sqlite::connection::Column<'_>| {
             out.extend((!out.is_empty()).then_some(b','));
-            if let RowForm::Arrays | RowForm::Objects = form {
+            if *form == RowForm::Arrays {
+                return json::put(out, column.name);
+            }
+            if *form == RowForm::Objects {
                 let start = out.len();
-                json::put(out, column.name);
-                keys.extend((*form == RowForm::Objects).then(|| [&out[start..], b":"].concat()));
-                return;
+                json::put(out, &distinct_key(column.name, &mut taken));
+                return keys.push([&out[start..], b":"].concat());
             }
             out.extend_from_slice(b"{\"name\":");
             json::put(out, column.name);

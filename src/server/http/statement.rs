@@ -3,9 +3,13 @@
 //! *Invariant*: the caller's permission is checked before each statement and each piece of rows. A
 //! statement stops when its request is dropped.
 
+mod unused;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+
+use serde::de::DeserializeOwned;
 
 use crate::access::{Access, Caller, Need};
 use crate::member::session::{Answer, WAITED_TOO_LONG};
@@ -20,6 +24,7 @@ use super::call::{Call, MAIN};
 use super::output::Output;
 use super::problem::Problem;
 use super::sink::{JsonSink, RowForm};
+pub(super) use unused::{makes_temporary, unused};
 
 pub(super) struct HttpSession {
     pub session: Session,
@@ -82,6 +87,11 @@ pub(super) fn check_all_bound(positional: impl Iterator<Item = Value>) -> Result
             format!("there are {left} more values than parameters"),
         )),
     }
+}
+
+/// Fails if a comment hides a part of the script by mistake.
+pub(super) fn check_script(script: &str) -> Result<(), Problem> {
+    sql::check_script(script).map_err(|why| Problem::bad("SQL_INPUT_ERROR", why))
 }
 
 /// Returns the number of rows that a statement has changed.
@@ -165,6 +175,19 @@ impl HttpSession {
     /// Runs a statement without parameters, and ignores its rows.
     pub(super) async fn run(&mut self, sql: &str) -> Result<(), Failure> {
         self.start(sql, Vec::new(), RowForm::None).await.map(drop)
+    }
+
+    /// Runs a statement, and returns its rows as tuples.
+    pub(super) async fn select<T: DeserializeOwned>(
+        &mut self,
+        sql: &str,
+        params: Vec<Value>,
+    ) -> Result<Vec<T>, Failure> {
+        let answer = self.start(sql, params, RowForm::Arrays).await?;
+        let (_, sink) = self.hold_rows(answer).await?;
+        let rows = serde_json::from_slice(&[b"[", &sink.rows[..], b"]"].concat());
+        Ok(rows
+            .map_err(|error| SqlError::new(rusqlite::ffi::SQLITE_MISMATCH, &error.to_string()))?)
     }
 
     /// Writes the rows of `answer`, and all further rows of its statement.

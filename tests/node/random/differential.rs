@@ -215,6 +215,13 @@ impl Both {
     /// differ.
     async fn run(&mut self, step: &Step) -> Result<Vec<Vec<String>>, [String; 2]> {
         let step = &Step { session: self.turns.session_of(step), ..step.clone() };
+        let may_be_in_transaction =
+            self.plain.in_transaction(step.session) || step.sql.contains(';');
+        let is_keys_off = |value| step.sql.contains(&format!("PRAGMA foreign_keys = {value}"));
+        if may_be_in_transaction && ["OFF", "0"].into_iter().any(is_keys_off) {
+            // SQLite ignores this PRAGMA in a transaction, and a node does not.
+            return Ok(Vec::new());
+        }
         let mut sqlite = self.plain.run(step.session, &step.sql, &step.params);
         if sqlite.is_err() && ends_transaction(&step.sql) && self.plain.in_transaction(step.session)
         {

@@ -30,7 +30,8 @@ async fn start() -> Result<(Secure, String)> {
     Ok((secure, token))
 }
 
-/// Runs a program until it prints `ok SCENARIO`. Kills the leader each time that it asks for that.
+/// Runs a program until it prints `ok SCENARIO`. Kills the leader, or waits until all streams have
+/// expired, each time that it asks for that.
 async fn run(secure: &mut Secure, command: &mut Command, scenario: &str) -> Result<()> {
     command.env("QUIRE_TEST_CREDENTIALS", secure.files.path()).env("PYTHONDONTWRITEBYTECODE", "1");
     command
@@ -51,6 +52,14 @@ async fn run(secure: &mut Secure, command: &mut Command, scenario: &str) -> Resu
             let mut http = secure.http(leader, "")?;
             wait_for("the old leader", async || Ok(http.ok("GET /readyz", "").await.ok())).await?;
             stdin.write_all(b"done\n").await?;
+        } else if line == "let the streams expire" {
+            let mut admin = secure.as_admin().await?;
+            wait_for("the streams to expire", async || {
+                let metrics = admin.send("GET /metrics", "").await?.text();
+                Ok(metrics.lines().any(|line| line == "quire_streams 0").then_some(()))
+            })
+            .await?;
+            stdin.write_all(b"done\n").await?;
         }
     }
     ensure!(timeout(PATIENCE, child.wait()).await??.success() && has_passed, "{scenario} failed");
@@ -59,7 +68,14 @@ async fn run(secure: &mut Secure, command: &mut Command, scenario: &str) -> Resu
 
 /// Runs a program of libSQL's family. It gets the URLs of all nodes, the first of a follower.
 async fn run_hrana(command: &mut Command, scenario: &str) -> Result<()> {
-    let (mut secure, token) = start().await?;
+    run_hrana_on(start().await?, command, scenario).await
+}
+
+async fn run_hrana_on(
+    (mut secure, token): (Secure, String),
+    command: &mut Command,
+    scenario: &str,
+) -> Result<()> {
     let mut addresses = secure.cluster.addresses();
     addresses.swap(0, follower(&secure.cluster).await? - 1);
     let urls: Vec<_> =
@@ -90,6 +106,43 @@ async fn drizzle() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn prisma() -> Result<()> {
     run_javascript("prisma").await
+}
+
+/// Runs a migration tool on a database that has all of the node's own tables.
+async fn run_migration(scenario: &str) -> Result<()> {
+    let (secure, token) = start().await?;
+    let mut admin = secure.as_admin().await?;
+    admin.ok("PUT /db/shop/changes", "").await?;
+    admin.with("idempotency-key", "first").rows("shop", "CREATE TABLE t(a); DROP TABLE t").await?;
+    let mut command = Command::new("node");
+    command.arg("migrations.mjs").current_dir(Path::new(CLIENTS).join("javascript"));
+    run_hrana_on((secure, token), &mut command, scenario).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs node, and `npm install` in cluster-tests/clients/javascript"]
+async fn outside_drizzle_kit_pushes_and_migrates() -> Result<()> {
+    run_migration("drizzle-kit").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs node, and `npm install` in cluster-tests/clients/javascript"]
+async fn outside_prismas_migration_keeps_the_rows() -> Result<()> {
+    run_migration("prisma-sql").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs node, and `npm install` in cluster-tests/clients/javascript"]
+async fn outside_knex_migrates_and_recovers() -> Result<()> {
+    run_migration("knex").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Python with cluster-tests/clients/python/requirements.txt"]
+async fn outside_pythons_libsql_recovers() -> Result<()> {
+    let mut command = Command::new(python().context("Python or a package is missing")?);
+    command.arg(format!("{CLIENTS}/python/libsql_client.py"));
+    run_hrana(command.current_dir(format!("{CLIENTS}/../..")), "python-libsql").await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::query::{MANY, database};
 use super::{Http, Reply, Secure, execute, follower};
 
-async fn pipeline(
+pub async fn pipeline(
     http: &mut Http,
     database: &str,
     baton: &Value,
@@ -18,6 +18,24 @@ async fn pipeline(
         json!({ "baton": baton, "requests": requests }),
     )
     .await
+}
+
+/// Runs requests on a new stream, and closes it.
+pub async fn closed(http: &mut Http, database: &str, requests: &[Value]) -> Result<Value> {
+    let requests = [requests, &[json!({ "type": "close" })]].concat();
+    Ok(pipeline(http, database, &Value::Null, &requests).await?.json())
+}
+
+/// Returns `ok` or `error` for each request of a pipeline.
+pub fn kinds(answer: &Value) -> String {
+    let results = answer["results"].as_array().into_iter().flatten();
+    results.filter_map(|result| result["type"].as_str()).collect::<Vec<_>>().join(" ")
+}
+
+/// Fails unless the first request of the pipeline has this error.
+fn check_error(reply: &Reply, code: &str) -> Result<()> {
+    ensure!(reply.json()["results"][0]["error"]["code"] == code, "{}", reply.text());
+    Ok(())
 }
 
 /// Begins a transaction that inserts a row. Returns the baton.
@@ -94,17 +112,16 @@ async fn an_error_in_the_middle_of_rows_breaks_the_stream() -> Result<()> {
             &mut http,
             "late",
             &Value::Null,
-            &[request, execute("INSERT INTO t VALUES(1)")],
+            &[execute("BEGIN"), request, execute("INSERT INTO t VALUES(1)")],
         )
         .await?
         .json();
         assert_eq!(
-            (&answer["results"][0]["error"]["code"], &answer["results"][1]["type"]),
+            (&answer["results"][1]["error"]["code"], &answer["results"][2]["type"]),
             (&json!("SQLITE_ERROR"), &json!("error"))
         );
-        pipeline(&mut http, "late", &answer["baton"], &[execute("SELECT 1")])
-            .await?
-            .refuses(400, "STREAM_EXPIRED")?;
+        let next = pipeline(&mut http, "late", &answer["baton"], &[execute("SELECT 1")]).await?;
+        ensure!(next.text().contains("send ROLLBACK first"), "{}", next.text());
     }
     assert_eq!(http.rows("late", "SELECT count(*) FROM t").await?, json!([[0]]));
     Ok(())
@@ -171,7 +188,10 @@ async fn a_baton_works_once_for_one_user_and_ends_with_its_leader() -> Result<()
         .refuses(400, "BATON_INVALID")?;
     let text = first.as_str().context("a baton")?;
     let forged = json!(format!("{}AAAAAAAAAA", &text[..text.len() - 10]));
-    pipeline(&mut http, "shop", &forged, &commit).await?.refuses(400, "STREAM_EXPIRED")?;
+    check_error(
+        &pipeline(&mut secure.as_admin().await?, "shop", &forged, &commit).await?,
+        "STREAM_EXPIRED",
+    )?;
     let second = pipeline(&mut secure.as_admin().await?, "shop", &first, &[execute("SELECT 1")])
         .await?
         .json()["baton"]
@@ -181,7 +201,7 @@ async fn a_baton_works_once_for_one_user_and_ends_with_its_leader() -> Result<()
     ensure!(
         pipeline(&mut http, "shop", &first, &[json!({ "type": "close" })]).await?.status == 200
     );
-    pipeline(&mut http, "shop", &second, &commit).await?.refuses(400, "STREAM_EXPIRED")?;
+    check_error(&pipeline(&mut http, "shop", &second, &commit).await?, "STREAM_EXPIRED")?;
 
     // An idle transaction gives way to another writer, and its next statement does not run alone.
     let idle = begin(&mut http, "shop").await?;
@@ -195,16 +215,74 @@ async fn a_baton_works_once_for_one_user_and_ends_with_its_leader() -> Result<()
 
     let moved = begin(&mut http, "shop").await?;
     secure.cluster.client()?.transfer(Some(id as u64)).await?;
-    pipeline(&mut http, "shop", &moved, &commit).await?.refuses(400, "TRANSACTION_LOST")?;
+    check_error(&pipeline(&mut http, "shop", &moved, &commit).await?, "TRANSACTION_LOST")?;
 
     let mut http = secure.http(follower(&secure.cluster).await?, &secure.admin)?;
     let killed = begin(&mut http, "shop").await?;
     secure.cluster.kill(id)?;
-    ensure!(pipeline(&mut http, "shop", &killed, &commit).await?.status == 400);
+    assert_eq!(kinds(&pipeline(&mut http, "shop", &killed, &commit).await?.json()), "error");
     let count = wait_for("a new leader", async || {
         Ok(http.rows("shop", "SELECT count(*) FROM t").await.ok())
     })
     .await?;
     assert_eq!(count, json!([[0]]));
+    Ok(())
+}
+
+/// libSQL's clients keep the baton of a lost stream, so each later request of theirs failed.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_leader_replaces_a_stream_unless_a_result_would_be_wrong() -> Result<()> {
+    let cluster = cluster_tests::Cluster::start(3).await?;
+    let mut http = Http::plain(cluster.address(follower(&cluster).await?));
+    http.create("shop", "CREATE TABLE t(n REFERENCES p); CREATE TABLE p(n PRIMARY KEY)").await?;
+    let (off, insert) = ("PRAGMA foreign_keys=OFF", "INSERT INTO t VALUES(1)");
+    let rowid = "SELECT last_insert_rowid()";
+    let cases: [(&[&str], &[&str], &str); 6] = [
+        (&["SELECT 1"], &["SELECT 1", insert], "ok error"),
+        (&[off, insert], &[rowid, insert, rowid], "error ok ok"),
+        (&[off, "BEGIN"], &[insert, "ROLLBACK", insert], "error ok ok"),
+        (&["BEGIN", "SELECT 1", off], &["COMMIT", "SELECT 1", insert], "error ok error"),
+        (
+            &["CREATE TEMP TABLE t(n)"],
+            &["DELETE FROM t", "ROLLBACK", "DELETE FROM t"],
+            "error ok error",
+        ),
+        (&[], &["SELECT 1"], "ok"),
+    ];
+    let requests = |all: &[&str]| all.iter().copied().map(execute).collect::<Vec<_>>();
+    let mut batons = Vec::new();
+    for (before, ..) in cases {
+        let answer = pipeline(&mut http, "shop", &Value::Null, &requests(before)).await?;
+        batons.push(answer.json()["baton"].take());
+    }
+    // A cursor's baton stands before its steps in the answer, but must know of their transaction.
+    let steps = json!({ "batch": { "steps": [{ "stmt": { "sql": "BEGIN" } }] } });
+    let lines = http.send("POST /db/shop/v3/cursor", steps).await?.text();
+    let head: Value = serde_json::from_str(lines.lines().next().context("a line")?)?;
+
+    cluster.client()?.transfer(None).await?;
+    for ((_, after, expected), baton) in cases.into_iter().zip(&batons) {
+        let answer = pipeline(&mut http, "shop", baton, &requests(after)).await?.json();
+        assert_eq!(kinds(&answer), expected, "{after:?}: {answer}");
+    }
+    let after = requests(&["DELETE FROM t", "ROLLBACK", "SELECT 1"]);
+    assert_eq!(
+        kinds(&pipeline(&mut http, "shop", &head["baton"], &after).await?.json()),
+        "error ok ok"
+    );
+    assert_eq!(http.rows("shop", "SELECT count(*) FROM t").await?, json!([[3]]));
+    Ok(())
+}
+
+/// A client joins all waiting statements of a transaction into one pipeline.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pipeline_may_be_long_and_names_the_kind_of_a_constraint() -> Result<()> {
+    let (_cluster, mut http) = database("long", "CREATE TABLE t(n UNIQUE)").await?;
+    let inserts = (0..=1500).map(|n| execute(&format!("INSERT INTO t VALUES({})", n % 1500)));
+    let requests: Vec<_> =
+        [execute("BEGIN")].into_iter().chain(inserts).chain([execute("COMMIT")]).collect();
+    let answer = closed(&mut http, "long", &requests).await?;
+    assert_eq!(answer["results"][1501]["error"]["extended_code"], "SQLITE_CONSTRAINT_UNIQUE");
+    assert_eq!(http.rows("long", "SELECT count(*) FROM t").await?, json!([[1500]]));
     Ok(())
 }

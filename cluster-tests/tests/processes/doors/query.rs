@@ -9,7 +9,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::{Http, follower};
+use super::hrana::{closed, kinds, pipeline};
+use super::{Http, execute, follower};
 
 pub static OPEN: Shared = Shared::new(|| Options::new(3));
 
@@ -315,5 +316,101 @@ async fn an_import_compares_indexes_with_their_tables() -> Result<()> {
     ensure!(http.send_bytes("PUT /db/unchecked/file?no_check", wrong).await?.status == 200);
     ensure!(http.send_bytes("PUT /db/indexed/file", edit("REINDEX")?).await?.status == 200);
     assert_eq!(http.rows("indexed", "SELECT a FROM t WHERE b = 2").await?, json!([[1]]));
+    Ok(())
+}
+
+/// A JSON reader kept one of two columns with the same name. Bytes of a text became U+FFFD.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_column_or_byte_is_lost_in_json() -> Result<()> {
+    let (_cluster, mut http) = database("whole", "CREATE TABLE t(n)").await?;
+    let mut lines = Http::plain(&http.address).with("accept", "application/x-ndjson");
+    let row = lines.ok("POST /db/whole/query", "SELECT 1 id, 2 id, 3 id_2, 4 id").await?;
+    assert_eq!(row, json!({ "id": 1, "id_3": 2, "id_2": 3, "id_4": 4 }));
+    let latin = "SELECT CAST(x'e9' AS TEXT)";
+    assert_eq!(http.rows("whole", latin).await?, json!([[{ "base64": "6Q==" }]]));
+    let answer = closed(&mut http, "whole", &[execute(latin)]).await?;
+    assert_eq!(answer["results"][0]["response"]["result"]["rows"][0][0]["base64"], "6Q==");
+    Ok(())
+}
+
+/// A statement failed with the conflict rule FAIL, and its first row was committed.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_statement_keeps_no_row() -> Result<()> {
+    let (_cluster, mut http) = database("partial", "CREATE TABLE u(n UNIQUE)").await?;
+    let (line, mut keyed) = ("POST /db/partial/query", Http::plain(&http.address));
+    let raise = "CREATE TRIGGER r BEFORE INSERT ON u WHEN new.n = 2 BEGIN \
+        SELECT RAISE(FAIL, 'no'); END";
+    for (schema, sql) in [
+        ("SELECT 1", "INSERT OR FAIL INTO u VALUES (1), (1)"),
+        ("SELECT 1", "INSERT INTO u VALUES (1), (1)"),
+        (raise, "WITH w(n) AS (VALUES (1), (2)) INSERT INTO u SELECT n FROM w RETURNING n"),
+        (
+            "DROP TABLE u; CREATE TABLE u(n UNIQUE ON CONFLICT FAIL)",
+            "INSERT INTO u VALUES (3), (3)",
+        ),
+    ] {
+        http.rows("partial", schema).await?;
+        keyed.set("idempotency-key", sql);
+        http.send(line, sql).await?.refuses(409, "SQLITE_CONSTRAINT")?;
+        keyed.send(line, sql).await?.refuses(409, "SQLITE_CONSTRAINT")?;
+        assert_eq!(http.rows("partial", "SELECT count(*) FROM u").await?, json!([[0]]), "{sql}");
+    }
+    keyed.set("idempotency-key", "twice");
+    for _ in 0..2 {
+        assert_eq!(keyed.ok(line, "INSERT INTO u VALUES (4)").await?["changes"], 1);
+    }
+    assert_eq!(http.ok(line, "INSERT INTO u VALUES (5)").await?["last_insert_rowid"], 2);
+    Ok(())
+}
+
+/// `curl -d @FILE` removed the line ends. A comment then hid the WHERE, and all rows were deleted.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_comment_that_hides_sql_is_refused() -> Result<()> {
+    let (_cluster, http) = database("hidden", "CREATE TABLE t(n); INSERT INTO t VALUES(1)").await?;
+    let mut http = http.with("content-type", "application/x-www-form-urlencoded");
+    for (body, words) in [
+        ("DELETE FROM t -- only one rowWHERE n = 2;", "--data-binary"),
+        ("DELETE FROM t -- only one rowwhere n = 2", "--data-binary"),
+        ("DELETE FROM t /* one row\nWHERE n = 2;", "line 1"),
+        (r#"{"sql": "DELETE FROM t -- one row\rWHERE n = 2;"}"#, "line 1"),
+    ] {
+        let reply = http.send("POST /db/hidden/query", body).await?;
+        ensure!(reply.status == 400 && reply.text().contains(words), "{body}: {}", reply.text());
+    }
+    let script = json!({ "type": "sequence", "sql": "DELETE FROM t /* WHERE n = 2;" });
+    assert_eq!(kinds(&closed(&mut http, "hidden", &[script]).await?), "error ok");
+    for body in ["SELECT n FROM t WHERE '--;' > '' -- all", "SELECT n -- a; b\nFROM t"] {
+        assert_eq!(http.rows("hidden", body).await?, json!([[1]]));
+    }
+    Ok(())
+}
+
+/// Reads with a PRAGMA or the word `replace` waited for the write slot, and ended the transaction
+/// of another client. With the role `read` they were refused.
+#[tokio::test(flavor = "multi_thread")]
+async fn several_reads_need_neither_the_write_slot_nor_the_role_write() -> Result<()> {
+    let secure = super::Secure::start(Options::new(1)).await?;
+    let mut admin = secure.as_admin().await?;
+    admin.create("shop", "CREATE TABLE t(v)").await?;
+    let mut reader = secure.http(1, &secure.user("reader", json!({ "shop": "read" })).await?)?;
+    let begin = ["BEGIN IMMEDIATE", "INSERT INTO t VALUES(1)"].map(execute);
+    let baton = pipeline(&mut admin, "shop", &json!(null), &begin).await?.json()["baton"].take();
+    for sql in [
+        "SELECT 1; WITH w(s) AS (VALUES ('1')) SELECT replace(s, '1', '0') + 0 FROM w",
+        "PRAGMA table_info(t); PRAGMA foreign_keys=OFF; PRAGMA user_version",
+    ] {
+        assert_eq!(admin.rows("shop", sql).await?, json!([[0]]));
+        assert_eq!(reader.rows("shop", sql).await?, json!([[0]]));
+    }
+    let answer = pipeline(&mut admin, "shop", &baton, &[execute("COMMIT")]).await?.json();
+    assert_eq!(kinds(&answer), "ok", "{answer}");
+    let temporary = "CREATE TEMP TABLE x(a); INSERT INTO x SELECT v FROM t; SELECT count(*) FROM x";
+    assert_eq!(reader.rows("shop", temporary).await?, json!([[1]]));
+    let write = "SELECT 1; WITH w AS (SELECT 2) INSERT INTO t SELECT * FROM w";
+    reader.send("POST /db/shop/query", write).await?.refuses(403, "SQLITE_AUTH")?;
+    admin.rows("shop", write).await?;
+    admin.rows("shop", "SELECT 1; PRAGMA user_version = 2").await?;
+    let stored = "SELECT count(*), user_version FROM t, pragma_user_version";
+    assert_eq!(admin.rows("shop", stored).await?, json!([[2, 2]]));
     Ok(())
 }

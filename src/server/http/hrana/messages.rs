@@ -2,11 +2,14 @@
 //!
 //! The types are flat structs with optional fields. serde would copy a tagged enum twice.
 
+use std::collections::BTreeMap;
+
 use base64::Engine as _;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use serde::Deserialize;
 
 use crate::sqlite::Value;
+use quire_base::sql;
 
 /// Clients send blobs with and without padding.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -18,6 +21,33 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 pub(super) struct Pipeline {
     pub baton: Option<String>,
     pub requests: Vec<StreamRequest>,
+}
+
+impl Pipeline {
+    /// Returns the SQL of all statements, in order. A text that an earlier pipeline has stored is
+    /// empty.
+    pub(super) fn statements(&self) -> impl Iterator<Item = &str> {
+        let stored: BTreeMap<_, _> = (self.requests.iter())
+            .filter(|request| request.kind == RequestKind::StoreSql)
+            .filter_map(|request| request.sql_id.zip(request.sql.as_deref()))
+            .collect();
+        let texts = self.requests.iter().flat_map(|request| {
+            let steps = request.batch.iter().flat_map(|batch| &batch.steps);
+            let stmts = request.stmt.iter().chain(steps.map(|step| &step.stmt));
+            let script = (request.kind == RequestKind::Sequence).then_some((
+                &request.sql,
+                request.sql_id,
+                true,
+            ));
+            stmts.map(|stmt| (&stmt.sql, stmt.sql_id, false)).chain(script)
+        });
+        texts.flat_map(move |(sql, id, is_script)| {
+            let sql = sql.as_deref().or_else(|| stored.get(&id?).copied());
+            let script = sql.filter(|_| is_script);
+            let pieces = script.into_iter().flat_map(sql::pieces).map(|piece| piece.text);
+            pieces.chain(script.is_none().then(|| sql.unwrap_or_default()))
+        })
+    }
 }
 
 #[derive(Deserialize)]

@@ -13,17 +13,20 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 
 use crate::member::Failure;
+use crate::member::session::Answer;
 use crate::sqlite::{Ran, Value, json};
 use quire_base::limits;
 use quire_base::sql::{self, Control, Verb};
 
 use super::super::call::Call;
 use super::super::output::Output;
-use super::super::problem::Problem;
+use super::super::problem::{Problem, STREAM_EXPIRED};
 use super::super::sink::{JsonSink, RowForm};
-use super::super::statement::{bind, changes, check_all_bound};
+use super::super::statement::{bind, changes, check_all_bound, check_script, unused};
+use super::carried::{Carried, reads_counters};
+use super::dialect::{AlterColumn, for_sqlite};
 use super::messages::{Batch, Pipeline, RequestKind, Stmt, StreamRequest};
-use super::streams::{Stream, StreamEnd, Ticket};
+use super::streams::{Stream, StreamEnd};
 
 /// Longest error message of a step. The errors of a batch are kept until its end.
 const MESSAGE_BYTES_MAX: usize = 2000;
@@ -40,6 +43,8 @@ pub(super) struct Run {
     has_committed: bool,
     is_closed: bool,
     broken: Option<Problem>,
+    /// Statements that could have no effect, because this request closes the stream.
+    unused: Vec<String>,
 }
 
 /// Place of a statement's result in the answer.
@@ -62,7 +67,8 @@ pub(super) fn unknown(why: &str) -> Problem {
 
 impl Run {
     pub(super) fn new(call: Call, stream: Stream, is_new: bool) -> Run {
-        Run { call, stream, is_new, has_committed: false, is_closed: false, broken: None }
+        let (broken, unused) = (None, Vec::new());
+        Run { call, stream, is_new, has_committed: false, is_closed: false, broken, unused }
     }
 
     pub(super) async fn pipeline(
@@ -70,6 +76,9 @@ impl Run {
         pipeline: &Pipeline,
         mut out: Output,
     ) -> Result<Output, Problem> {
+        if pipeline.requests.iter().any(|request| request.kind == RequestKind::Close) {
+            self.unused = unused(pipeline.statements()).into_iter().map(str::to_owned).collect();
+        }
         out.put("{\"results\":[");
         for (at, request) in pipeline.requests.iter().enumerate() {
             // The field `type` comes last, because a result can still fail after its first rows.
@@ -93,7 +102,7 @@ impl Run {
             && pipeline.requests.iter().all(describes)
             && self.is_blank();
         out.put("],");
-        self.put_baton(&mut out.bytes);
+        self.put_baton(self.stream.state(), &mut out.bytes);
         out.put("}");
         self.park();
         Ok(out)
@@ -109,14 +118,13 @@ impl Run {
         let only_uses_rows =
             |sql: &str| Verb::of(sql) == Verb::Select || Verb::of(sql).counts_changes();
         let mut texts = batch.steps.iter().map(|step| step.stmt.sql.as_deref());
-        let stays_blank = self.is_blank() && texts.all(|sql| sql.is_some_and(only_uses_rows));
-        if stays_blank {
-            out.put(NO_BATON);
-        } else {
-            out.put("{");
-            self.put_baton(&mut out.bytes);
-            out.put("}\n");
-        }
+        let keeps_state = texts.all(|sql| sql.is_some_and(only_uses_rows));
+        let stays_blank = self.is_blank() && keeps_state;
+        // The baton leaves before the rows, so it must cover any state that the steps may leave.
+        let mut early = self.stream.state();
+        early.is_irreplaceable |= !keeps_state;
+        early.has_counters = true;
+        out.bytes.extend(if stays_blank { NO_BATON.into() } else { self.first_line(early) });
         let first_line = out.bytes.len();
         if let Err(problem) = self.steps(batch, true, &mut out).await {
             if !out.has_begun() {
@@ -125,9 +133,9 @@ impl Run {
             out.put("{\"type\":\"error\",\"error\":");
             json::put(&mut out.bytes, &problem);
             out.put("}\n");
-        } else if !out.has_begun() && self.is_blank() {
-            out.bytes.splice(..first_line, NO_BATON.bytes());
-            self.is_closed = true;
+        } else if !out.has_begun() {
+            self.is_closed = stays_blank || self.is_blank();
+            out.bytes.splice(..first_line, self.first_line(self.stream.state()));
         }
         self.is_closed |= stays_blank;
         self.park();
@@ -137,13 +145,23 @@ impl Run {
     /// True when a new stream would behave like this one.
     fn is_blank(&self) -> bool {
         self.broken.is_none()
+            && self.stream.lost.is_none()
             && self.stream.texts.is_empty()
             && self.stream.session.session.is_plain()
     }
 
-    fn put_baton(&self, out: &mut Vec<u8>) {
+    /// Returns the first line of a cursor.
+    fn first_line(&self, carried: Carried) -> Vec<u8> {
+        let mut line = b"{".to_vec();
+        self.put_baton(carried, &mut line);
+        line.extend_from_slice(b"}\n");
+        line
+    }
+
+    fn put_baton(&self, carried: Carried, out: &mut Vec<u8>) {
+        let ticket = self.stream.ticket.as_ref().filter(|_| !self.is_closed);
         out.extend_from_slice(b"\"baton\":");
-        json::put(out, &self.stream.ticket.as_ref().filter(|_| !self.is_closed).map(Ticket::baton));
+        json::put(out, &ticket.map(|ticket| ticket.baton(carried)));
         out.extend_from_slice(b",\"base_url\":null");
     }
 
@@ -259,9 +277,9 @@ impl Run {
             (Some(sql), None) => Ok(Text::Sent(sql)),
             (None, Some(id)) => {
                 let stored = self.stream.texts.get(&id).cloned();
-                stored
-                    .map(Text::Stored)
-                    .ok_or_else(|| wrong("no SQL text is stored with this sql_id"))
+                let unknown = || wrong("no SQL text is stored with this sql_id");
+                let lost = || self.stream.lost.map_or_else(unknown, StreamEnd::problem);
+                stored.map(Text::Stored).ok_or_else(lost)
             }
             _ => Err(wrong("a statement needs either sql or sql_id")),
         }
@@ -298,9 +316,7 @@ impl Run {
             Shown::Between(..) => RowForm::Hrana,
             Shown::Entries(_) => RowForm::Cursor,
         };
-        let answer = self.stream.session.start(for_sqlite(&sql), params, form).await;
-        self.follow_transaction(&sql, answer.as_ref().err());
-        let answer = answer.map_err(|failure| self.explain(failure, out))?;
+        let answer = self.start(&sql, params, form, out).await?;
         match shown {
             Shown::Between(before, _) => {
                 out.put(before);
@@ -325,6 +341,60 @@ impl Run {
             out.put(after);
         }
         ran.map(drop).map_err(|problem| self.fail(problem))
+    }
+
+    /// Begins one statement of the client.
+    async fn start(
+        &mut self,
+        sql: &str,
+        params: Vec<Value>,
+        form: RowForm,
+        out: &Output,
+    ) -> Result<Answer<JsonSink>, Problem> {
+        self.check_not_lost(sql)?;
+        if self.unused.iter().any(|unused| unused == sql) {
+            let refusal = Box::pin(self.stream.session.refusal_of_unused(sql)).await;
+            refusal.map_err(|failure| self.explain(failure, out))?.map_or(Ok(()), Err)?;
+        }
+        let session = &mut self.stream.session;
+        let answer = match AlterColumn::parse(sql) {
+            Some(alter) => Box::pin(alter.run(session)).await.map(|()| {
+                Answer::Done(Ran::default(), JsonSink::new(form, session.record.account()))
+            }),
+            None => session.start(&for_sqlite(sql), params, form).await,
+        };
+        self.follow_transaction(sql, answer.as_ref().err());
+        let (lost, stream) = (self.stream.lost, &mut self.stream);
+        let in_transaction = stream.session.session.client_has_transaction();
+        stream.lost = lost.filter(|_| in_transaction || stream.carried.is_irreplaceable);
+        if answer.is_ok() {
+            stream.carried.follow(sql, in_transaction);
+            stream.has_lost_counters &= Verb::of(sql) != Verb::Insert;
+        }
+        answer.map_err(|failure| match lost {
+            Some(end) => end.problem(),
+            None => self.explain(failure, out),
+        })
+    }
+
+    /// Fails if the result of `sql` could depend on the lost state of a replaced stream.
+    fn check_not_lost(&self, sql: &str) -> Result<(), Problem> {
+        if let Some(end) = self.stream.lost
+            && !matches!(sql::control(sql), Some(Control::Commit | Control::Rollback))
+        {
+            let remedy = match self.stream.carried.is_irreplaceable {
+                true => "any temporary tables are lost too, so connect again",
+                false => "send ROLLBACK first",
+            };
+            let problem = end.problem();
+            return Err(Problem { message: format!("{}; {remedy}", problem.message), ..problem });
+        }
+        if self.stream.has_lost_counters && reads_counters(sql) {
+            let why = "the stream has ended, and last_insert_rowid() and changes() are lost: use \
+                       the result of the write itself, or RETURNING";
+            return Err(Problem::bad(STREAM_EXPIRED, why));
+        }
+        Ok(())
     }
 
     /// Notes what a statement has done to the transaction.
@@ -403,12 +473,11 @@ impl Run {
     }
 
     async fn sequence(&mut self, text: &str, out: &Output) -> Result<(), Problem> {
+        check_script(text)?;
         for piece in sql::pieces(text) {
             self.check_usable()?;
             bind(piece.text, &mut std::iter::empty(), &BTreeMap::new())?;
-            let ran = self.stream.session.run(for_sqlite(piece.text)).await;
-            self.follow_transaction(piece.text, ran.as_ref().err());
-            ran.map_err(|failure| self.explain(failure, out))?;
+            self.start(piece.text, Vec::new(), RowForm::None, out).await?;
         }
         Ok(())
     }
@@ -416,7 +485,9 @@ impl Run {
     async fn describe(&mut self, sql: &str, out: &mut Output) -> Result<(), Problem> {
         let session = &mut self.stream.session;
         let sink = JsonSink::new(RowForm::Hrana, session.record.account());
-        let described = session.session.describe_columns(for_sqlite(sql), sink).await;
+        // Like ALTER COLUMN, this statement writes, and has neither parameters nor columns.
+        let text = AlterColumn::parse(sql).map_or_else(|| for_sqlite(sql), |_| "ANALYZE".into());
+        let described = session.session.describe_columns(&text, sink).await;
         let (described, sink) = described.map_err(|failure| self.explain(failure, out))?;
         let mut params = vec![serde_json::json!({ "name": null }); described.parameters];
         for (name, number) in sql::parameter_list(sql).into_iter().filter(|(name, _)| *name != "?")
@@ -451,14 +522,6 @@ impl std::ops::Deref for Text<'_> {
             Text::Stored(text) => text,
         }
     }
-}
-
-/// Translates libSQL's `BEGIN READONLY` into a form that SQLite accepts.
-fn for_sqlite(sql: &str) -> &str {
-    let is_read_only = sql::control(sql) == Some(Control::Begin)
-        && sql::words(sql).nth(1).is_some_and(|word| word.eq_ignore_ascii_case("READONLY"))
-        && sql::pieces(sql).nth(1).is_none();
-    if is_read_only { "BEGIN TRANSACTION READONLY" } else { sql }
 }
 
 fn values_of(stmt: &Stmt, sql: &str) -> Result<Vec<Value>, Problem> {

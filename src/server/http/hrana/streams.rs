@@ -24,11 +24,15 @@ use quire_base::memory::Held;
 use quire_base::{NodeId, limits};
 
 use super::super::call::Call;
-use super::super::problem::{Problem, TRANSACTION_LOST};
+use super::super::problem::{Problem, STREAM_EXPIRED, TRANSACTION_LOST};
 use super::super::statement::HttpSession;
+use super::carried::Carried;
 
 /// Number of ended streams for which the reason is remembered.
 const ENDED_MAX: usize = 4096;
+
+/// Position of the [`Carried`] state in a baton: the last two bytes of the sequence number.
+const CARRIED_AT: usize = 22;
 
 pub(crate) struct Streams {
     node: NodeId,
@@ -43,7 +47,8 @@ pub(crate) struct Streams {
 struct Table {
     last_id: u64,
     open: BTreeMap<u64, Entry>,
-    ended: VecDeque<(u64, StreamEnd)>,
+    /// Id, last sequence number and reason of the streams that ended last.
+    ended: VecDeque<(u64, u64, StreamEnd)>,
 }
 
 struct Entry {
@@ -60,6 +65,12 @@ pub(super) struct Stream {
     pub texts_held: Held,
     /// `None` if the stream ends with its first request.
     pub ticket: Option<Ticket>,
+    /// State for the next baton. The session knows better if a transaction is open.
+    pub carried: Carried,
+    /// Set while statements are refused, because they belong to a stream that ended this way.
+    pub lost: Option<StreamEnd>,
+    /// Set while `last_insert_rowid()` and `changes()` differ from those of the replaced stream.
+    pub has_lost_counters: bool,
 }
 
 /// A stream's entry in the table. Dropping it ends the stream's batons.
@@ -95,8 +106,7 @@ impl StreamEnd {
     }
 
     pub(super) fn problem(self) -> Problem {
-        let code =
-            if self == StreamEnd::LeaderChanged { TRANSACTION_LOST } else { "STREAM_EXPIRED" };
+        let code = if self == StreamEnd::LeaderChanged { TRANSACTION_LOST } else { STREAM_EXPIRED };
         let why = self.label_and_reason().1;
         Problem::bad(
             code,
@@ -109,6 +119,7 @@ pub(super) struct Baton {
     pub node: NodeId,
     id: u64,
     sequence: u64,
+    pub carried: Carried,
     signature: [u8; 16],
 }
 
@@ -119,10 +130,22 @@ impl Baton {
         let ([node, id, sequence, first, second], []) = bytes.as_chunks::<8>() else {
             return Err(Problem::bad("BATON_INVALID", "the baton is not one of this cluster"));
         };
-        let [node, id, sequence] = [node, id, sequence].map(|word| u64::from_le_bytes(*word));
+        let [a, b, c, d, e, f, flags, settings] = *sequence;
+        let carried = Carried::decode([flags, settings]);
+        let [node, id, sequence] = [*node, *id, [a, b, c, d, e, f, 0, 0]].map(u64::from_le_bytes);
         let signature = [*first, *second].as_flattened().try_into().unwrap_or_default();
-        Ok(Baton { node, id, sequence, signature })
+        Ok(Baton { node, id, sequence, carried, signature })
     }
+
+    /// Returns a baton of no stream. The request that shows it gets a new stream with this state.
+    pub(super) fn without_stream(node: NodeId, carried: Carried) -> String {
+        URL_SAFE_NO_PAD.encode([&unsigned(node, 0, 0, carried)[..], &[0; 16]].concat())
+    }
+}
+
+fn unsigned(node: NodeId, id: u64, sequence: u64, carried: Carried) -> Vec<u8> {
+    let numbers = [node, id, sequence].map(u64::to_le_bytes);
+    [&numbers.as_flattened()[..CARRIED_AT], &carried.encode()].concat()
 }
 
 impl Streams {
@@ -134,10 +157,10 @@ impl Streams {
     }
 
     /// Returns the bytes of a baton: three numbers and their signature.
-    fn sign(&self, id: u64, sequence: u64) -> Vec<u8> {
-        let numbers = [self.node, id, sequence].map(u64::to_le_bytes);
-        let signature = hmac::sign(&self.key, numbers.as_flattened());
-        [numbers.as_flattened(), &signature.as_ref()[..16]].concat()
+    fn sign(&self, id: u64, sequence: u64, carried: Carried) -> Vec<u8> {
+        let mut bytes = unsigned(self.node, id, sequence, carried);
+        bytes.extend_from_slice(&hmac::sign(&self.key, &bytes).as_ref()[..16]);
+        bytes
     }
 
     /// Makes an entry for a new stream, before the stream runs anything.
@@ -159,15 +182,18 @@ impl Streams {
     }
 
     /// Takes the stream of a baton. Waits if the stream still sends the answer of a cursor.
+    /// Returns the reason for its end if the stream is gone, and a new one may replace it.
     pub(super) async fn take(
         &self,
         call: &Call,
         baton: &Baton,
         only_closes: bool,
-    ) -> Result<Stream, Problem> {
-        if !bool::from(self.sign(baton.id, baton.sequence)[24..].ct_eq(&baton.signature)) {
-            return Err(StreamEnd::MemberGone.problem());
+    ) -> Result<Result<Stream, StreamEnd>, Problem> {
+        let signed = self.sign(baton.id, baton.sequence, baton.carried);
+        if !bool::from(signed[24..].ct_eq(&baton.signature)) {
+            return Ok(Err(StreamEnd::MemberGone));
         }
+        let mut last_sequence = baton.sequence;
         let (rules, (give, given)) = (call.context().access.rules(), oneshot::channel());
         if let Some(entry) = self.table.lock().open.get_mut(&baton.id) {
             let is_due = entry.sequence == baton.sequence
@@ -179,27 +205,33 @@ impl Streams {
                 return Err(Problem::bad("BATON_INVALID", "the baton was used before"));
             }
             entry.sequence += 1;
+            last_sequence = entry.sequence;
         } else {
             drop(give);
         }
         let Ok(Ok(mut stream)) = tokio::time::timeout(limits::STREAM_IDLE_MAX, given).await else {
             let table = self.table.lock();
-            let end = table.ended.iter().rev().find(|(id, _)| *id == baton.id);
-            return Err(end.map_or(StreamEnd::Idle, |(_, end)| *end).problem());
+            return match table.ended.iter().rev().find(|(id, ..)| *id == baton.id) {
+                // The baton was used before, so this request may be a repeat.
+                Some((_, last, end)) if *last != last_sequence && !baton.carried.in_transaction => {
+                    Err(end.problem())
+                }
+                found => Ok(Err(found.map_or(StreamEnd::Idle, |(.., end)| *end))),
+            };
         };
         if stream.session.has_lost_leader(call) {
             stream.note_end(StreamEnd::LeaderChanged);
-            return Err(StreamEnd::LeaderChanged.problem());
+            return Ok(Err(StreamEnd::LeaderChanged));
         }
-        Ok(stream)
+        Ok(Ok(stream))
     }
 }
 
 impl Ticket {
     /// Returns the baton for the next request.
-    pub(super) fn baton(&self) -> String {
+    pub(super) fn baton(&self, carried: Carried) -> String {
         let sequence = self.streams.table.lock().open.get(&self.id).map_or(0, |it| it.sequence);
-        URL_SAFE_NO_PAD.encode(self.streams.sign(self.id, sequence))
+        URL_SAFE_NO_PAD.encode(self.streams.sign(self.id, sequence, carried))
     }
 }
 
@@ -208,18 +240,45 @@ impl Drop for Ticket {
         self.streams.count.dec();
         series(&self.streams.ends, &[("reason", self.end.label_and_reason().0)]).inc();
         let mut table = self.streams.table.lock();
-        table.open.remove(&self.id);
+        let sequence = table.open.remove(&self.id).map_or(0, |entry| entry.sequence);
         if table.ended.len() == ENDED_MAX {
             table.ended.pop_front();
         }
-        table.ended.push_back((self.id, self.end));
+        table.ended.push_back((self.id, sequence, self.end));
     }
 }
 
 impl Stream {
     pub(super) fn new(session: HttpSession, ticket: Option<Ticket>) -> Stream {
         let texts_held = session.record.account().hold_nothing();
-        Stream { session, texts: BTreeMap::new(), texts_held, ticket }
+        let (texts, carried) = (BTreeMap::new(), Carried::default());
+        Stream { session, texts, texts_held, ticket, carried, lost: None, has_lost_counters: false }
+    }
+
+    /// Gives this new stream the state of a stream that is gone.
+    pub(super) async fn replace(
+        &mut self,
+        call: &Call,
+        carried: Carried,
+        end: StreamEnd,
+    ) -> Result<(), Problem> {
+        self.session.follow_rules(call)?;
+        for pragma in carried.pragmas() {
+            self.session.run(&pragma).await?;
+        }
+        (self.carried, self.has_lost_counters) = (carried, carried.has_counters);
+        if carried.in_transaction || carried.is_irreplaceable {
+            self.session.session.inherit_lost_transaction(end.label_and_reason().1);
+            self.lost = Some(end);
+        }
+        Ok(())
+    }
+
+    /// Returns the state that the next baton carries.
+    pub(super) fn state(&self) -> Carried {
+        let mut carried = self.carried;
+        carried.in_transaction = self.session.session.client_has_transaction();
+        carried
     }
 
     pub(super) fn note_end(&mut self, end: StreamEnd) {

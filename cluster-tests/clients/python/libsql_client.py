@@ -1,0 +1,45 @@
+"""Python's unmodified `libsql` recovers after it has lost a transaction.
+
+Usage: python libsql_client.py URLS python-libsql
+
+The arguments and the lines that it prints are those of `javascript/migrations.mjs`.
+"""
+
+import os
+import sys
+import unittest
+
+import libsql
+
+check = unittest.TestCase()
+
+
+def ask(line: str) -> None:
+    print(line, flush=True)
+    check.assertEqual(input(), "done")
+
+
+def main() -> None:
+    url = sys.argv[1].split(",")[0]
+    shop = libsql.connect(url, auth_token=os.environ["QUIRE_TEST_TOKEN"])
+    shop.execute("CREATE TABLE t(name TEXT)")
+    with check.assertRaisesRegex(ValueError, "would have no effect"):
+        shop.execute("PRAGMA foreign_keys=OFF")
+    for loss, end in [("let the streams expire", "rollback"), ("kill the leader", "commit")]:
+        shop.execute("INSERT INTO t VALUES ('lost')")
+        ask(loss)
+        if end == "rollback":
+            shop.rollback()
+        else:
+            with check.assertRaisesRegex(ValueError, "rolled back"):
+                shop.execute("INSERT INTO t VALUES ('refused')")
+            with check.assertRaisesRegex(ValueError, "rolled back"):
+                shop.commit()
+        shop.execute("INSERT INTO t VALUES (?)", (end,))
+        shop.commit()
+    check.assertEqual(shop.execute("SELECT * FROM t").fetchall(), [("rollback",), ("commit",)])
+    print(f"ok {sys.argv[2]}")
+
+
+if __name__ == "__main__":
+    main()

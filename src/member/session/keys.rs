@@ -1,0 +1,77 @@
+//! `PRAGMA foreign_keys = OFF` in a transaction. SQLite ignores it there, so a migration would drop
+//! a table with foreign keys on, and delete the rows of its children.
+//!
+//! At the start of a transaction the PRAGMA is refused, because it can move before BEGIN. Later it
+//! takes effect: tools such as knex send it in a transaction that their user does not control.
+//!
+//! *Invariant*: after a transaction, the setting is the same as before the transaction.
+
+use rusqlite::ffi;
+
+use crate::sqlite::{RowSink, SqlError, pragma};
+use quire_base::sql::Verb;
+
+use super::super::Failure;
+use super::debts::Debts;
+use super::work::Work;
+use super::{Answer, Session};
+
+const TOO_LATE: &str = "PRAGMA foreign_keys has no effect after BEGIN: send it before BEGIN";
+
+/// State of the open transaction.
+#[derive(Default)]
+pub(super) struct TransactionKeys {
+    /// Set once the transaction has had a statement other than a setting.
+    has_worked: bool,
+    /// Set while a PRAGMA in the transaction has turned foreign keys off.
+    are_suspended: bool,
+}
+
+impl Session {
+    /// Runs a statement on the own connection, with foreign keys as the client has asked.
+    pub(super) async fn run_following_keys<S: RowSink + Send + 'static>(
+        &mut self,
+        work: Work<S>,
+        debts: &mut Debts,
+    ) -> Result<Answer<S>, Failure> {
+        if !self.in_transaction() {
+            self.resume_keys()?;
+            self.keys.has_worked = false;
+            return self.run_on_own(work, debts).await;
+        }
+        let is_setting = work.verb == Verb::Pragma && pragma::is_setting(&work.sql);
+        self.keys.has_worked |= !is_setting;
+        let setting = is_setting.then(|| pragma::setting(&work.sql)).flatten();
+        let wanted = setting.filter(|it| it.name() == pragma::FOREIGN_KEYS).map(|it| it.is_on);
+        let answer = self.run_on_own(work, debts).await?;
+        match wanted {
+            // Keys that were off before BEGIN stay off, as in SQLite. Tools rely on that when they
+            // run several migrations, each with a closing ON, in one transaction.
+            Some(true) => self.resume_keys()?,
+            Some(false) => self.suspend_keys()?,
+            None => {}
+        }
+        Ok(answer)
+    }
+
+    fn suspend_keys(&mut self) -> Result<(), Failure> {
+        let Some(own) = &self.own else { return Ok(()) };
+        let were_on = own.borrowed.connection.set_foreign_keys(false)?;
+        self.keys.are_suspended |= were_on;
+        if were_on && !self.keys.has_worked && !self.is_single_request {
+            // A client that ignores this error must not go on to drop a table.
+            self.resume_keys()?;
+            self.expire(TOO_LATE);
+            return Err(SqlError::new(ffi::SQLITE_ERROR, TOO_LATE).into());
+        }
+        Ok(())
+    }
+
+    fn resume_keys(&mut self) -> Result<(), Failure> {
+        if let Some(own) = self.own.as_ref().filter(|_| self.keys.are_suspended) {
+            own.borrowed.connection.set_foreign_keys(true)?;
+        }
+        self.keys.are_suspended = false;
+        Ok(())
+    }
+}
