@@ -56,19 +56,50 @@ pub(crate) struct TokenScope {
     valid_for_seconds: Option<u32>,
 }
 
-fn statement<const N: usize>(sql: &str, params: [Value; N]) -> BatchStatement {
+impl TokenScope {
+    /// Returns a warning if a token of `user` can do less than this scope says. That is no error,
+    /// because the user may get its role later.
+    pub(crate) fn warning(&self, rules: &Rules, user: &str) -> Option<String> {
+        if self.valid_for_seconds == Some(0) {
+            return Some("the token has expired already: give it a second or more".to_owned());
+        }
+        let grants = &rules.tables().users.get(user)?.grants;
+        let (highest, place) = match &self.database {
+            Some(database) => (grants.get(database).max(grants.get(ALL)), database.as_str()),
+            None => (grants.values().max(), "any database"),
+        };
+        let asked = self.role.as_ref().and_then(|role| role.parse::<Permission>().ok());
+        let limit = match highest {
+            None => format!("no role on {place}, so the token can do nothing"),
+            Some(role) if Some(*role) < asked => {
+                format!("no higher role than {role} on {place}, so neither has the token")
+            }
+            Some(_) => return None,
+        };
+        Some(format!("{user} has {limit}: see `quire user add --role`"))
+    }
+}
+
+pub(super) fn statement<const N: usize>(sql: &str, params: [Value; N]) -> BatchStatement {
     BatchStatement { sql: sql.to_owned(), params: params.into(), changes: None, may_return: true }
 }
 
-fn refuse<T>(why: impl ToString) -> Result<T, Failure> {
+pub(super) fn refuse<T>(why: impl ToString) -> Result<T, Failure> {
     Err(Failure::Refused(why.to_string()))
 }
 
-fn check_database(name: &str) -> Result<(), Failure> {
+pub(super) fn check_user_name(name: &str) -> Result<(), Failure> {
+    match DatabaseName::new(name) {
+        Ok(_) => Ok(()),
+        Err(_) => refuse("a user's name has letters, digits, '_', '.' and '-', at most 128"),
+    }
+}
+
+pub(super) fn check_database(name: &str) -> Result<(), Failure> {
     if name == ALL { Ok(()) } else { DatabaseName::new(name).map(drop).or_else(refuse) }
 }
 
-fn check_count(count: usize, of: &str) -> Result<(), Failure> {
+pub(super) fn check_count(count: usize, of: &str) -> Result<(), Failure> {
     if count < limits::RULES_ROWS_MAX {
         return Ok(());
     }
@@ -93,7 +124,7 @@ fn add_token(token: &str, user: &str, scope: &TokenScope, now: i64) -> BatchStat
     statement("INSERT INTO tokens VALUES(?, ?, ?, ?, ?, ?)", row)
 }
 
-fn set_access(value: &str) -> BatchStatement {
+pub(super) fn set_access(value: &str) -> BatchStatement {
     statement("REPLACE INTO settings VALUES('access', ?)", [value.into()])
 }
 
@@ -116,7 +147,7 @@ impl Access {
     }
 
     /// Runs the statements that `plan` makes from the present rules.
-    async fn change(
+    pub(super) async fn change(
         &self,
         plan: impl FnOnce(&Rules) -> Result<Vec<BatchStatement>, Failure>,
     ) -> Result<(), Failure> {
@@ -155,9 +186,7 @@ impl Access {
 
     /// Adds a user, or changes one.
     pub(crate) async fn put_user(&self, name: &str, change: &UserChange) -> Result<(), Failure> {
-        if DatabaseName::new(name).is_err() {
-            return refuse("a user's name has letters, digits, '_', '.' and '-', at most 128");
-        }
+        check_user_name(name)?;
         let mut statements =
             vec![statement("INSERT OR IGNORE INTO users(name) VALUES(?)", [name.into()])];
         if change.remove_password {

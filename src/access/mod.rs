@@ -8,6 +8,7 @@
 //! | `caller` | the proof that a client has shown; tokens |
 //! | `rules` | the copy in memory, and the decision |
 //! | `manage` | on the leader: changes of users, tokens and invitations |
+//! | `accounts` | on the leader: export and import of all users |
 //! | `passwords` | the slow check of a password, and its limits |
 //!
 //! The rules for single SQL statements are in `sqlite::guard`. It gets a permission from here.
@@ -15,6 +16,7 @@
 //! *Invariant*: a check reads only memory. A member that cannot know the present rules lets only
 //! trusted callers use data. No token or password is stored or logged.
 
+mod accounts;
 mod caller;
 mod manage;
 mod passwords;
@@ -34,6 +36,7 @@ use crate::tls::Tls;
 use quire_base::{DatabaseName, Freshness, NodeId, Permission, limits};
 use quire_disk::Disk;
 
+pub(crate) use accounts::Accounts;
 pub(crate) use caller::Caller;
 pub(crate) use manage::{TokenScope, UserChange};
 pub(crate) use rules::{Denied, Need, Rules};

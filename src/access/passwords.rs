@@ -10,7 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use argon2::password_hash::SaltString;
-use argon2::{Argon2, PasswordHash, PasswordHasher as _, PasswordVerifier as _};
+use argon2::{
+    ARGON2ID_IDENT, Argon2, Params, PasswordHash, PasswordHasher as _, PasswordVerifier as _,
+};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedMutexGuard, Semaphore};
 use tokio::time::Instant;
@@ -28,6 +30,16 @@ const REMEMBERED_MAX: usize = 1024;
 
 /// Number of queues. The addresses of callers are spread over them.
 const QUEUES: usize = 64;
+
+/// True when a stored hash can be checked, and at no higher cost than a hash that is made here.
+pub(super) fn is_usable(hash: &str) -> bool {
+    let Ok(hash) = PasswordHash::new(hash) else { return false };
+    let is_cheap =
+        |it: Params| it.m_cost() <= Params::DEFAULT_M_COST && it.t_cost() <= Params::DEFAULT_T_COST;
+    hash.algorithm == ARGON2ID_IDENT
+        && hash.hash.is_some()
+        && Params::try_from(&hash).is_ok_and(is_cheap)
+}
 
 pub(super) struct Passwords {
     checks: Arc<Semaphore>,

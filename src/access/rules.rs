@@ -98,11 +98,11 @@ pub(super) struct User {
 
 pub(super) struct Token {
     pub user: String,
-    hash: Vec<u8>,
+    pub hash: Vec<u8>,
     /// Limits of the token, within the grants of its user.
-    database: Option<String>,
-    role: Option<Permission>,
-    expires: Option<i64>,
+    pub database: Option<String>,
+    pub role: Option<Permission>,
+    pub expires: Option<i64>,
 }
 
 /// A user as operators see it.
@@ -226,6 +226,16 @@ impl Rules {
 
     pub(crate) fn certificate_of(&self, member: NodeId) -> Option<&str> {
         self.tables.certificates.get(&member).map(String::as_str)
+    }
+
+    /// Returns the roles on exactly this database as `USER=ROLE`, and the ids of its tokens.
+    pub(crate) fn granted_on(&self, database: &str) -> (Vec<String>, Vec<String>) {
+        let users = self.tables.users.iter();
+        let roles =
+            users.filter_map(|(name, it)| Some(format!("{name}={}", it.grants.get(database)?)));
+        let tokens = self.tables.tokens.iter();
+        let tokens = tokens.filter(|(_, it)| it.database.as_deref() == Some(database));
+        (roles.collect(), tokens.map(|(id, _)| id.clone()).collect())
     }
 
     pub(crate) fn users(&self) -> Vec<ListedUser<'_>> {

@@ -8,16 +8,20 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
-use futures::Stream;
+use futures::{Stream, StreamExt as _};
 
 use quire_base::DatabaseName;
 
 use super::format::Header;
-use super::place::{Place, blocking};
+use super::place::{Place, PlaceError, blocking};
+use super::retention::Retention;
 
 const SUFFIX: &str = ".db.zst";
 
 const SECOND: Duration = Duration::from_secs(1);
+
+/// Headers that are read at the same time.
+const READS_MAX: usize = 16;
 
 /// A backup in an archive.
 pub struct Backup {
@@ -26,6 +30,12 @@ pub struct Backup {
     pub version: u64,
     /// Size of the file.
     pub bytes: u64,
+}
+
+/// A backup with its header, or with the reason why the header cannot be read.
+pub(crate) struct Found {
+    pub backup: Backup,
+    pub header: Result<Header>,
 }
 
 /// Returns the names of the directories that can hold backups, sorted.
@@ -49,32 +59,61 @@ pub async fn backups(archive: &Place, database: &DatabaseName) -> Result<Vec<Bac
     Ok(backups)
 }
 
+/// Like [`backups`], with the headers.
+pub(crate) async fn survey(archive: &Place, database: &DatabaseName) -> Result<Vec<Found>> {
+    async fn read(backup: Backup) -> Found {
+        let header = super::file::read_header(&backup.file, backup.bytes).await;
+        Found { backup, header: header.map(|(header, _)| header) }
+    }
+    let reads: Vec<_> = backups(archive, database).await?.into_iter().map(read).collect();
+    let mut found: Vec<Found> = futures::stream::iter(reads).buffered(READS_MAX).collect().await;
+    // Another cluster may have removed one of its backups meanwhile.
+    found.retain(|it| !it.header.as_ref().is_err_and(PlaceError::is_missing));
+    Ok(found)
+}
+
 /// Adds a backup. With `keep`, then removes the oldest backups of this database until that many are
-/// left. Returns the new file and its size. May move the header's time forward by some seconds.
+/// left. Backups of other clusters stay. Returns the new file and its size. May move the header's
+/// time forward by some seconds.
 pub async fn add(
     archive: &Place,
     header: &mut Header,
     pieces: impl Stream<Item = Result<Bytes>>,
     keep: Option<u64>,
 ) -> Result<(Place, u64)> {
+    let earlier = match keep {
+        Some(_) => survey(archive, &DatabaseName::new(&header.database)?).await?,
+        None => Vec::new(),
+    };
+    let added = add_after(archive, &earlier, header, pieces).await?;
+    if let Some(keep) = keep {
+        Retention { keep, of_any_cluster: false }.apply(header, earlier).await?;
+    }
+    Ok(added)
+}
+
+/// Adds a backup, and removes none. Its header notes which of `earlier` are of other clusters.
+pub(crate) async fn add_after(
+    archive: &Place,
+    earlier: &[Found],
+    header: &mut Header,
+    pieces: impl Stream<Item = Result<Bytes>>,
+) -> Result<(Place, u64)> {
+    let headers: Vec<&Header> = earlier.iter().filter_map(|it| it.header.as_ref().ok()).collect();
+    header.foreign_until = header.find_foreign(&headers);
     let database = DatabaseName::new(&header.database)?;
     // Versions begin again after an import, so only the time tells backups apart and orders them.
-    let (earlier, mut taken) =
+    let (present, mut taken) =
         (backups(archive, &database).await?, humantime::parse_rfc3339(&header.taken)?);
-    while earlier.iter().any(|backup| backup.taken == taken) {
+    while present.iter().any(|backup| backup.taken == taken) {
         tokio::time::sleep(SECOND).await;
         taken += SECOND;
     }
     header.taken = humantime::format_rfc3339_seconds(taken).to_string();
     let name = format!("{}-v{}{SUFFIX}", header.taken.replace(':', ""), header.version);
     let file = archive.join(database.as_str()).join(&name);
-    let bytes = super::file::write(&file, header, pieces).await?;
-    if let Some(keep) = keep {
-        let kept = usize::try_from(keep.saturating_sub(1)).unwrap_or(usize::MAX);
-        for old in &earlier[..earlier.len().saturating_sub(kept)] {
-            old.file.remove().await?;
-        }
-    }
+    let upload = file.create().await?.unless_present();
+    let bytes = super::file::write_with(upload, &file, header, pieces).await?;
     Ok((file, bytes))
 }
 

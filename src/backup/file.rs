@@ -5,35 +5,76 @@
 
 use std::pin::pin;
 
-use anyhow::{Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bytes::Bytes;
 use futures::Stream;
 
 use quire_store::pages::page_hash;
 
 use super::format::{self, COMPRESSED_BYTES_MAX, FRAME_BYTES, Frame, HEADER_BYTES_MAX, Header};
-use super::place::{Place, Upload, blocking};
+use super::place::{Place, PlaceError, Upload, blocking};
 use super::stream::BackupEncoder;
 
 /// Writes the database in `pieces` to `file`, and reads the file back. Returns the file's size.
-/// After an error there is no file.
+/// After an error there is no file, unless the error says so.
 pub async fn write(
     file: &Place,
     header: &Header,
     pieces: impl Stream<Item = Result<Bytes>>,
 ) -> Result<u64> {
-    let mut upload = file.create().await?;
+    write_with(file.create().await?, file, header, pieces).await
+}
+
+/// Like [`write`], with an upload to `file` that has begun.
+pub(super) async fn write_with(
+    mut upload: Upload,
+    file: &Place,
+    header: &Header,
+    pieces: impl Stream<Item = Result<Bytes>>,
+) -> Result<u64> {
     if let Err(error) = write_frames(&mut upload, header, pieces).await {
         upload.abort().await;
         return Err(error);
     }
     upload.finish().await?;
-    let verified = async { BackupReader::open(file).await?.verify().await }.await;
-    if verified.is_err() {
-        // The error of the check says more than an error of the removal.
-        let _ = file.remove().await;
+    let verified = match BackupReader::open(file).await {
+        Ok(reader) if reader.header != *header => {
+            bail!("another program has written {file} at the same moment: try again")
+        }
+        Ok(reader) => reader.verify().await,
+        Err(error) => Err(error),
+    };
+    match verified {
+        // Nothing says that the file is damaged, and it may be the only backup.
+        Err(error) if error.is::<PlaceError>() => {
+            Err(error).context("the backup is written, but it cannot be read back")
+        }
+        Err(error) => match file.remove().await {
+            Ok(()) => Err(error),
+            Err(refusal) => bail!("{error:#}; the file cannot be removed ({refusal:#})"),
+        },
+        verified => verified,
     }
-    verified
+}
+
+/// Reads a whole backup. Returns false if it is damaged or gone, and fails if its place fails.
+pub(super) async fn is_sound(file: &Place) -> Result<bool> {
+    match async { BackupReader::open(file).await?.verify().await }.await {
+        Ok(_) => Ok(true),
+        Err(error) if PlaceError::is_missing(&error) => Ok(false),
+        Err(error) if error.is::<PlaceError>() => Err(error),
+        Err(error) => {
+            tracing::warn!(error = format!("{error:#}"), "a backup is damaged, and does not count");
+            Ok(false)
+        }
+    }
+}
+
+/// Reads the header of a backup with `size` bytes. Returns the header and its length.
+pub(super) async fn read_header(file: &Place, size: u64) -> Result<(Header, u64)> {
+    ensure!(size > 0, "{file} is cut short: it is empty");
+    let start = file.read(0..size.min(HEADER_BYTES_MAX)).await?;
+    Header::decode(&start).map_err(|why| anyhow!("{file} {why}"))
 }
 
 async fn write_frames(
@@ -65,9 +106,7 @@ impl BackupReader {
     /// Opens a backup, and checks its header and its closing frame.
     pub async fn open(file: &Place) -> Result<BackupReader> {
         let size = file.size().await?.ok_or_else(|| anyhow!("there is no file {file}"))?;
-        ensure!(size > 0, "{file} is cut short: it is empty");
-        let start = file.read(0..size.min(HEADER_BYTES_MAX)).await?;
-        let (header, offset) = Header::decode(&start).map_err(|why| anyhow!("{file} {why}"))?;
+        let (header, offset) = read_header(file, size).await?;
         let closing_at = size.saturating_sub(format::closing_bytes(header.frames())).max(offset);
         let closing = file.read(closing_at..size).await?;
         let Some(frames) = format::decode_closing(&closing) else {

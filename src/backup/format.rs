@@ -45,6 +45,17 @@ pub struct Header {
     /// Digest of the database at `version`, as `quire digest` prints it.
     #[serde(with = "hexadecimal")]
     pub digest: u128,
+    /// Name of the cluster. Earlier versions of Quire write none of the following keys, and ignore
+    /// them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cluster: Option<String>,
+    /// Name of the schedule that made the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) schedule: Option<String>,
+    /// Time up to which the backups without a cluster's name in this directory are of other
+    /// clusters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) foreign_until: Option<String>,
 }
 
 mod hexadecimal {
@@ -77,7 +88,18 @@ impl Header {
     ) -> Header {
         let taken = humantime::format_rfc3339_seconds(std::time::UNIX_EPOCH + unix).to_string();
         let database = database.to_owned();
-        Header { format: FORMAT, database, taken, version, page_size, pages, digest }
+        Header {
+            format: FORMAT,
+            database,
+            taken,
+            version,
+            page_size,
+            pages,
+            digest,
+            cluster: None,
+            schedule: None,
+            foreign_until: None,
+        }
     }
 
     /// Returns the size of the database.

@@ -17,9 +17,12 @@ use crate::raft::messages::PeerRefusal;
 use quire_base::{DatabaseName, Freshness, limits};
 use quire_store::pages::Snapshot;
 
-use super::archive;
+use super::archive::{self, Found};
+use super::file::is_sound;
 use super::format::Header;
-use super::place::{Place, blocking};
+use super::owner::{cluster_name, schedule_name};
+use super::place::{Place, PlaceError, blocking};
+use super::retention::{NOT_REMOVED, Retention};
 
 /// Name in a schedule that stands for all databases.
 pub(super) const ALL: &str = "*";
@@ -30,12 +33,15 @@ pub(super) enum Job {
     Probe {
         destination: String,
     },
+    /// An earlier build refuses this name, so the leader asks another member. That build would
+    /// remove the backups of other clusters.
+    #[serde(rename = "own_backup", alias = "backup")]
     Backup {
         database: String,
         destination: String,
         keep: u64,
-        /// A database is skipped if the destination has a backup of it that is younger than this.
-        /// A repeated job sets it, so that its extra backups do not push older ones out.
+        /// A database is skipped if this schedule has a sound backup of it that is younger than
+        /// this. A repeated job sets it, so that its extra backups do not push older ones out.
         recent_ms: u64,
     },
 }
@@ -71,66 +77,127 @@ async fn carry_out(member: &Member, job: Job) -> Result<()> {
     let _one_at_a_time = member.backup_permit.acquire().await?;
     // The backups contain every write that was acknowledged before this moment.
     member.check_level(Freshness::default()).await?;
-    let archive = Place::parse(&destination).await?;
+    let run = Run {
+        archive: Place::parse(&destination).await?,
+        schedule: schedule_name(&destination),
+        retention: Retention { keep, of_any_cluster: false },
+        recent: Duration::from_millis(recent_ms),
+    };
     let names = match database.as_str() {
         ALL => {
             member.catalog().all().iter().map(|it| it.name()).filter(|it| !it.is_hidden()).collect()
         }
         name => vec![DatabaseName::new(name)?],
     };
-    let (mut first, mut failed) = (None, 0);
+    let (mut first, mut failed, mut made, mut not_removed) = (None, 0, 0, None);
     for name in names {
         // A database may be dropped while the others are copied.
         if database == ALL && member.catalog().by_name(&name).is_none() {
             continue;
         }
-        let made = back_up(member, &name, &archive, keep, Duration::from_millis(recent_ms)).await;
-        if let Err(error) = made {
-            first.get_or_insert(error.context(format!("database {name}")));
-            failed += 1;
+        match run.back_up(member, &name).await {
+            Ok(None) => {}
+            Ok(Some((header, earlier))) => {
+                made += 1;
+                not_removed = not_removed.or(run.remove_old(&header, earlier).await.err());
+            }
+            Err(error) => {
+                let is_down = error.is::<PlaceError>() && run.archive.list().await.is_err();
+                let error = error.context(format!("database {name}"));
+                if is_down {
+                    return Err(error);
+                }
+                first.get_or_insert(error);
+                failed += 1;
+            }
         }
     }
     match first {
-        None => Ok(()),
         Some(first) if failed == 1 => Err(first),
         Some(first) => bail!("{failed} databases failed, first {first:#}"),
+        None if made > 0 => not_removed.map_or(Ok(()), Err),
+        None if database == ALL => bail!("no backup was made: no database has content"),
+        None => bail!("no backup was made: the database {database} is empty"),
     }
 }
 
-async fn back_up(
-    member: &Member,
-    name: &DatabaseName,
-    archive: &Place,
-    keep: u64,
+/// True when the error of a job says that all backups are made, and that only the retention failed.
+pub(super) fn has_made_all(error: &str) -> bool {
+    error.starts_with(NOT_REMOVED)
+}
+
+/// One run of a schedule.
+struct Run {
+    archive: Place,
+    schedule: String,
+    retention: Retention,
     recent: Duration,
-) -> Result<()> {
-    let now = member.env().clock.unix();
-    if !recent.is_zero() {
-        let is_recent = |backup: &archive::Backup| {
-            (UNIX_EPOCH + now).duration_since(backup.taken).is_ok_and(|age| age < recent)
-        };
-        if archive::backups(archive, name).await?.iter().any(is_recent) {
-            return Ok(());
-        }
-    }
-    let store = member.catalog().by_name(name).context("it does not exist")?;
-    let snapshot = store.snapshot_applied()?;
-    let point = snapshot.point();
-    if point.page_count == 0 {
-        // A client's Open may have created this empty database after a drop by mistake. Backups of
-        // it would push the useful ones out.
-        return Ok(());
-    }
-    let mut header = header_of(&snapshot, name, now);
-    let (file, bytes) = archive::add(archive, &mut header, pieces(snapshot), Some(keep)).await?;
-    tracing::info!(database = %name, version = point.version, %file, bytes, "made a backup");
-    Ok(())
 }
 
-pub(crate) fn header_of(snapshot: &Snapshot, name: &DatabaseName, now: Duration) -> Header {
+impl Run {
+    /// Makes a backup, unless a recent one is sound. Returns the header of that backup, and all
+    /// other backups of the database. `None` if the database is empty.
+    async fn back_up(
+        &self,
+        member: &Member,
+        name: &DatabaseName,
+    ) -> Result<Option<(Header, Vec<Found>)>> {
+        let existing = || member.catalog().by_name(name).context("it does not exist");
+        if existing()?.applied().page_count == 0 {
+            // A client's Open may have created this empty database after a drop by mistake. Backups
+            // of it would push the useful ones out.
+            return Ok(None);
+        }
+        let mut earlier = archive::survey(&self.archive, name).await?;
+        if let Some(at) = self.find_recent(member, name, &earlier)
+            && is_sound(&earlier[at].backup.file).await?
+        {
+            return Ok(Some((earlier.remove(at).header?, earlier)));
+        }
+        let snapshot = existing()?.snapshot_applied()?;
+        let mut header = header_of(member, &snapshot, name);
+        if header.pages == 0 {
+            return Ok(None);
+        }
+        header.schedule = Some(self.schedule.clone());
+        let (file, bytes) =
+            archive::add_after(&self.archive, &earlier, &mut header, pieces(snapshot)).await?;
+        tracing::info!(database = %name, version = header.version, %file, bytes, "made a backup");
+        Ok(Some((header, earlier)))
+    }
+
+    /// Returns the position of this schedule's newest backup, if that backup is recent.
+    fn find_recent(&self, member: &Member, name: &DatabaseName, all: &[Found]) -> Option<usize> {
+        let (now, cluster) = (UNIX_EPOCH + member.env().clock.unix(), cluster_name(member));
+        let is_own = |header: &Header| {
+            (&header.cluster, header.schedule.as_ref()) == (&cluster, Some(&self.schedule))
+                && header.database == name.as_str()
+        };
+        all.iter().rposition(|it| {
+            now.duration_since(it.backup.taken).is_ok_and(|age| age < self.recent)
+                && it.header.as_ref().is_ok_and(is_own)
+        })
+    }
+
+    async fn remove_old(&self, newest: &Header, earlier: Vec<Found>) -> Result<()> {
+        let count = self.retention.apply(newest, earlier).await?;
+        if count > 0 {
+            tracing::info!(
+                database = newest.database, archive = %self.archive, count,
+                "backups that are not this schedule's stay"
+            );
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn header_of(member: &Member, snapshot: &Snapshot, name: &DatabaseName) -> Header {
     let (point, page_size) = (snapshot.point(), snapshot.store().page_size());
     let size = (u32::try_from(page_size).unwrap_or(0), point.page_count);
-    Header::new(name.as_str(), now, point.version, size, point.digest)
+    let now = member.env().clock.unix();
+    let mut header = Header::new(name.as_str(), now, point.version, size, point.digest);
+    header.cluster = cluster_name(member);
+    header
 }
 
 pub(crate) fn pieces(snapshot: Snapshot) -> impl Stream<Item = Result<Bytes>> {

@@ -7,20 +7,27 @@
 //! | `file` | writes a backup file, and reads it with all checks |
 //! | `stream` | makes and reads the bytes of a backup in order, as over HTTP |
 //! | `sqlite_file` | the header of an SQLite file that is imported |
-//! | `archive` | a directory of backups: names, listing, retention |
+//! | `archive` | a directory of backups: names and listing |
+//! | `owner` | decides which cluster a backup belongs to |
+//! | `retention` | removes old backups |
+//! | `destination` | the spellings of a schedule's place |
 //! | `job` | a member makes a backup for the leader |
 //! | `schedule` | the leader stores schedules, and starts their jobs |
 //!
 //! This module does not restore. A restore is an import of the pages that `file` reads.
 //!
 //! *Invariant*: a backup gets its name only when it is complete. An old backup is removed only
-//! after a new one was read back and matched its digest. Credentials are never replicated.
+//! after a new one of its cluster was read back and matched its digest. Credentials are never
+//! replicated.
 
 pub mod archive;
+mod destination;
 mod file;
 mod format;
 pub(crate) mod job;
+pub(crate) mod owner;
 mod place;
+pub(crate) mod retention;
 pub(crate) mod schedule;
 pub(crate) mod sqlite_file;
 pub(crate) mod stream;

@@ -14,10 +14,11 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail};
 use bytes::Bytes;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::client::HttpError;
 use object_store::path::Path as Key;
 use object_store::{
-    ClientConfigKey, ObjectStore, ObjectStoreExt as _, RetryConfig, WriteMultipart,
+    BackoffConfig, ClientConfigKey, ObjectStore, ObjectStoreExt as _, RetryConfig, WriteMultipart,
 };
 use tempfile::NamedTempFile;
 
@@ -34,6 +35,28 @@ const PARTIAL: (&str, &str) = (".quire-", ".partial");
 
 /// An unfinished file that has not changed for this long belongs to a process that was killed.
 const PARTIAL_AGE_MAX: Duration = Duration::from_secs(3600);
+
+/// Time for which a request is repeated while a store is busy or away, and the longest pause.
+const RETRY_FOR: Duration = Duration::from_secs(90);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// Repetitions of the first request to a store.
+const FIRST_RETRIES: usize = 5;
+
+/// Failure of a disk or a store. It says nothing about the content of a file.
+#[derive(Debug, thiserror::Error)]
+#[error("{text}")]
+pub(super) struct PlaceError {
+    text: String,
+    is_missing: bool,
+}
+
+impl PlaceError {
+    /// True when `error` says that a file does not exist.
+    pub(super) fn is_missing(error: &anyhow::Error) -> bool {
+        error.downcast_ref().is_some_and(|it: &PlaceError| it.is_missing)
+    }
+}
 
 #[derive(Clone)]
 pub enum Place {
@@ -52,6 +75,7 @@ pub(super) struct Entry {
 pub(super) struct Upload {
     place: Place,
     sink: Sink,
+    may_replace: bool,
 }
 
 enum Sink {
@@ -95,9 +119,19 @@ impl Place {
         let key = Key::parse(key).map_err(|error| anyhow!("{text}: {error}"))?;
         let name = bucket.to_owned();
         // Connecting reads the machine's certificates.
-        let store = blocking(move || Ok(connect(&name))).await?;
-        let store = store.map_err(|error| anyhow!("{text}: {error}"))?;
-        Ok(Place::Bucket { store, bucket: bucket.to_owned(), key })
+        let stores = blocking(move || Ok(connect(&name))).await?;
+        let (hasty, patient) = stores.map_err(|error| anyhow!("{text}: {error}"))?;
+        let inside = key.clone().join(".quire-probe");
+        let place = Place::Bucket { store: Arc::new(patient), bucket: bucket.to_owned(), key };
+        // A wrong address or missing credentials must show at once. Any answer will do.
+        let contact = async {
+            match hasty.head(&inside).await.map_err(anyhow::Error::from) {
+                Err(error) if error.chain().any(|cause| cause.is::<HttpError>()) => Err(error),
+                _ => Ok(()),
+            }
+        };
+        place.within(contact).await?;
+        Ok(place)
     }
 
     pub fn join(&self, name: &str) -> Place {
@@ -114,10 +148,18 @@ impl Place {
         &self,
         call: impl Future<Output = Result<T, E>>,
     ) -> Result<T> {
-        match tokio::time::timeout(limits::BACKUP_STALL_MAX, call).await {
-            Ok(done) => done.map_err(|error| anyhow!("{self}: {}", explain(&error.into()))),
-            Err(_) => bail!("{self} does not answer"),
-        }
+        let (text, is_missing) = match tokio::time::timeout(limits::BACKUP_STALL_MAX, call).await {
+            Ok(Ok(done)) => return Ok(done),
+            Ok(Err(error)) => {
+                let error = error.into();
+                let on_disk = error.downcast_ref().map(io::Error::kind);
+                let is_missing = on_disk == Some(io::ErrorKind::NotFound)
+                    || matches!(error.downcast_ref(), Some(object_store::Error::NotFound { .. }));
+                (format!("{self}: {}", explain(&error)), is_missing)
+            }
+            Err(_) => (format!("{self} does not answer"), false),
+        };
+        Err(PlaceError { text, is_missing }.into())
     }
 
     async fn on_disk<T: Send + 'static>(
@@ -144,6 +186,12 @@ impl Place {
                 let size = async {
                     match store.head(key).await {
                         Err(object_store::Error::NotFound { .. }) => Ok(None),
+                        // S3 says the same about a missing file, if a key may list only a prefix.
+                        Err(denied @ object_store::Error::PermissionDenied { .. }) => {
+                            let listed = store.list_with_delimiter(key.parent().as_ref()).await;
+                            let mut files = listed.map_err(|_| denied)?.objects.into_iter();
+                            Ok(files.find(|it| it.location == *key).map(|it| it.size))
+                        }
                         found => found.map(|found| Some(found.size)),
                     }
                 };
@@ -182,11 +230,13 @@ impl Place {
         }
     }
 
+    /// Removes this file, if it exists.
     pub(super) async fn remove(&self) -> Result<()> {
-        match self {
+        let removed = match self {
             Place::Local(path) => self.on_disk(path, |path| fs::remove_file(path)).await,
             Place::Bucket { store, key, .. } => self.within(store.delete(key)).await,
-        }
+        };
+        removed.or_else(|error| if PlaceError::is_missing(&error) { Ok(()) } else { Err(error) })
     }
 
     /// Begins to write this file. Creates missing directories, for this user only.
@@ -200,11 +250,16 @@ impl Place {
                 Sink::Bucket(WriteMultipart::new_with_chunk_size(upload, UPLOAD_PART_BYTES))
             }
         };
-        Ok(Upload { place: self.clone(), sink })
+        Ok(Upload { place: self.clone(), sink, may_replace: true })
     }
 }
 
 impl Upload {
+    /// Makes [`Upload::finish`] fail if the file exists, where the file system can tell.
+    pub(super) fn unless_present(self) -> Upload {
+        Upload { may_replace: false, ..self }
+    }
+
     pub(super) async fn write(&mut self, bytes: Vec<u8>) -> Result<()> {
         match &mut self.sink {
             Sink::Local(file, _) => {
@@ -223,10 +278,11 @@ impl Upload {
     pub(super) async fn finish(self) -> Result<()> {
         match self.sink {
             Sink::Local(file, path) => {
+                let may_replace = self.may_replace;
                 let finish = move |path: &Path| {
                     let file = Arc::into_inner(file).ok_or(io::ErrorKind::ResourceBusy)?;
                     file.as_file().sync_all()?;
-                    file.persist(path)?;
+                    give_name(file, path, may_replace)?;
                     sync_directory(directory_of(path))
                 };
                 self.place.on_disk(&path, finish).await
@@ -243,21 +299,38 @@ impl Upload {
     }
 }
 
-fn connect(bucket: &str) -> Result<Arc<dyn ObjectStore>> {
+fn give_name(mut file: NamedTempFile, path: &Path, may_replace: bool) -> io::Result<()> {
+    if !may_replace {
+        match file.persist_noclobber(path) {
+            Ok(_) => return Ok(()),
+            Err(failed) if failed.error.kind() == io::ErrorKind::AlreadyExists => {
+                return Err(failed.error);
+            }
+            // Some file systems can only rename.
+            Err(failed) => file = failed.file,
+        }
+    }
+    Ok(file.persist(path).map(drop)?)
+}
+
+/// Returns two clients of a bucket. The first gives up soon, and the second is patient.
+fn connect(bucket: &str) -> Result<(AmazonS3, AmazonS3)> {
     // rustls prefers aws-lc for its post-quantum key exchange: see docs/decisions/0034.
     #[allow(deprecated)]
     let provider = rustls::crypto::ring::default_provider();
     // An error means that this process has a provider of cryptography already.
     let _ = provider.install_default();
-    let retry = RetryConfig { max_retries: 5, ..RetryConfig::default() };
-    let mut builder = AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(retry);
-    let endpoint = builder.get_config_value(&AmazonS3ConfigKey::Endpoint);
+    // Some stores lack the request that deletes many files.
+    let mut builder =
+        AmazonS3Builder::from_env().with_bucket_name(bucket).with_disable_bulk_delete(true);
+    let endpoints = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
+    let endpoint = endpoints.iter().find_map(|key| Some((key, builder.get_config_value(key)?)));
     // The library panics if it cannot build a request from its settings.
-    if let Some(endpoint) = endpoint {
+    if let Some((key, endpoint)) = endpoint {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:/[]".contains(&byte);
         let is_http = ["http://", "https://"].iter().any(|start| endpoint.starts_with(start));
         if !is_http || !endpoint.bytes().all(is_plain) || reqwest::Url::parse(&endpoint).is_err() {
-            bail!("AWS_ENDPOINT is {endpoint:?}: write it as https://host:port");
+            bail!("{} is {endpoint:?}: write it as https://host:port", key.as_ref().to_uppercase());
         }
         if endpoint.starts_with("http://") {
             builder = builder.with_allow_http(true);
@@ -274,7 +347,10 @@ fn connect(bucket: &str) -> Result<Arc<dyn ObjectStore>> {
         // The library's default of 30 s is too short for a part on a slow link.
         builder = builder.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), "5m");
     }
-    Ok(Arc::new(builder.build()?))
+    let hasty = RetryConfig { max_retries: FIRST_RETRIES, ..RetryConfig::default() };
+    let backoff = BackoffConfig { max_backoff: RETRY_PAUSE_MAX, ..BackoffConfig::default() };
+    let patient = RetryConfig { backoff, max_retries: usize::MAX, retry_timeout: RETRY_FOR };
+    Ok((builder.clone().with_retry(hasty).build()?, builder.with_retry(patient).build()?))
 }
 
 /// Shortens an error to its cause. The errors of a bucket have a whole request and XML in them.

@@ -4,19 +4,20 @@
 //! members try in turn, and the leader tries last. Runs take place one after the other.
 //!
 //! *Invariant*: a schedule's row shows a success only after its backups were read back. A failed
-//! run is logged, shown in its row, and repeated.
+//! run is logged, shown in its row, and repeated. Every member reports it as a concern.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::member::{Failure, Member, Session};
+use crate::member::{Concern, Failure, Member, Session};
 use crate::raft::calls::CallError;
 use crate::raft::messages::Question;
 use crate::sqlite::{AllRows, Cancel, Value};
 use quire_base::{DatabaseName, MemberInfo, NodeId, ReadLevel, limits};
 use quire_client::wire::{Schedule, ScheduleStatus, Text};
 
+use super::destination;
 use super::job::{self, ALL, Job};
 
 const CREATE: &str = "CREATE TABLE IF NOT EXISTS backup_schedules(database TEXT, destination TEXT, \
@@ -27,10 +28,16 @@ const ADD: &str = "INSERT INTO backup_schedules(database, destination, every_ms,
 const REMOVE: &str = "DELETE FROM backup_schedules WHERE database = ?1 AND destination = ?2";
 const LIST: &str = "SELECT database, destination, every_ms, keep, succeeded_ms, member, error \
     FROM backup_schedules ORDER BY 1, 2";
-const SUCCEEDED: &str = "UPDATE backup_schedules SET succeeded_ms = ?3, member = ?4, error = '' \
+const SUCCEEDED: &str = "UPDATE backup_schedules SET succeeded_ms = ?3, member = ?4, error = ?5 \
     WHERE database = ?1 AND destination = ?2";
 const FAILED: &str =
     "UPDATE backup_schedules SET error = ?3 WHERE database = ?1 AND destination = ?2";
+/// The new name has no backup yet. A schedule that waited for that name is replaced.
+const RENAME: &str = "UPDATE OR REPLACE backup_schedules AS moved \
+    SET database = ?2, succeeded_ms = 0, member = 0, error = '', \
+    keep = (SELECT max(keep) FROM backup_schedules \
+        WHERE database IN (?1, ?2) AND destination = moved.destination) \
+    WHERE database = ?1";
 
 /// Interval between two checks for runs that are due, and the shortest interval of a schedule.
 const LOOK: Duration = Duration::from_secs(1);
@@ -57,9 +64,17 @@ fn millis(time: Duration) -> u64 {
 
 /// Returns the primary key of a schedule's row.
 fn key(database: &Text, destination: &Text) -> Vec<Value> {
-    let destination = destination.to_string();
-    let plain = Some(destination.trim_end_matches('/')).filter(|it| !it.is_empty());
-    vec![Value::Text(database.clone()), plain.unwrap_or(&destination).into()]
+    vec![Value::Text(database.clone()), Value::Text(destination.clone())]
+}
+
+/// Returns the schedules that write to the place `to`. Those with that very spelling come first.
+async fn find_at(schedules: Vec<ScheduleStatus>, to: &str) -> Vec<Schedule> {
+    let destinations = schedules.iter().map(|it| it.schedule.destination.to_string()).collect();
+    let verdicts = destination::find_same(to, destinations).await;
+    let same = schedules.into_iter().zip(verdicts).filter(|(_, is_same)| *is_same);
+    let mut found: Vec<Schedule> = same.map(|(status, _)| status.schedule).collect();
+    found.sort_by_key(|it| it.destination.as_str() != Some(to));
+    found
 }
 
 /// Runs a statement on the node's own database. Returns the number of changed rows.
@@ -115,28 +130,43 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
         let name = DatabaseName::new(&database.to_string_lossy());
         member.existing(&name.map_err(|error| Failure::Refused(error.to_string()))?).await?;
     }
+    member.confirm_by_quorum().await?;
+    // The test comes first, because it makes the directory that a link or `..` may lead to.
+    test_destination(member, &destination::plain(to)).await?;
     let schedules = list(member).await?;
-    let overlaps = |other: &Schedule| {
+    let (count, here) = (schedules.len(), find_at(schedules, to).await);
+    let overlaps = |other: &&Schedule| {
         let names = [database, &other.database].map(Text::as_str);
-        let is_same_place = key(database, destination) == key(database, &other.destination);
-        is_same_place && names[0] != names[1] && names.contains(&Some(ALL))
+        names[0] != names[1] && names.contains(&Some(ALL))
     };
-    if let Some(other) = schedules.iter().find(|it| overlaps(&it.schedule)) {
-        return refuse(format!(
-            "the schedule for {} has this destination, and each would remove the other's backups: \
-             choose another destination",
-            other.schedule.database
-        ));
+    let stored = here.iter().find(|it| it.database == *database).map(|it| it.destination.clone());
+    if stored.is_none() {
+        if let Some(other) = here.iter().find(overlaps) {
+            return refuse(format!(
+                "the schedule for {} has this destination, and each would remove the other's \
+                 backups: choose another destination",
+                other.database
+            ));
+        }
+        if count >= limits::SCHEDULES_MAX {
+            return refuse("there are too many schedules: use one for all databases".into());
+        }
     }
-    if schedules.len() >= limits::SCHEDULES_MAX {
-        return refuse("there are too many schedules: use one for all databases".into());
-    }
+    let stored = stored.unwrap_or_else(|| destination::plain(to).as_str().into());
+    write(member, CREATE, Vec::new()).await?;
+    let params = [key(database, &stored), vec![integer(*every_ms), integer(*keep)]].concat();
+    write(member, ADD, params).await.map(drop)
+}
+
+/// Fails if a member that answers cannot use the destination `to`.
+async fn test_destination(member: &Arc<Member>, to: &str) -> Result<(), Failure> {
     let (members, probe) = (member.core().view().members, Job::Probe { destination: to.into() });
     let probes = members.iter().map(|runner| give(member, runner, &probe, PROBE_MAX));
     for (runner, probed) in members.iter().zip(futures::future::join_all(probes).await) {
         match probed {
             Err(JobError::Failed(why)) => {
-                return refuse(format!("node {} cannot use the destination: {why}", runner.id));
+                let why = format!("node {} cannot use the destination: {why}", runner.id);
+                return Err(Failure::Refused(why));
             }
             Err(JobError::Away(why)) => {
                 tracing::warn!(
@@ -148,9 +178,7 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
             Ok(()) => {}
         }
     }
-    write(member, CREATE, Vec::new()).await?;
-    let params = [key(database, destination), vec![integer(*every_ms), integer(*keep)]].concat();
-    write(member, ADD, params).await.map(drop)
+    Ok(())
 }
 
 pub(crate) async fn remove(
@@ -158,8 +186,17 @@ pub(crate) async fn remove(
     database: &Text,
     to: &Text,
 ) -> Result<(), Failure> {
-    if list(member).await?.is_empty() || write(member, REMOVE, key(database, to)).await? == 0 {
+    let here = find_at(list(member).await?, &to.to_string()).await;
+    let Some(found) = here.iter().find(|it| it.database == *database) else {
         return Err(Failure::Refused(format!("there is no schedule for {database} to {to}")));
+    };
+    write(member, REMOVE, key(database, &found.destination)).await.map(drop)
+}
+
+/// Moves the schedules of a database to its new name.
+pub(crate) async fn rename(member: &Arc<Member>, from: &str, to: &str) -> Result<(), Failure> {
+    if list(member).await?.iter().any(|it| it.schedule.database.as_str() == Some(from)) {
+        write(member, RENAME, vec![from.into(), to.into()]).await?;
     }
     Ok(())
 }
@@ -193,8 +230,35 @@ async fn give(
     tokio::time::timeout(limit, done).await.unwrap_or_else(late)
 }
 
-/// Starts the runs that are due, while this node leads.
+/// Runs the schedules and reports their failures, until the node stops.
 pub(crate) async fn keep(member: Arc<Member>) {
+    futures::future::join(start_runs(member.clone()), report_failures(member)).await;
+}
+
+/// Keeps this member's concern equal to the schedules' rows.
+async fn report_failures(member: Arc<Member>) {
+    let mut seen = None;
+    loop {
+        tokio::time::sleep(LOOK).await;
+        let store = member.catalog().by_name(&DatabaseName::system());
+        let version = store.map(|store| (store.id(), store.applied().version));
+        if version == seen {
+            continue;
+        }
+        let Ok(schedules) = read(&member, ReadLevel::Local).await else { continue };
+        seen = version;
+        // Any user may read a concern, so it has neither the destination nor the error.
+        let failed = schedules.iter().find(|it| !it.error.as_bytes().is_empty());
+        let text = failed.map(|it| {
+            let database = &it.schedule.database;
+            format!("the backup schedule for {database} fails: see `quire backup schedule list`")
+        });
+        member.concerns().report(Concern::Backups, text);
+    }
+}
+
+/// Starts the runs that are due, while this node leads.
+async fn start_runs(member: Arc<Member>) {
     // Start and result of each schedule's last run under this leader. The rows alone would not do,
     // because they cannot be written while the disks are full.
     let mut last_runs: BTreeMap<(String, String), LastRun> = BTreeMap::new();
@@ -206,31 +270,42 @@ pub(crate) async fn keep(member: Arc<Member>) {
         last_runs.retain(|known, _| schedules.iter().any(|it| name(&it.schedule) == *known));
         for status in &schedules {
             let began = member.env().clock.monotonic();
-            if !is_due(&member, status, last_runs.get(&name(&status.schedule))) {
+            let last = last_runs.get(&name(&status.schedule)).filter(|last| last.term == term);
+            if !is_due(&member, status, last) {
                 continue;
             }
+            let every = Duration::from_millis(status.schedule.every_ms);
+            let failing_for = match last {
+                Some(last) => last.failing_for.map(|time| time + began.saturating_sub(last.at)),
+                // A new leader does not know when the failures began.
+                None => (!status.error.as_bytes().is_empty()).then_some(every),
+            };
             let mut leadership = member.watch_leadership();
             let succeeded = tokio::select! {
                 biased;
                 _ = leadership.wait_for(|now| now.open_term != Some(term)) => break,
-                succeeded = run(&member, status) => succeeded,
+                succeeded = run(&member, status, failing_for) => succeeded,
             };
             let at = if succeeded { began } else { member.env().clock.monotonic() };
-            last_runs.insert(name(&status.schedule), LastRun { at, succeeded });
+            let failing_for =
+                (!succeeded).then(|| failing_for.unwrap_or_default() + at.saturating_sub(began));
+            last_runs.insert(name(&status.schedule), LastRun { term, at, failing_for });
         }
     }
 }
 
 struct LastRun {
+    term: u64,
     /// Start of a successful run or end of a failed one, on the monotonic clock.
     at: Duration,
-    succeeded: bool,
+    /// After a failure: time from the start of the first failed run until `at`.
+    failing_for: Option<Duration>,
 }
 
 fn is_due(member: &Member, status: &ScheduleStatus, last: Option<&LastRun>) -> bool {
     let (clock, every) = (&member.env().clock, Duration::from_millis(status.schedule.every_ms));
     let has_paused = last.is_none_or(|last| {
-        let pause = if last.succeeded { every } else { every.min(RETRY_PAUSE_MAX) };
+        let pause = if last.failing_for.is_none() { every } else { every.min(RETRY_PAUSE_MAX) };
         clock.monotonic().saturating_sub(last.at) >= pause
     });
     // A success far in the future means that a clock was wrong. It must not stop the backups.
@@ -238,33 +313,41 @@ fn is_due(member: &Member, status: &ScheduleStatus, last: Option<&LastRun>) -> b
     has_paused && (status.succeeded_ms == 0 || clock.unix().abs_diff(succeeded) >= every)
 }
 
-/// Makes the backups of a schedule, and notes the result in its row. Returns true after a success.
-async fn run(member: &Arc<Member>, status: &ScheduleStatus) -> bool {
+/// Makes the backups of a schedule, and notes the result in its row. Returns true if they are made.
+/// `failing_for` is the time since the start of the failed run that this one repeats.
+async fn run(member: &Arc<Member>, status: &ScheduleStatus, failing_for: Option<Duration>) -> bool {
     let Schedule { database, destination, every_ms, keep } = &status.schedule;
-    let (began_ms, mut errors) = (millis(member.env().clock.unix()), Vec::new());
-    let mut made_by: Option<NodeId> = None;
+    let clock = &member.env().clock;
+    let (began, began_ms) = (clock.monotonic(), millis(clock.unix()));
+    let (mut made_by, mut error) = (None::<NodeId>, String::new());
     for runner in runners(member) {
-        let is_repeated = !errors.is_empty() || !status.error.as_bytes().is_empty();
+        // Only a backup of an earlier attempt at this run counts. Its time has whole seconds.
+        let since = failing_for.unwrap_or_default() + clock.monotonic().saturating_sub(began);
+        let is_repeated = failing_for.is_some() || !error.is_empty();
         let job = Job::Backup {
             database: database.to_string(),
             destination: destination.to_string(),
             keep: *keep,
-            recent_ms: if is_repeated { *every_ms } else { 0 },
+            recent_ms: if is_repeated { millis(since + LOOK).min(*every_ms) } else { 0 },
         };
-        match give(member, &runner, &job, RUN_MAX).await {
+        let why = match give(member, &runner, &job, RUN_MAX).await {
             Ok(()) => {
-                made_by = Some(runner.id);
+                (made_by, error) = (Some(runner.id), String::new());
                 break;
             }
-            Err(JobError::Away(why) | JobError::Failed(why)) => {
-                errors.push(format!("node {}: {why}", runner.id));
-            }
+            Err(JobError::Away(why) | JobError::Failed(why)) => why,
+        };
+        // The last error is the leader's own, so it is never just a member that is away.
+        error = format!("node {}: {why}", runner.id).chars().take(TEXT_MAX).collect();
+        if job::has_made_all(&why) {
+            made_by = Some(runner.id);
+            tracing::error!(%database, %destination, error, "old scheduled backups pile up");
+            break;
         }
+        tracing::warn!(%database, %destination, error, "a scheduled backup failed on a member");
     }
-    // The last error is the leader's own, so it is never just a member that is away.
-    let error: String = errors.pop().unwrap_or_default().chars().take(TEXT_MAX).collect();
     let (sql, result) = match made_by {
-        Some(id) => (SUCCEEDED, vec![integer(began_ms), integer(id)]),
+        Some(id) => (SUCCEEDED, vec![integer(began_ms), integer(id), error.into()]),
         None => {
             tracing::error!(
                 %database, %destination, error, "a scheduled backup failed on every member"

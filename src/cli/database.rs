@@ -7,14 +7,21 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use clap::{Args, Subcommand};
+use serde_json::Value as Json;
 
 use quire_client::wire::code;
 use quire_client::{Client, DriverError, Options, Value};
 
+use super::api::Api;
 use super::args::{LogArgs, ServerArgs, parse_timeout};
 use super::logging;
 use super::process::{CommandError, runtime};
 use super::table::{Mode, Output};
+use super::users::text;
+
+/// Time limit and number of the attempts of [`look_up`].
+const LOOK_UP_MAX: Duration = Duration::from_secs(10);
+const LOOK_UPS_MAX: usize = 2;
 
 /// Arguments that select the cluster. They may stand before or after a subcommand.
 #[derive(Clone, Debug, Args)]
@@ -33,8 +40,8 @@ impl ClusterArgs {
         self.client_with(Options::default())
     }
 
-    pub(crate) fn api(&self) -> super::api::Api {
-        super::api::Api { addresses: self.server.addresses(), timeout: self.timeout }
+    pub(crate) fn api(&self) -> Api {
+        Api { addresses: self.server.addresses(), timeout: self.timeout }
     }
 
     pub(crate) fn client_with(&self, options: Options) -> Result<Client> {
@@ -62,14 +69,14 @@ pub(crate) enum DatabaseCommand {
         /// Name of the new database
         name: String,
     },
-    /// Give a database another name
+    /// Give a database another name; its roles, tokens and backup schedules follow
     Rename {
         /// Name of the database
         name: String,
         /// New name; it must be unused
         to: String,
     },
-    /// Remove a database and its files from all members; this cannot be undone
+    /// Remove a database with its files, roles and tokens; this cannot be undone
     Drop {
         /// Name of the database
         name: String,
@@ -88,22 +95,78 @@ pub(crate) async fn execute(
     command: &DatabaseCommand,
     output: &mut Output<impl Write>,
 ) -> Result<()> {
+    let mut notes = Vec::new();
     let (done, said) = match command {
         DatabaseCommand::List => return list(client, output).await,
         DatabaseCommand::Create { name } => {
             (client.create_database(name).await, format!("{name}: created"))
         }
         DatabaseCommand::Rename { name, to } => {
+            if has_schedule(client, name).await? {
+                notes.push(format!(
+                    "its backup schedule is for {to} now: a new database {name} needs its own"
+                ));
+            }
             (client.rename_database(name, to).await, format!("{name}: renamed to {to}"))
         }
         DatabaseCommand::Drop { name } => {
+            if has_schedule(client, name).await? {
+                let advice = "see `quire backup schedule remove`";
+                notes.push(format!("its backup schedule stays, and fails without it: {advice}"));
+            }
+            let granted =
+                granted_on(&look_up(client, None, "/users").await.unwrap_or_default(), name);
+            if !granted.is_empty() {
+                let advice = "a restore does not bring them back: see `quire user import`";
+                notes.push(format!("removed with it: {}; {advice}", granted.join(", ")));
+            }
             (client.drop_database(name).await, format!("{name}: dropped"))
         }
     };
     done.map_err(explain)?;
     // The change is made, so a closed output is no failure.
     let _ = output.line(&said);
+    notes.iter().for_each(|note| eprintln!("warning: {note}"));
     Ok(())
+}
+
+async fn has_schedule(client: &Client, name: &str) -> Result<bool> {
+    match client.schedules().await {
+        Ok(all) => Ok(all.iter().any(|it| it.schedule.database.as_str() == Some(name))),
+        // The change itself gets a better message for this refusal.
+        Err(DriverError::Sqlite { .. }) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Gets `path` of the HTTP API from the member `at`, or else from the leader.
+pub(super) async fn look_up(client: &Client, at: Option<&str>, path: &str) -> Result<Json> {
+    let mut attempts = 0;
+    loop {
+        let address = match at {
+            Some(address) => address.to_owned(),
+            None => client.leader().await?.address,
+        };
+        let answer = Api { addresses: vec![address], timeout: LOOK_UP_MAX }.get(path).await;
+        attempts += 1;
+        if answer.is_ok() || attempts == LOOK_UPS_MAX {
+            return answer;
+        }
+    }
+}
+
+/// Describes the roles and tokens for exactly this database, from the answer to `GET /users`.
+pub(super) fn granted_on(listed: &Json, database: &str) -> Vec<String> {
+    let mut granted = Vec::new();
+    for user in listed["users"].as_array().into_iter().flatten() {
+        let name = text(&user["name"]);
+        granted
+            .extend(user["roles"][database].as_str().map(|it| format!("the role {it} of {name}")));
+        let tokens = user["tokens"].as_array().into_iter().flatten();
+        let tokens = tokens.filter(|token| token["database"] == database);
+        granted.extend(tokens.map(|it| format!("the token {} of {name}", text(&it["id"]))));
+    }
+    granted
 }
 
 async fn list(client: &Client, output: &mut Output<impl Write>) -> Result<()> {

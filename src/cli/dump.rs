@@ -12,6 +12,7 @@ use tokio::io::AsyncWriteExt;
 use quire_client::{Dump, Options};
 
 use super::args::{LogArgs, ServerArgs};
+use super::import::unless_interrupted;
 use super::logging;
 use super::process::{CommandError, runtime, say};
 
@@ -55,7 +56,7 @@ async fn dump(args: &DumpArgs) -> Result<u64, CommandError> {
     let mut partial = args.file.clone().into_os_string();
     partial.push(format!(".{}.partial", std::process::id()));
     let partial = PathBuf::from(partial);
-    let written = write(&mut dump, &partial).await;
+    let written = unless_interrupted(write(&mut dump, &partial)).await;
     // A hard link fails if the file was created meanwhile. A rename would replace the file.
     let placed = match written {
         Ok(()) => fs::hard_link(&partial, &args.file).await.map_err(|error| match error.kind() {
@@ -89,12 +90,13 @@ async fn write(dump: &mut Dump, path: &Path) -> Result<()> {
     file.sync_all().await.with_context(name)
 }
 
+pub(super) fn directory_of(file: &Path) -> &Path {
+    file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
 /// Syncs the directory of `file`, so that the file's name survives a power loss.
 async fn sync_directory(file: &Path) -> Result<()> {
-    let directory = match file.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent,
-        _ => Path::new("."),
-    };
+    let directory = directory_of(file);
     let name = || directory.display().to_string();
     File::open(directory).await.with_context(name)?.sync_all().await.with_context(name)
 }

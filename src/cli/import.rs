@@ -33,7 +33,7 @@ pub(crate) struct ImportArgs {
     /// Replace the database if it exists; its present content is lost
     #[arg(long)]
     replace: bool,
-    /// Accept a file with broken pages, or with a schema that needs missing extensions
+    /// Accept a file that fails PRAGMA integrity_check, or that needs missing extensions
     #[arg(long)]
     no_check: bool,
     /// Name of the database
@@ -71,6 +71,7 @@ async fn import(args: &ImportArgs) -> Result<()> {
 }
 
 /// Imports the pages that `next` returns, and shows the progress. Returns the number of bytes.
+/// A restore has a `digest`. It only warns if the database fails its check.
 pub(crate) async fn upload(
     client: &Client,
     target: ImportTarget,
@@ -86,17 +87,30 @@ pub(crate) async fn upload(
         let progress = send(&mut import, bytes, next).await?;
         progress.set_message("checking");
         is_finishing = true;
-        Ok(import.finish(digest).await?)
+        match digest {
+            Some(_) => Ok(import.finish_leniently(digest).await?),
+            None => Ok(import.finish(None).await.map(|()| None)?),
+        }
     });
-    let Err(error) = sent.await else { return Ok(bytes) };
+    let error = match sent.await {
+        Ok(finding) => {
+            finding
+                .inspect(|it| eprintln!("warning: {name} is back as it was, with a fault: {it}"));
+            return Ok(bytes);
+        }
+        Err(error) => error,
+    };
     let is_refused = matches!(error.downcast_ref(), Some(DriverError::Sqlite { .. }));
     // If this fails, the leader removes the import after `timeouts.import`.
     let _ = tokio::time::timeout(CANCEL_MAX, import.cancel()).await;
     if is_finishing && !is_refused {
         bail!("it is unknown if {name} was imported ({error:#}): see `quire database list`");
     }
-    Err(anyhow!("{error:#}; nothing was changed"))
+    Err(anyhow!("{error:#}{UNCHANGED}"))
 }
+
+/// End of the error of an upload that had no effect.
+pub(super) const UNCHANGED: &str = "; nothing was changed";
 
 /// Time limit for removing a failed import.
 const CANCEL_MAX: std::time::Duration = std::time::Duration::from_secs(5);

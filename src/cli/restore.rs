@@ -1,13 +1,13 @@
 //! `quire restore`: imports backups.
 //!
-//! The node does not judge the content of a backup, because a database must always come back as it
-//! was. The node only compares the digest.
+//! A database must always come back as it was. So the leader refuses only pages that do not match
+//! the backup's digest. A fault that an import would refuse gives a warning.
 //!
 //! *Invariant*: a damaged backup changes nothing. An older backup is never used in its place.
 
-use std::time::{Duration, SystemTime};
+mod choice;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 use clap::Args;
 
 use crate::backup::{BackupReader, Header, Place, archive};
@@ -15,14 +15,12 @@ use quire_base::DatabaseName;
 use quire_client::{Client, ImportTarget};
 
 use super::args::LogArgs;
-use super::backup::{LAYOUT, Which};
-use super::database::ClusterArgs;
-use super::import::{unless_interrupted, upload};
+use super::backup::{LAYOUT, Which, cluster_name};
+use super::database::{ClusterArgs, granted_on, look_up};
+use super::import::{UNCHANGED, unless_interrupted, upload};
 use super::logging;
 use super::process::{CommandError, runtime, say};
-
-/// Largest difference between the clocks of two machines that counts as normal.
-const CLOCKS_APART_MAX: Duration = Duration::from_secs(600);
+use choice::Candidates;
 
 #[derive(Clone, Debug, Args)]
 #[command(override_usage = "quire restore [OPTIONS] <DATABASE|--all> <PLACE>")]
@@ -32,6 +30,12 @@ pub(crate) struct RestoreArgs {
     /// Replace a database that exists; its present content is lost
     #[arg(long)]
     replace: bool,
+    /// Take the backups of this cluster, as `quire backup list --clusters` names it
+    #[arg(long, value_name = "NAME")]
+    from_cluster: Option<String>,
+    /// Skip PRAGMA integrity_check, which only warns
+    #[arg(long)]
+    no_check: bool,
     #[command(flatten)]
     which: Which,
 }
@@ -45,30 +49,70 @@ pub(crate) fn run(args: &RestoreArgs, log: &LogArgs) -> Result<(), CommandError>
 async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -> Result<()> {
     let client = args.cluster.client()?;
     let files = match database {
-        Some(name) => vec![unless_interrupted(choose(DatabaseName::new(name)?, source)).await?],
+        Some(name) => unless_interrupted(choose_one(args, &client, name, source)).await?,
         None => unless_interrupted(choose_all(args, &client, source)).await?,
     };
-    for (name, file) in files {
-        let mut reader = unless_interrupted(BackupReader::open(&file)).await?;
-        let Header { page_size, pages, digest, version, taken, .. } = reader.header().clone();
-        let (replace, check) = (args.replace, false);
-        let target = ImportTarget { name: name.as_str().into(), page_size, pages, replace, check };
-        upload(&client, target, Some(digest), async || reader.next().await).await?;
-        say(format_args!("{name}: restored version {version} of {taken}, digest {digest:032x}"));
+    for (done, (name, file)) in files.iter().enumerate() {
+        match restore(args, &client, name, file).await {
+            Err(error) if done > 0 => {
+                let (error, all) = (format!("{error:#}"), files.len());
+                let error = error.trim_end_matches(UNCHANGED);
+                return Err(anyhow!("{name}: {error}; {done} of {all} databases are restored"));
+            }
+            restored => restored?,
+        }
+    }
+    let users = unless_interrupted(look_up(&client, None, "/users")).await.unwrap_or_default();
+    let mut names = files.iter().map(|(name, _)| name.as_str());
+    if users["access"] == "users"
+        && let Some(name) = names.find(|name| granted_on(&users, name).is_empty())
+    {
+        eprintln!(
+            "note: a backup has no roles, and only roles on all databases reach {name}: see \
+             `quire user import`"
+        );
     }
     Ok(())
 }
 
-/// Returns the file `source`, or the database's newest backup in the directory `source`.
-async fn choose(name: DatabaseName, source: &str) -> Result<(DatabaseName, Place)> {
-    let place = Place::parse(source).await?;
-    if source.ends_with(".zst") || place.size().await?.is_some() {
-        return Ok((name, place));
+async fn restore(
+    args: &RestoreArgs,
+    client: &Client,
+    name: &DatabaseName,
+    file: &Place,
+) -> Result<()> {
+    let mut reader = unless_interrupted(BackupReader::open(file)).await?;
+    if let Some(asked) = &args.from_cluster {
+        let of = reader.header().cluster.as_ref().unwrap_or(asked);
+        ensure!(of == asked, "{file} is a backup of the cluster {of}, not of {asked}");
     }
-    let file = newest(&place, &name).await?;
-    let file =
-        file.with_context(|| format!("there is no backup of {name} in {place}: {LAYOUT}"))?;
-    Ok((name, file))
+    let Header { page_size, pages, digest, version, taken, .. } = reader.header().clone();
+    let (replace, check) = (args.replace, !args.no_check);
+    let target = ImportTarget { name: name.as_str().into(), page_size, pages, replace, check };
+    upload(client, target, Some(digest), async || reader.next().await).await?;
+    say(format_args!("{name}: restored version {version} of {taken}, digest {digest:032x}"));
+    Ok(())
+}
+
+/// Returns the file `source`, or the database's newest backup in the directory `source`.
+async fn choose_one(
+    args: &RestoreArgs,
+    client: &Client,
+    name: &str,
+    source: &str,
+) -> Result<Vec<(DatabaseName, Place)>> {
+    let (name, place) = (DatabaseName::new(name)?, Place::parse(source).await?);
+    // The key of a bucket may be valid only below the prefix. So the listing comes first there.
+    let is_local = matches!(place, Place::Local(_));
+    if source.ends_with(".zst") || is_local && place.size().await?.is_some() {
+        return Ok(vec![(name, place)]);
+    }
+    match Candidates::find(&place, name.clone()).await {
+        Ok(Some(found)) => choose(args, client, &place, vec![found]).await,
+        _ if place.size().await.is_ok_and(|size| size.is_some()) => Ok(vec![(name, place)]),
+        Ok(None) => Err(anyhow!("there is no backup of {name} in {place}: {LAYOUT}")),
+        Err(error) => Err(error),
+    }
 }
 
 /// Returns the newest backup of each database. Checks everything that can be checked before the
@@ -79,28 +123,29 @@ async fn choose_all(
     source: &str,
 ) -> Result<Vec<(DatabaseName, Place)>> {
     let source = Place::parse(source).await?;
-    let (existing, mut files) = (client.databases().await?, Vec::new());
+    let (existing, mut found) = (client.databases().await?, Vec::new());
     for name in archive::databases(&source).await? {
-        let Some(file) = newest(&source, &name).await? else { continue };
+        found.extend(Candidates::find(&source, name).await?);
+    }
+    let files = choose(args, client, &source, found).await?;
+    for (name, file) in &files {
         ensure!(
             args.replace || !existing.iter().any(|other| other == name.as_str()),
-            "the database {name} exists: use --replace to replace it; nothing was changed"
+            "the database {name} exists: use --replace to replace it{UNCHANGED}"
         );
-        BackupReader::open(&file).await?.verify().await?;
-        files.push((name, file));
+        BackupReader::open(file).await?.verify().await?;
     }
-    ensure!(!files.is_empty(), "there are no backups in {source}: {LAYOUT}");
     Ok(files)
 }
 
-/// Returns the newest backup of a database. Fails if that file is probably not the wanted one.
-async fn newest(archive: &Place, name: &DatabaseName) -> Result<Option<Place>> {
-    const ADVICE: &str = "name a file of `quire backup list`";
-    let Some(backup) = archive::backups(archive, name).await?.pop() else { return Ok(None) };
-    let file = backup.file;
-    let is_past = backup.taken <= SystemTime::now() + CLOCKS_APART_MAX;
-    ensure!(is_past, "{file} has a date in the future, so it may not be the newest: {ADVICE}");
-    let of = BackupReader::open(&file).await?.header().database.clone();
-    ensure!(of == name.as_str(), "{file} is a backup of {of}, not of {name}: {ADVICE}");
-    Ok(Some(file))
+async fn choose(
+    args: &RestoreArgs,
+    client: &Client,
+    archive: &Place,
+    found: Vec<Candidates>,
+) -> Result<Vec<(DatabaseName, Place)>> {
+    let own = async { cluster_name(client, None).await.ok() };
+    let files = choice::choose(archive, found, args.from_cluster.as_deref(), own).await?;
+    ensure!(!files.is_empty(), "there are no backups in {archive}: {LAYOUT}");
+    Ok(files)
 }

@@ -1,6 +1,8 @@
-//! `quire user`, `quire access` and `quire changes`. Each command is one call of the HTTP API.
+//! `quire user`, `quire access` and `quire changes`. The commands call the HTTP API.
 //!
 //! *Invariant*: a token is the only line on stdout, so that `> FILE` saves it.
+
+mod saved;
 
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
@@ -90,6 +92,19 @@ pub(crate) enum UserCommand {
         /// Id of the token, as `quire user list` shows it
         id: String,
     },
+    /// Save all users, roles, tokens and backup schedules in a file; it has only hashes
+    Export {
+        /// File to write; it must not exist
+        file: PathBuf,
+    },
+    /// Bring back the users, roles, tokens and backup schedules of an export; others stay
+    Import {
+        /// File of `quire user export`
+        file: PathBuf,
+        /// Leave the backup schedules out
+        #[arg(long)]
+        no_schedules: bool,
+    },
 }
 
 #[derive(Clone, Debug, Subcommand)]
@@ -159,16 +174,24 @@ pub(crate) async fn user(api: &Api, command: &UserCommand) -> Result<()> {
             let (role, seconds) =
                 (role.map(Permission::name), valid_for.map(|time| time.as_secs()));
             let scope = json!({ "database": database, "role": role, "valid_for_seconds": seconds });
-            say(text(
-                &api.call(Method::POST, &format!("/users/{name}/tokens"), scope).await?["token"],
-            ));
+            let answer = api.call(Method::POST, &format!("/users/{name}/tokens"), scope).await?;
+            say(text(&answer["token"]));
+            warn(&answer);
         }
         UserCommand::Revoke { id } => {
             api.call(Method::DELETE, &format!("/tokens/{id}"), Json::Null).await?;
             say("the token is removed");
         }
+        UserCommand::Export { file } => saved::export(api, file).await?,
+        UserCommand::Import { file, no_schedules } => {
+            saved::import(api, file, !no_schedules).await?
+        }
     }
     Ok(())
+}
+
+fn warn(answer: &Json) {
+    answer["warning"].as_str().inspect(|warning| eprintln!("warning: {warning}"));
 }
 
 /// Returns a JSON string without its quotes. Any other value gives the empty text.
@@ -225,7 +248,7 @@ pub(crate) async fn access(api: &Api, command: &AccessCommand) -> Result<()> {
         }
         None => eprintln!("{said}"),
     }
-    answer["warning"].as_str().inspect(|warning| eprintln!("warning: {warning}"));
+    warn(&answer);
     Ok(())
 }
 

@@ -7,6 +7,8 @@
 //! *Invariant*: before that entry, no client can see the import. All state of an import is in its
 //! hidden database.
 
+mod recording;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -124,13 +126,70 @@ impl Member {
         account: &Arc<Account>,
         cancel: &Cancel,
     ) -> Result<(), Failure> {
-        let is_finished = || self.catalog.by_id(id).is_some_and(|it| it.name() == target.name);
-        let (database, slot) = match self.take_import(id, cancel).await {
-            Err(_) if is_finished() => return Ok(()),
-            taken => taken?,
+        let finished = async {
+            let (_, _slot) = self.check_import(id, target, digest, account, cancel).await?;
+            self.name_import(id, target).await
         };
+        finished.await.or_else(|failure| self.unless_finished(id, target, failure))
+    }
+
+    /// Like [`Member::finish_import`]. If the replaced database records its changes, so does the
+    /// new one.
+    pub(crate) async fn finish_import_recorded(
+        self: &Arc<Member>,
+        id: DatabaseId,
+        target: &ImportTarget,
+        digest: Option<u128>,
+        account: &Arc<Account>,
+        cancel: &Cancel,
+    ) -> Result<(), Failure> {
+        let finished = async {
+            let (import, slot) = self.check_import(id, target, digest, account, cancel).await?;
+            let _slot = match self.find_database(&target.name).filter(|_| target.replace) {
+                None => slot,
+                Some(replaced) => {
+                    // The session that writes the recording needs the slot.
+                    drop(slot);
+                    self.continue_recording(&replaced, &import, account, cancel).await?;
+                    self.take_import(id, cancel).await?.1
+                }
+            };
+            self.name_import(id, target).await
+        };
+        finished.await.or_else(|failure| self.unless_finished(id, target, failure))
+    }
+
+    /// Returns `failure`, unless an earlier attempt has given the import its name.
+    fn unless_finished(
+        &self,
+        id: DatabaseId,
+        target: &ImportTarget,
+        failure: Failure,
+    ) -> Result<(), Failure> {
+        let is_finished = self.catalog.by_id(id).is_some_and(|it| it.name() == target.name);
+        if is_finished { Ok(()) } else { Err(failure) }
+    }
+
+    /// Takes an import, and fails unless it is complete and passes the checks.
+    async fn check_import(
+        &self,
+        id: DatabaseId,
+        target: &ImportTarget,
+        digest: Option<u128>,
+        account: &Arc<Account>,
+        cancel: &Cancel,
+    ) -> Result<(Arc<Database>, SlotGuard), Failure> {
+        let (database, slot) = self.take_import(id, cancel).await?;
         let point = database.store().applied();
         if point.page_count != target.pages || digest.is_some_and(|it| it != point.digest) {
+            // An earlier attempt may have checked the pages, and then added the recording.
+            if target.replace
+                && point.page_count >= target.pages
+                && let Some(recording) = self.read_recording(&database, account).await?
+                && recording.number == self.recording_number(id)
+            {
+                return Ok((database, slot));
+            }
             return Err(Failure::Refused(
                 "the imported pages differ from the file: import it again".into(),
             ));
@@ -138,18 +197,22 @@ impl Member {
         let reader = database.reader(account, Permission::Admin)?;
         let (stop, check) = (cancel.clone(), target.check);
         let check = move || (reader.connection.check_imported(check, &stop), slot);
-        let (checked, _slot) = self.sql_threads.scan(check).await.ok_or(Failure::NotLeader)?;
+        let (checked, slot) = self.sql_threads.scan(check).await.ok_or(Failure::NotLeader)?;
         checked?;
+        Ok((database, slot))
+    }
+
+    /// Gives a checked import its name. The caller holds the import's write slot.
+    async fn name_import(&self, id: DatabaseId, target: &ImportTarget) -> Result<(), Failure> {
         // The file may have results of requests, written at any time until now.
         self.requests.note_written(id, self.env.clock.monotonic());
-        let replaces = match self.find_replaced(target).await {
+        let replaces = self.find_replaced(target).await?;
+        if replaces == Some(id) {
             // The entry of an earlier attempt was applied meanwhile.
-            _ if is_finished() => return Ok(()),
-            replaces => replaces?,
-        };
+            return Ok(());
+        }
         let (from, name) = (DatabaseName::hidden(id), target.name.clone());
         match self.change_catalog(&Change::Rename { id, from, name, replaces }).await? {
-            Outcome::Missing if is_finished() => Ok(()),
             Outcome::Exists(_) => Err(Failure::Refused(format!(
                 "another client has created the database {} meanwhile: import again",
                 target.name

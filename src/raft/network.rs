@@ -173,6 +173,11 @@ impl Network {
         }
     }
 
+    /// Id of this node's cluster; 0 until the node joins a cluster.
+    pub(crate) fn cluster(&self) -> u64 {
+        self.shared.identity.cluster()
+    }
+
     pub fn promises(&self) -> &Promises {
         self.shared.identity.promises()
     }

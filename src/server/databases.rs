@@ -31,42 +31,51 @@ pub(super) fn readable(member: &Member, access: &Access, caller: &Caller) -> Vec
 
 /// Changes the catalog. `gate` is this node's schema gate, if it has one.
 pub(super) async fn change(
-    member: &Member,
+    member: &Arc<Member>,
     access: &Access,
     gate: Option<&SchemaReporter>,
     action: &CatalogAction,
 ) -> Result<Response, Refusal> {
     match action {
         CatalogAction::Create(new) => member.create_database(&name(new)?).await?,
-        CatalogAction::Drop(old) => drop(member, access, gate, &name(old)?).await?,
+        CatalogAction::Drop(old) => _ = drop(member, access, gate, &name(old)?).await?,
         CatalogAction::Rename(old, new) => {
             let (old, new) = (name(old)?, name(new)?);
             check_not_gated(gate, &old)?;
             member.rename_database(&old, &new).await?;
             // "Not leader" would make the client repeat the renaming.
-            let moved = access.move_grants(old.as_str(), Some(new.as_str())).await;
-            moved.map_err(|failure| {
-                let why = format!(
-                    "{old} was renamed, but its roles were not ({failure}): grant them again"
-                );
-                Refusal::new(code::ERROR, &why)
-            })?;
+            let roles = access.move_grants(old.as_str(), Some(new.as_str())).await;
+            let schedules = schedule::rename(member, old.as_str(), new.as_str()).await;
+            let failed = [("roles", roles), ("backup schedules", schedules)].into_iter();
+            let failed = failed.filter_map(|(what, it)| Some(format!("{what} ({})", it.err()?)));
+            let failed = failed.collect::<Vec<_>>().join(" and ");
+            if !failed.is_empty() {
+                let why = format!("{old} was renamed, but not its {failed}: add them for {new}");
+                return Err(Refusal::new(code::ERROR, &why));
+            }
         }
     }
     Ok(Response::Empty)
 }
 
 /// Drops a database. Its roles go first, so that they never apply to a later one of this name.
+/// Returns the removed roles, and the ids of the removed tokens.
 pub(super) async fn drop(
     member: &Member,
     access: &Access,
     gate: Option<&SchemaReporter>,
     name: &DatabaseName,
-) -> Result<(), Failure> {
+) -> Result<(Vec<String>, Vec<String>), Failure> {
     check_not_gated(gate, name)?;
     member.existing(name).await?;
+    let (roles, tokens) = access.rules().granted_on(name.as_str());
     access.move_grants(name.as_str(), None).await?;
-    member.drop_database(name).await
+    if !roles.is_empty() || !tokens.is_empty() {
+        let (roles, tokens) = (roles.join(" "), tokens.join(" "));
+        tracing::warn!(database = %name, roles, tokens, "a drop removes roles and tokens");
+    }
+    member.drop_database(name).await?;
+    Ok((roles, tokens))
 }
 
 fn check_not_gated(gate: Option<&SchemaReporter>, name: &DatabaseName) -> Result<(), Failure> {
@@ -79,7 +88,7 @@ fn check_not_gated(gate: Option<&SchemaReporter>, name: &DatabaseName) -> Result
 }
 
 pub(super) async fn import(
-    member: &Member,
+    member: &Arc<Member>,
     action: ImportAction,
     account: &Arc<Account>,
     cancel: &Cancel,
@@ -99,7 +108,7 @@ pub(super) async fn import(
             return Ok(Response::ImportOk { id, pages });
         }
         ImportAction::Finish { id, target, digest } => {
-            member.finish_import(id, &checked(target)?, digest, account, cancel).await?;
+            member.finish_import_recorded(id, &checked(target)?, digest, account, cancel).await?;
         }
         ImportAction::Cancel(id) => member.cancel_import(id).await?,
     }

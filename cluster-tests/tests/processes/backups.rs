@@ -1,9 +1,14 @@
 //! `quire backup` and `quire restore`. A backup holds a state that existed, and a damaged backup is
 //! refused. The drill `backup-restored` has a schedule with retention and a killed leader.
 
+mod accounts;
+mod buckets;
+mod owners;
+mod store;
+
 use std::collections::BTreeMap;
 use std::fs;
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -11,9 +16,64 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::{Cluster, Options, free_address, program, wait_for};
 use parking_lot::Mutex;
 use quire::backup::{BackupReader, Place};
+use quire_client::ScheduleStatus;
 
+use crate::doors::{Http, follower};
 use crate::import::{CLUSTER, integer, refused, run, state};
 use crate::real_input::printed;
+
+/// Checks that a command has succeeded, and has written `words` to stderr.
+pub fn warned(output: &Output, words: &str) -> Result<()> {
+    let has_words = String::from_utf8_lossy(&output.stderr).contains(words);
+    ensure!(output.status.success() && has_words, "expected `{words}`: {output:?}");
+    Ok(())
+}
+
+fn schedule(cluster: &Cluster, database: &str, to: &str, every: &str, keep: &str) -> Result<()> {
+    let add = ["backup", "schedule", "add", database, to, "--every", every, "--keep", keep];
+    run(cluster, &add).map(drop)
+}
+
+/// Waits until the cluster's only schedule has an error with `words`.
+async fn wait_for_error(cluster: &Cluster, words: &str) -> Result<ScheduleStatus> {
+    let (client, has_words) =
+        (cluster.client()?, |it: &ScheduleStatus| it.error.to_string().contains(words));
+    wait_for(words, async || Ok(client.schedules().await?.pop().filter(has_words))).await
+}
+
+async fn wait_for_success(cluster: &Cluster) -> Result<ScheduleStatus> {
+    let client = cluster.client()?;
+    let is_good = |it: &ScheduleStatus| it.succeeded_ms > 0 && it.error.as_bytes().is_empty();
+    wait_for("a good run", async || Ok(client.schedules().await?.pop().filter(is_good))).await
+}
+
+/// Waits until the metrics of every member say whether a schedule fails.
+async fn wait_for_concern(cluster: &Cluster, fails: bool) -> Result<()> {
+    let line = format!("quire_concerns{{kind=\"backups\"}} {}", u8::from(fails));
+    for id in cluster.all() {
+        let mut http = Http::plain(cluster.address(id));
+        let has_line = async || Ok(http.send("GET /metrics", "").await?.text().find(&line));
+        wait_for(&line, has_line).await?;
+    }
+    Ok(())
+}
+
+/// Past bug: a follower that still knew the dead leader refused a download at once.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_download_waits_for_the_next_leader() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    run(&cluster, &["sql", "--create", "shop", "CREATE TABLE t AS SELECT 7 AS n"])?;
+    let (leader, id) = (cluster.wait_for_leader().await?, follower(&cluster).await?);
+    let [mut one, mut two] = [id, id].map(|id| Http::plain(cluster.address(id)));
+    cluster.kill(leader)?;
+    let (backup, file) =
+        tokio::try_join!(one.send("GET /db/shop/backup", ""), two.send("GET /db/shop/file", ""))?;
+    ensure!((backup.status, file.status) == (200, 200), "{} {}", backup.text(), file.text());
+    let restored = one.send_bytes("PUT /db/copy/backup", backup.body).await?;
+    ensure!(restored.status == 200, "{}", restored.text());
+    assert_eq!(integer(&cluster, "copy", "SELECT n FROM t").await?, 7);
+    Ok(())
+}
 
 /// One client writes without pause, and notes the digest of each version. Meanwhile each member
 /// gives a backup. Each restored database has the digest that was noted for the backup's version.

@@ -14,6 +14,8 @@ use quire_client::ReadLevel;
 use rusqlite::Connection;
 use tokio::task::JoinSet;
 
+use crate::backups::warned;
+use crate::doors::{Events, Http};
 use crate::real_input::{self, printed};
 
 /// The tests of backups and of whole databases use this cluster, too.
@@ -238,6 +240,73 @@ async fn a_bad_file_is_refused_in_one_line_and_changes_nothing() -> Result<()> {
     assert_eq!(state(&cluster, "kept").await?, before);
     ensure!(!cluster.client()?.databases().await?.contains(&"never".to_owned()));
     Ok(())
+}
+
+/// Past bug: an import did not compare indexes with their tables, so queries missed rows. The
+/// operator can still insist, and can restore a backup of that database.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_import_checks_as_much_as_integrity_check() -> Result<()> {
+    let cluster = CLUSTER.get().await?;
+    let mut http = Http::plain(cluster.address(1));
+    let redefined = |name: &str, definition: &str| {
+        let sql = format!(
+            "CREATE TABLE t(a, b, c); CREATE INDEX i ON t(a); \
+             INSERT INTO t VALUES(1, 2, NULL), (1, 3, NULL); PRAGMA writable_schema = ON; \
+             UPDATE sqlite_schema SET sql = 'CREATE {definition}' \
+             WHERE substr(sql, 8, 5) = substr(replace('{definition}', 'UNIQUE ', ''), 1, 5)"
+        );
+        file(&cluster, &format!("{name}.db"), &sql)
+    };
+    let stale = redefined("stale", "INDEX i ON t(b)")?;
+    for (path, words) in [
+        (stale.clone(), "run REINDEX"),
+        (redefined("twice", "UNIQUE INDEX i ON t(a)")?, "remove the duplicates"),
+        (redefined("null", "TABLE t(a, b, c NOT NULL)")?, "correct the rows"),
+        (redefined("check", "TABLE t(a, b CHECK(b > 2), c)")?, "correct the rows"),
+    ] {
+        refused(&cluster.quire(&["import", "stale", &path])?, words)?;
+        let reply = http.send_bytes("PUT /db/stale/file", fs::read(&path)?).await?;
+        ensure!(reply.status == 400 && reply.text().contains(words), "{}", reply.text());
+    }
+
+    let backup = cluster.scratch("stale.zst");
+    run(&cluster, &["import", "--no-check", "stale", &stale])?;
+    run(&cluster, &["backup", "stale", &backup])?;
+    warned(&cluster.quire(&["restore", "--replace", "stale", &backup])?, "run REINDEX")?;
+    let reply = http.send_bytes("PUT /db/stale/backup?replace", fs::read(&backup)?).await?;
+    ensure!(reply.status == 200 && reply.text().contains("run REINDEX"), "{}", reply.text());
+    run(&cluster, &["sql", "stale", "REINDEX"])?;
+    assert_eq!(integer(&cluster, "stale", "SELECT count(*) FROM t WHERE b = 2").await?, 1);
+    Ok(())
+}
+
+/// Past bug: replacing a database ended the recording of its changes without a word.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replaced_database_still_records_its_changes() -> Result<()> {
+    const KEPT: &str = "SELECT seconds FROM _quire_changes_kept";
+    let cluster = CLUSTER.get().await?;
+    let path = file(&cluster, "fed.db", ROWS)?;
+    let [before, during] = ["fed-before.zst", "fed-during.zst"].map(|name| cluster.scratch(name));
+    run(&cluster, &["import", "fed", &path])?;
+    run(&cluster, &["backup", "fed", &before])?;
+    run(&cluster, &["changes", "on", "fed", "--keep", "1h"])?;
+    run(&cluster, &["backup", "fed", &during])?;
+    run(&cluster, &["changes", "on", "fed", "--keep", "2h"])?;
+    let mut http = Http::plain(cluster.address(2));
+    for (command, source) in [("import", &path), ("restore", &before), ("restore", &during)] {
+        let position = Events::open(&mut http, "fed", "now").await?.id;
+        run(&cluster, &[command, "--replace", "fed", source])?;
+        assert_eq!(integer(&cluster, "fed", KEPT).await?, 7200, "{source}");
+        let gone = http.send(&format!("GET /db/fed/changes?after={position}"), "").await?;
+        gone.refuses(410, "CHANGES_FORGOTTEN")?;
+        run(&cluster, &["sql", "fed", "INSERT INTO t(n) VALUES(5)"])?;
+        let gone = gone.json();
+        let after = gone["position"].as_str().context("a position")?;
+        let change = Events::open(&mut http, "fed", after).await?.next().await?;
+        assert_eq!(change.context("a change")?["after"]["n"], 5);
+        assert_eq!(integer(&cluster, "fed", SUM).await?, 1005);
+    }
+    run(&cluster, &["digest", "--deep", "fed"]).map(drop)
 }
 
 /// A user loads a CSV file with quotes into a new table. A second file lacks a column in its last

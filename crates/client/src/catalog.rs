@@ -20,7 +20,7 @@ use crate::wire::{
 use quire_base::limits::IMPORT_PIECE_BYTES;
 
 /// Slowest expected check of an import. [`Import::finish`] extends its time limit accordingly.
-const CHECKED_BYTES_PER_SECOND_MIN: u64 = 1 << 20;
+const CHECKED_BYTES_PER_SECOND_MIN: u64 = 256 << 10;
 
 /// An unfinished import. If it is dropped, the cluster removes it after `timeouts.import`.
 pub struct Import {
@@ -146,9 +146,34 @@ impl Import {
     /// After [`DriverError::Sqlite`] nothing has changed. After other errors the import may have
     /// its name, and calling `finish` again is safe.
     pub async fn finish(&self, digest: Option<u128>) -> Result<(), DriverError> {
+        self.finish_as(self.target.clone(), digest).await
+    }
+
+    /// Like [`Import::finish`], but also accepts a database that fails the leader's check of its
+    /// content. Returns the finding of that check. A restore uses this, because a database must
+    /// come back as it was.
+    pub async fn finish_leniently(
+        &self,
+        digest: Option<u128>,
+    ) -> Result<Option<String>, DriverError> {
+        match self.finish(digest).await {
+            Err(DriverError::Sqlite { message, .. }) if self.target.check => {
+                self.finish_as(ImportTarget { check: false, ..self.target.clone() }, digest)
+                    .await?;
+                Ok(Some(message.trim_end_matches(", or use --no-check").to_owned()))
+            }
+            finished => finished.map(|()| None),
+        }
+    }
+
+    async fn finish_as(
+        &self,
+        target: ImportTarget,
+        digest: Option<u128>,
+    ) -> Result<(), DriverError> {
         let bytes = u64::from(self.target.pages) * u64::from(self.target.page_size);
         let deadline = self.deadline() + Duration::from_secs(bytes / CHECKED_BYTES_PER_SECOND_MIN);
-        let finish = ImportAction::Finish { id: self.id, target: self.target.clone(), digest };
+        let finish = ImportAction::Finish { id: self.id, target, digest };
         let call = self.client.call(Effect::Read, deadline);
         self.client.inner.run(call, &Op::Plain(Request::Import(finish))).await.map(drop)
     }

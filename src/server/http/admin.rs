@@ -4,7 +4,7 @@ use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::access::{Need, PEERS_UNCHECKED, TokenScope, UserChange};
+use crate::access::{Accounts, Need, PEERS_UNCHECKED, TokenScope, UserChange};
 use crate::member::Failure;
 use quire_base::Permission;
 
@@ -64,8 +64,13 @@ pub(super) async fn create_database(call: Call) -> Answer {
 pub(super) async fn drop_database(call: Call) -> Answer {
     admit(&call).await?;
     let (name, context) = (call.database()?, call.context());
-    let drop =
-        || databases::drop(&context.member, &context.access, context.schema.as_deref(), &name);
+    let drop = || async {
+        let gate = context.schema.as_deref();
+        let (roles, tokens) =
+            databases::drop(&context.member, &context.access, gate, &name).await?;
+        let has_removed = !roles.is_empty() || !tokens.is_empty();
+        Ok(has_removed.then(|| json!({ "removed_roles": roles, "removed_tokens": tokens })))
+    };
     act(&call, format!("drop the database {name}"), drop).await
 }
 
@@ -77,6 +82,24 @@ pub(super) async fn list_users(call: Call) -> Answer {
         Ok(json(&json!({ "access": access, "users": rules.users() })))
     })
     .await
+}
+
+pub(super) async fn export_accounts(call: Call) -> Answer {
+    admit(&call).await?;
+    act(&call, "export the users".to_owned(), || call.context().access.export_accounts()).await
+}
+
+pub(super) async fn import_accounts(call: Call) -> Answer {
+    admit(&call).await?;
+    let (accounts, access): (Accounts, _) = (call.read_json().await?, &call.context().access);
+    let is_on = accounts.turns_access_on();
+    let warning = (is_on && !access.checks_peers()).then_some(PEERS_UNCHECKED);
+    let import = || async {
+        access.import_accounts(&accounts).await?;
+        Ok(json!({ "warning": warning }))
+    };
+    let and = if is_on { ", and turn access control on" } else { "" };
+    act(&call, format!("import {} users{and}", accounts.users.len()), import).await
 }
 
 pub(super) async fn put_user(call: Call) -> Answer {
@@ -95,8 +118,11 @@ pub(super) async fn remove_user(call: Call) -> Answer {
 pub(super) async fn add_token(call: Call) -> Answer {
     let name = admit(&call).await?;
     let scope: TokenScope = call.read_json().await?;
-    let add =
-        || async { Ok(json!({ "token": call.context().access.add_token(name, &scope).await? })) };
+    let access = &call.context().access;
+    let add = || async {
+        let token = access.add_token(name, &scope).await?;
+        Ok(json!({ "token": token, "warning": scope.warning(&access.rules(), name) }))
+    };
     act(&call, format!("make a token for the user {name}"), add).await
 }
 

@@ -20,7 +20,7 @@ use crate::backup::job::{header_of, pieces};
 use crate::backup::sqlite_file::{FileHeader, HEADER_BYTES, SQLITE_MAGIC, prepare_first_page};
 use crate::backup::stream::{BackupDecoder, BackupEncoder, Collected};
 use crate::backup::{self, Header};
-use crate::member::Failure;
+use crate::member::{Failure, Member};
 use quire_base::memory::Held;
 use quire_base::{DatabaseName, Freshness, Permission, limits};
 use quire_client::{Client, DriverError, Import, ImportTarget, Options};
@@ -34,6 +34,9 @@ const TRANSFER_BYTES: u64 = 16 << 20;
 
 /// Time limit of each step of an upload, including the search for a leader.
 const STEP_MAX: Duration = Duration::from_secs(30);
+
+/// Pause between two attempts to catch up with a leader.
+const LEADER_PAUSE: Duration = Duration::from_millis(25);
 
 type Pieces = Pin<Box<dyn Stream<Item = anyhow::Result<Bytes>> + Send>>;
 
@@ -52,18 +55,35 @@ pub(super) async fn get_backup(call: Call) -> Answer {
     download(call, true).await
 }
 
+/// Waits until this member has all acknowledged writes. Waits a few seconds for a leader.
+async fn catch_up(member: &Member) -> Result<(), Failure> {
+    let deadline = tokio::time::Instant::now() + limits::HTTP_LEADER_WAIT_MAX;
+    loop {
+        let (mut leadership, asked) = (member.watch_leadership(), member.leadership().leader);
+        let checked = tokio::select! {
+            biased;
+            checked = member.check_level(Freshness::default()) => checked,
+            // A leader that hangs would use up the whole time.
+            _ = leadership.wait_for(|now| now.leader != asked) => Err(Failure::NotLeader),
+        };
+        if !matches!(checked, Err(Failure::NotLeader)) || tokio::time::Instant::now() >= deadline {
+            return checked;
+        }
+        tokio::time::sleep(LEADER_PAUSE).await;
+    }
+}
+
 async fn download(call: Call, as_backup: bool) -> Answer {
     let name = call.require_on_database(Permission::Admin).await?;
     let (held, member) = (reserve(&call, TRANSFER_BYTES)?, call.member().clone());
     call.check_serves()?;
     if !call.is_local() {
-        member.wait_for_leader(limits::HTTP_LEADER_WAIT_MAX).await;
-        member.check_level(Freshness::default()).await?;
+        catch_up(&member).await?;
     }
     let store = member.catalog().by_name(&name).ok_or(Failure::NoDatabase(name.clone()))?;
     call.audit(format_args!("copy the database {name}"));
     let snapshot = store.snapshot_applied().map_err(Failure::from)?;
-    let header = header_of(&snapshot, &name, member.env().clock.unix());
+    let header = header_of(&member, &snapshot, &name);
     let (content_type, suffix) =
         if as_backup { ("application/zstd", "db.zst") } else { ("application/vnd.sqlite3", "db") };
     let mut headers = vec![
@@ -163,7 +183,7 @@ fn read_header(call: &Call, start: &[u8]) -> anyhow::Result<(u32, u32)> {
     ))
 }
 
-/// Restores a backup.
+/// Restores a backup. A database that fails the check is restored too, with a warning.
 pub(super) async fn put_backup(call: Call) -> Answer {
     let (name, _held) = admit_upload(&call, "restore").await?;
     let decoder = BackupDecoder::open(body_pieces(&call)).await.map_err(refused)?;
@@ -171,7 +191,7 @@ pub(super) async fn put_backup(call: Call) -> Answer {
     let next = async |mut decoder: BackupDecoder<Pieces>| {
         Ok(decoder.next().await?.map(|it| (it, decoder)))
     };
-    let (replace, check) = (call.flag("replace")?, false);
+    let (replace, check) = (call.flag("replace")?, !call.flag("no_check")?);
     let target = ImportTarget { name: name.as_str().into(), page_size, pages, replace, check };
     upload(&call, target, Some(digest), Box::pin(futures::stream::try_unfold(decoder, next))).await
 }
@@ -220,23 +240,32 @@ async fn upload(call: &Call, target: ImportTarget, digest: Option<u128>, pages: 
             // If this fails, the leader removes the import after `timeouts.import`.
             let _ = import.cancel().await;
         }
-        sent.map(|()| json(&serde_json::json!({ "bytes": bytes })))
+        let mut answer = serde_json::json!({ "bytes": bytes });
+        if let Some(warning) = sent? {
+            answer["warning"] = warning.into();
+        }
+        Ok(json(&answer))
     });
     task.await.unwrap_or_else(|error| Err(Problem::unknown(error)))
 }
 
+/// Sends the pages. A restore has a `digest`, and returns the finding of its check.
 async fn send(
     call: &Call,
     import: &mut Import,
     digest: Option<u128>,
     pages: Pieces,
-) -> Result<(), Problem> {
+) -> Result<Option<String>, Problem> {
     let mut pages = pin!(pages);
     while let Some(piece) = pages.try_next().await.map_err(refused)? {
         call.context().access.check(&call.caller, Need::ADMIN)?;
         import.send(piece).await.map_err(explain)?;
     }
-    import.finish(digest).await.map_err(|error| match error {
+    let finished = match digest {
+        Some(_) => import.finish_leniently(digest).await,
+        None => import.finish(None).await.map(|()| None),
+    };
+    finished.map_err(|error| match error {
         DriverError::Sqlite { .. } => refused(error),
         error => Problem::unknown(error),
     })

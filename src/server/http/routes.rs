@@ -44,6 +44,7 @@ fn routes() -> Vec<(&'static str, MethodRouter<Arc<Streams>>)> {
         ("/users/{name}", put(admin::put_user).delete(admin::remove_user)),
         ("/users/{name}/tokens", post(admin::add_token)),
         ("/tokens/{id}", delete(admin::remove_token)),
+        ("/accounts", get(admin::export_accounts).put(admin::import_accounts)),
         ("/access", put(admin::set_access)),
         ("/invitations", post(admin::invite)),
         ("/members/{id}/certificate", put(admin::rename_certificate)),

@@ -79,6 +79,7 @@ pub(super) async fn cluster(call: Call) -> Answer {
     let secret = context.tls.as_ref().and_then(|tls| tls.secret());
     Ok(json(&json!({
         "node": context.member.id(),
+        "cluster": crate::backup::owner::cluster_name(&context.member),
         "term": status.term,
         "leader": context.member.leadership().leader.map(|(id, _)| id),
         "members": status.members.iter().map(member).collect::<Vec<_>>(),

@@ -56,8 +56,8 @@ struct Definition {
 }
 
 impl Connection {
-    /// Fails if the database misuses the node's reserved names. With `all`, also fails if pages are
-    /// broken, or if the schema needs something that the node does not have.
+    /// Fails if the database misuses the node's reserved names. With `all`, also fails if
+    /// `PRAGMA integrity_check` does, or if the schema needs something that the node does not have.
     pub fn check_imported(&self, all: bool, cancel: &Cancel) -> Result<(), SqlError> {
         let count =
             self.texts("SELECT count(*) FROM sqlite_schema", &[], cancel).map_err(broken)?;
@@ -89,19 +89,19 @@ impl Connection {
         let found = self.texts("PRAGMA integrity_check(1)", &[], cancel).map_err(broken)?;
         match found.first().and_then(|row| row.first()).map(String::as_str) {
             Some("ok") | None => Ok(()),
-            Some(problem) if problem.contains("constraint failed") => {
-                let why = format!("{}: correct the rows, or use --no-check", shown(problem));
-                Err(SqlError::new(ffi::SQLITE_ERROR, &why))
-            }
-            Some(problem) if problem.contains(" index ") => {
-                let cure = "run REINDEX on the file, or use --no-check";
-                Err(SqlError::new(ffi::SQLITE_ERROR, &format!("{}: {cure}", shown(problem))))
-            }
-            Some(problem) => {
-                let problem = problem.trim_start_matches("*** in database main ***\n");
-                Err(broken(SqlError::new(ffi::SQLITE_CORRUPT, problem)))
-            }
+            Some(problem) => Err(explain(problem)),
         }
+    }
+
+    /// Returns the row of `_quire_changes_kept`, if the database records its changes.
+    pub(crate) fn read_recording(&self) -> Result<Option<[i64; 3]>, SqlError> {
+        let sql = "SELECT recording, seconds, bytes FROM _quire_changes_kept LIMIT 1";
+        let row = match self.texts(sql, &[], &Cancel::default()) {
+            Err(error) if error.is_no_table() => return Ok(None),
+            rows => rows?.concat(),
+        };
+        let numbers: Vec<i64> = row.iter().filter_map(|text| text.parse().ok()).collect();
+        Ok(numbers.try_into().ok())
     }
 
     /// Returns the first definition with a rowid of `from` or more. Fails if there is none: keys
@@ -195,6 +195,26 @@ fn quoted(name: &str) -> String {
 /// Shortens a text from the file to one line without control characters.
 fn shown(text: &str) -> String {
     text.chars().take(SHOWN_CHARS_MAX).map(|c| if c.is_control() { ' ' } else { c }).collect()
+}
+
+/// Adds the remedy to a finding of `PRAGMA integrity_check`.
+fn explain(problem: &str) -> SqlError {
+    let is_of_rows =
+        ["CHECK constraint failed", "NULL value in", "non-", "NUMERIC value", "TEXT value"];
+    let remedy = if let Some(of_pages) = problem.strip_prefix("*** in database main ***\n") {
+        return broken(SqlError::new(ffi::SQLITE_CORRUPT, of_pages));
+    } else if problem.starts_with("non-unique") {
+        "remove the duplicates and run REINDEX"
+    } else if is_of_rows.iter().any(|start| problem.starts_with(start)) {
+        "correct the rows"
+    } else if problem.starts_with("fts5: ") || problem.contains("inverted index") {
+        "give the full-text table the command 'rebuild'"
+    } else if problem.contains("index ") {
+        "an index differs from its table, so run REINDEX"
+    } else {
+        return broken(SqlError::new(ffi::SQLITE_CORRUPT, problem));
+    };
+    SqlError::new(ffi::SQLITE_ERROR, &format!("{}: {remedy}, or use --no-check", shown(problem)))
 }
 
 /// Says that the file is at fault, if SQLite found it corrupt.

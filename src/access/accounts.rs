@@ -1,0 +1,179 @@
+//! On the leader: exports all users with their roles and tokens, and imports them again.
+//!
+//! *Invariant*: an export has only hashes. An import is one transaction. It removes no user and no
+//! token, and never turns access control off.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::member::Failure;
+use crate::sqlite::BatchStatement;
+use quire_base::{DatabaseName, Permission};
+
+use super::caller::Hash;
+use super::manage::{check_count, check_database, check_user_name, refuse, set_access, statement};
+use super::rules::{ALL, Rules};
+use super::{Access, passwords};
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Accounts {
+    access: Setting,
+    pub users: Vec<Account>,
+}
+
+#[derive(PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Setting {
+    Open,
+    Users,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Account {
+    name: String,
+    password_hash: Option<String>,
+    roles: BTreeMap<String, String>,
+    tokens: Vec<HashedToken>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct HashedToken {
+    id: String,
+    /// In hexadecimal digits.
+    hash: String,
+    database: Option<String>,
+    role: Option<String>,
+    expires: Option<i64>,
+}
+
+impl Accounts {
+    pub(crate) fn turns_access_on(&self) -> bool {
+        self.access == Setting::Users
+    }
+
+    /// Fails if the users are malformed. The error names the user.
+    pub(crate) fn check(&self) -> Result<(), Failure> {
+        self.statements().map(drop)
+    }
+
+    fn statements(&self) -> Result<Vec<BatchStatement>, Failure> {
+        let (mut statements, mut names) = (Vec::new(), BTreeSet::new());
+        for user in &self.users {
+            let added = match names.insert(&user.name) {
+                true => user.add_statements(&mut statements),
+                false => refuse("it is listed twice"),
+            };
+            added.or_else(|why| refuse(format!("the user {:.128?}: {why}", user.name)))?;
+        }
+        statements.extend(self.turns_access_on().then(|| set_access("users")));
+        Ok(statements)
+    }
+
+    /// Fails if the cluster would exceed a limit after the import, or would lack an admin.
+    fn check_against(&self, rules: &Rules) -> Result<(), Failure> {
+        let (tables, admin) = (rules.tables(), Permission::Admin);
+        // Number of roles of each user, and true for an admin.
+        let mut users = BTreeMap::new();
+        for (name, user) in &tables.users {
+            users.insert(name, (user.grants.len(), user.grants.get(ALL) == Some(&admin)));
+        }
+        let needs_admin = self.turns_access_on() || users.values().any(|(_, is_admin)| *is_admin);
+        let mut tokens: BTreeMap<_, _> =
+            tables.tokens.iter().map(|(id, token)| (id, &token.user)).collect();
+        for Account { name, roles, tokens: own, .. } in &self.users {
+            users.insert(name, (roles.len(), roles.get(ALL).is_some_and(|it| it == admin.name())));
+            for HashedToken { id, .. } in own {
+                if let Some(other) = tokens.insert(id, name).filter(|other| *other != name) {
+                    return refuse(format!("the users {name} and {other} both have a token {id}"));
+                }
+            }
+        }
+        if needs_admin && !users.values().any(|(_, is_admin)| *is_admin) {
+            return refuse("the cluster would have no admin: add one with another name first");
+        }
+        check_count(users.len().saturating_sub(1), "users")?;
+        check_count(users.values().map(|(roles, _)| roles).sum(), "roles")?;
+        check_count(tokens.len().saturating_sub(1), "tokens")
+    }
+}
+
+impl Account {
+    fn add_statements(&self, statements: &mut Vec<BatchStatement>) -> Result<(), Failure> {
+        let Account { name, password_hash, roles, tokens } = self;
+        check_user_name(name)?;
+        if password_hash.as_deref().is_some_and(|hash| !passwords::is_usable(hash)) {
+            return refuse("its password_hash is no Argon2id hash of quire");
+        }
+        let row = [name.into(), password_hash.into()];
+        statements.push(statement("REPLACE INTO users VALUES(?, ?)", row));
+        statements.push(statement("DELETE FROM grants WHERE user = ?", [name.into()]));
+        for (database, role) in roles {
+            check_database(database)?;
+            role.parse::<Permission>().or_else(refuse)?;
+            let row = [name.into(), database.into(), role.into()];
+            statements.push(statement("INSERT INTO grants VALUES(?, ?, ?)", row));
+        }
+        for HashedToken { id, hash, database, role, expires } in tokens {
+            let hash: Option<Hash> = from_hexadecimal::<4>(id).and(from_hexadecimal(hash));
+            let Some(hash) = hash else {
+                return refuse("a token's id has 8 hexadecimal digits, and its hash has 64");
+            };
+            database.as_deref().map(DatabaseName::new).transpose().or_else(refuse)?;
+            role.as_deref().map(str::parse::<Permission>).transpose().or_else(refuse)?;
+            let expires = (*expires).into();
+            let row = [id.into(), hash.into(), name.into(), database.into(), role.into(), expires];
+            statements.push(statement("REPLACE INTO tokens VALUES(?, ?, ?, ?, ?, ?)", row));
+        }
+        Ok(())
+    }
+}
+
+fn from_hexadecimal<const N: usize>(text: &str) -> Option<[u8; N]> {
+    let digits = text.chars().map(|digit| u8::try_from(digit.to_digit(16)?).ok());
+    let digits = digits.collect::<Option<Vec<u8>>>().filter(|digits| digits.len() == 2 * N)?;
+    Some(std::array::from_fn(|at| digits[2 * at] << 4 | digits[2 * at + 1]))
+}
+
+impl Access {
+    pub(crate) async fn export_accounts(&self) -> Result<Accounts, Failure> {
+        self.member.confirm_by_quorum().await?;
+        self.refresh().await;
+        let rules = self.rules();
+        let mut tokens: BTreeMap<&str, Vec<HashedToken>> = BTreeMap::new();
+        for (id, token) in &rules.tables().tokens {
+            tokens.entry(&token.user).or_default().push(HashedToken {
+                id: id.clone(),
+                hash: token.hash.iter().map(|byte| format!("{byte:02x}")).collect(),
+                database: token.database.clone(),
+                role: token.role.map(|role| role.name().to_owned()),
+                expires: token.expires,
+            });
+        }
+        let users = rules.tables().users.iter().map(|(name, user)| Account {
+            name: name.clone(),
+            password_hash: user.password.clone(),
+            roles: user.grants.iter().map(|(on, it)| (on.clone(), it.name().to_owned())).collect(),
+            tokens: tokens.remove(name.as_str()).unwrap_or_default(),
+        });
+        let access = if rules.is_open() { Setting::Open } else { Setting::Users };
+        Ok(Accounts { access, users: users.collect() })
+    }
+
+    /// Adds users and tokens. A user that exists gets the password and the roles of `accounts`.
+    pub(crate) async fn import_accounts(&self, accounts: &Accounts) -> Result<(), Failure> {
+        if accounts.turns_access_on() {
+            self.member.check_builds(|said| said.checks_access).await?;
+        }
+        self.change(|rules| {
+            accounts.statements().and_then(|all| {
+                accounts.check_against(rules)?;
+                Ok(all)
+            })
+        })
+        .await
+    }
+}
