@@ -12,9 +12,12 @@ use clap::{Args, Subcommand};
 use comfy_table::{Table, presets};
 use serde::Serialize;
 
-use crate::node::{EXTENSIONS, MODULE, read_extensions};
+use crate::node::{EXTENSIONS, MODULE, read_extensions, stray_extensions};
 use quire_client::{Client, Options, SchemaNode, SchemaStatus};
-use quire_schema::{self, Local, Module, NodeStatus, Replicated, Schema, standard_module};
+use quire_schema::{
+    self, Database as _, Local, Module, NodeStatus, Replicated, Schema, standard_module,
+    stray_files,
+};
 
 use super::args::{LogArgs, ServerArgs};
 use super::logging;
@@ -78,6 +81,7 @@ async fn perform(command: &SchemaCommand) -> Result<()> {
             let schema = read(dir)?;
             let database = Local::in_memory()?;
             schema.ensure(&database).await?;
+            warn_of_rows(&database).await?;
             print(&schema.dump(&database).await?)
         }
         SchemaCommand::Dump { dir: Dir { dir }, database: Some(name), server } => {
@@ -103,8 +107,39 @@ fn read(dir: &Path) -> Result<Schema> {
     Ok(Schema::of([standard_module()?, module])?)
 }
 
+/// Names the tables that the updates have filled, because a flattened schema has no rows.
+async fn warn_of_rows(database: &Local) -> Result<()> {
+    let mut tx = database.begin().await?;
+    let sql = "SELECT name FROM pragma_table_list WHERE schema = 'main' \
+               AND type IN ('table', 'virtual') AND name NOT GLOB 'sqlite_*' \
+               AND name NOT GLOB 'quire_schema*' \
+               AND name NOT IN ('schema', 'schema_modules') ORDER BY name";
+    for table in tx.query(sql, vec![]).await?.to::<String>()? {
+        let sql = format!("SELECT 1 FROM \"{}\" LIMIT 1", table.replace('"', "\"\""));
+        if tx.query(&sql, vec![]).await.is_ok_and(|found| !found.rows.is_empty()) {
+            tracing::warn!(table, "the flattened schema lacks the rows that the updates insert");
+        }
+    }
+    Ok(())
+}
+
+fn refuse_strays(strays: &[String]) -> Result<()> {
+    if !strays.is_empty() {
+        bail!(
+            "no node applies {strays:?}: an update is a file named NNNN_WORDS.sql; rename each, or \
+             move it out of the directory"
+        );
+    }
+    Ok(())
+}
+
 async fn check(dir: &Path) -> Result<()> {
-    let schema = read(dir)?;
+    refuse_strays(&stray_files(dir)?)?;
+    if let Some(file) = stray_extensions(dir).first() {
+        bail!("no node reads {file:?}: the file of API extensions is named `{EXTENSIONS}`");
+    }
+    let mut schema = read(dir)?;
+    schema.strict();
     let extensions = read_extensions(&dir.join(EXTENSIONS))?;
     schema.ensure(&Local::in_memory()?).await?;
     let own = standard_module()?.len();
@@ -129,6 +164,13 @@ fn new(dir: &Path, name: &str) -> Result<()> {
         std::fs::create_dir_all(dir).with_context(|| format!("{}", dir.display()))?;
     }
     let next = Module::read(MODULE, dir)?.len() + 1;
+    // A stray file may be meant as the next update, which would then have its number twice.
+    let mut strays = stray_files(dir)?;
+    strays.retain(|name| {
+        let digits = name.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
+        digits.parse::<u64>().is_ok_and(|number| number >= next)
+    });
+    refuse_strays(&strays)?;
     let file = format!("{next:04}_{words}.sql");
     let path = dir.join(file);
     let opened = std::fs::OpenOptions::new().write(true).create_new(true).open(&path);

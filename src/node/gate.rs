@@ -32,8 +32,7 @@ use crate::raft::messages::Question;
 use crate::raft::network::Network;
 use crate::server::SchemaReporter;
 use quire_base::{DatabaseName, MemberInfo, NodeId, address};
-use quire_client::wire::code;
-use quire_client::{Client, Dial, DriverError, Options, ReadLevel};
+use quire_client::{Client, Dial, Options, ReadLevel};
 use quire_disk::Disk;
 use quire_schema::nodes::{self, NodeRow};
 use quire_schema::{
@@ -100,9 +99,28 @@ pub fn read_extensions(path: &Path) -> Result<Extensions, Error> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
         Err(error) => return Err(Error::File(format!("{}: {error}", path.display()))),
     };
-    let names = text.lines().map(str::trim);
+    // Some editors begin a file with a byte order mark.
+    let names = text.trim_start_matches('\u{feff}').lines().map(str::trim);
     extensions.register(names.filter(|line| !line.is_empty() && !line.starts_with('#')))?;
     Ok(extensions)
+}
+
+/// Returns the files in `dir` that are named almost like [`EXTENSIONS`], and that no node reads.
+pub(crate) fn stray_extensions(dir: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
+    let is_read = dir.join(EXTENSIONS).exists();
+    let is_stray = |name: &String| {
+        let lower = name.trim().to_ascii_lowercase();
+        let (stem, end) = lower.split_once('.').unwrap_or((&lower, ""));
+        // Next to the real file, other endings are an editor's copies or notes.
+        name != EXTENSIONS
+            && [EXTENSIONS, "extension"].contains(&stem)
+            && (!is_read || end == "txt")
+    };
+    let mut strays: Vec<String> = names.filter(is_stray).collect();
+    strays.sort();
+    strays
 }
 
 pub(crate) struct Parts<'a> {
@@ -163,6 +181,9 @@ impl NodeGate {
             api_extensions = level.api_extensions,
             "clients are refused until all nodes have this schema level"
         );
+        for file in config.schema.dir.iter().flat_map(|dir| stray_extensions(dir)) {
+            tracing::warn!(file, "this file is not read: API extensions are in `{EXTENSIONS}`");
+        }
         let gate = NodeGate {
             member: member.clone(),
             cluster,
@@ -325,14 +346,10 @@ impl NodeGate {
     async fn read_here<T: DeserializeOwned>(&self, level: ReadLevel, sql: &str) -> Option<Vec<T>> {
         let here = self.client.at(&self.address).ok()?;
         let database = here.database(&self.database).read_level(level).timeout(LOOK_MAX);
-        let rows = match database.query(sql, ()).await {
-            // In a database made by Quire 0.1, the tables' names lack the prefix `quire_`.
-            Err(DriverError::Sqlite { code: code::ERROR, .. }) => {
-                database.query(&sql.replace("quire_", ""), ()).await
-            }
-            rows => rows,
-        };
-        rows.ok()?.to().ok()
+        // In a database made by Quire 0.1, the tables' names lack the prefix `quire_`.
+        let old: Vec<i64> = database.query_as(quire_schema::OLD_NAMES_QUERY, ()).await.ok()?;
+        let sql = if old == [1] { sql.replace("quire_", "") } else { sql.to_owned() };
+        database.query_as(&sql, ()).await.ok()
     }
 
     /// Waits until this member's row is gone from the table of nodes, and returns an error message.

@@ -76,6 +76,7 @@ use start::{
 pub use config::{Config, ConfigError};
 pub use error::NodeError;
 pub use founding::on_this_machine;
+pub(crate) use gate::stray_extensions;
 pub use gate::{EXTENSIONS, MODULE, read_extensions};
 // Public only for tests that edit `node.toml`.
 #[doc(hidden)]

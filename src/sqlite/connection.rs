@@ -32,6 +32,7 @@ mod counters;
 mod error;
 mod imported;
 pub(crate) mod keys;
+mod migration;
 mod once;
 mod rows;
 mod whole;
@@ -399,6 +400,9 @@ impl Connection {
         if defines_reserved(sql) && self.guard.permission() != Permission::Node {
             self.guard.note_denied("a definition with a reserved name (_quire_...)");
             return Err(SqlError::new(ffi::SQLITE_AUTH, "not authorized"));
+        }
+        if let Some(instead) = self.switch_foreign_keys(sql)? {
+            return Ok(Cow::Borrowed(instead));
         }
         let Some(replaced) = pragma::replace(sql) else { return Ok(Cow::Borrowed(sql)) };
         if let Some(timeout) = replaced.busy_timeout {

@@ -397,7 +397,7 @@ impl Guard {
         }
     }
 
-    fn own(&self, keeps: bool) -> Authorization {
+    pub(super) fn own(&self, keeps: bool) -> Authorization {
         self.note(|notes| {
             notes.needs_own_connection = true;
             notes.keeps_connection |= keeps;

@@ -6,6 +6,7 @@
 //! *Invariant*: a transaction holds the write lock from its beginning, so no other writer can
 //! change what the transaction has read. A dropped transaction is rolled back.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -30,7 +31,8 @@ pub trait Database: Send + Sync + 'static {
     fn copy(&self) -> Answer<'_, Box<dyn Pieces>>;
 }
 
-/// Transaction in which foreign keys are enforced.
+/// Transaction in which foreign keys are enforced. Only an update or a [`script`](super::script)
+/// can switch them off.
 pub trait Tx: Send {
     /// Runs one statement and returns the number of changed rows.
     fn execute<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, u64>;
@@ -46,7 +48,21 @@ pub trait Tx: Send {
 
     /// Sets the timeout of each later statement, if the database has timeouts.
     fn set_statement_timeout(&mut self, limit: Duration) {
+        // An implementation for Quire 0.1 has only the old method.
+        #[allow(deprecated)]
+        self.set_patience(limit);
+    }
+
+    /// Name of [`Tx::set_statement_timeout`] in Quire 0.1.
+    #[deprecated(note = "use `set_statement_timeout`")]
+    fn set_patience(&mut self, limit: Duration) {
         let _ = limit;
+    }
+
+    /// Returns a statement of the gate with the names that its tables have in this database.
+    #[doc(hidden)]
+    fn gate_sql<'s>(&self, sql: &'s str) -> Cow<'s, str> {
+        Cow::Borrowed(sql)
     }
 
     /// Commits the transaction.
@@ -107,6 +123,10 @@ impl Tx for Transaction {
     }
 
     fn set_statement_timeout(&mut self, limit: Duration) {
+        self.set_timeout(limit);
+    }
+
+    fn set_patience(&mut self, limit: Duration) {
         self.set_timeout(limit);
     }
 

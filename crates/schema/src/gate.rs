@@ -21,10 +21,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering as Atomic};
 
 use super::database::{Database, Tx};
-use super::error::{Context, Error};
+use super::error::{Context, DatabaseErrorKind, Error};
 use super::join::{self, Registration};
 use super::level::{Detail, Level};
-use super::query::{count, has_table, rows};
+use super::query::{count_own, execute, has_table, rows};
 use super::retry::Deadline;
 use super::schema::{Change, Schema};
 use super::transaction::run;
@@ -68,7 +68,7 @@ pub(super) async fn attempt(
     on_change: impl Fn() + Send + Sync + 'static,
 ) -> Result<Tried, Error> {
     schema.file(disk.clone(), PATCH_FILE, own.dir.join(PATCH_FILE).display().to_string());
-    let (no_nodes, changed) = (Arc::new(AtomicBool::new(false)), AtomicBool::new(false));
+    let (no_nodes, changed) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
     let (by, empty) = (own.clone(), no_nodes.clone());
     schema.check(Arc::new(move |current, tx| {
         let (own, empty) = (by.clone(), empty.clone());
@@ -77,11 +77,11 @@ pub(super) async fn attempt(
             Ok(())
         })
     }));
-    let from = (database.clone(), disk.clone());
+    let (from, has_changed) = ((database.clone(), disk.clone()), changed.clone());
     schema.hook(Arc::new(move |change, tx| {
         // The hook runs before every change. Only its first call makes the backup, because the
         // backup is for the content before all changes.
-        let first = !changed.swap(true, Atomic::Relaxed);
+        let first = !has_changed.swap(true, Atomic::Relaxed);
         if first {
             on_change();
         }
@@ -108,15 +108,33 @@ pub(super) async fn attempt(
     }));
     let mut tx = Schema::begin(&**database).await?;
     rename_old_tables(&mut *tx, &schema, own).await?;
-    let initial = schema.ensure_in(tx).await?;
+    tables::make_nodes_view_writable(&mut *tx).await?;
+    let initial = match schema.ensure_in(tx).await {
+        Ok(initial) => initial,
+        Err(error) => {
+            // Clients may write before the second transaction, so it makes its own backup.
+            changed.store(false, Atomic::Relaxed);
+            schema.retry_with_old_tables(&**database, error).await?
+        }
+    };
     Ok(Tried { initial, no_nodes: no_nodes.load(Atomic::Relaxed) })
 }
 
 /// In a database of Quire 0.1, gives the gate's tables the prefix `quire_`. Does so only when all
-/// nodes have recorded that they know the new names.
+/// nodes have recorded that they know the new names. Keeps the old names if the application needs
+/// them, or if the renaming fails.
 async fn rename_old_tables(tx: &mut dyn Tx, schema: &Schema, own: &Own) -> Result<(), Error> {
     let id = own.registration.as_ref().map(|registration| registration.id);
-    if !(old_names::are_used(tx).await? && old_names::note_node(tx, id, &own.address).await?) {
+    if !old_names::are_used(tx).await? || old_names::are_kept(tx).await? {
+        return Ok(());
+    }
+    if let Some(table) = old_names::taken(tx).await?.pop() {
+        return keep_old_names(tx, &format!("the application has its own {table}")).await;
+    }
+    if schema.uses_old_names() {
+        return keep_old_names(tx, "an update uses them").await;
+    }
+    if !old_names::note_node(tx, id, &own.address).await? {
         return Ok(());
     }
     let applied: Vec<(String, usize)> =
@@ -124,7 +142,21 @@ async fn rename_old_tables(tx: &mut dyn Tx, schema: &Schema, own: &Own) -> Resul
     let is_named = |name: &str| {
         applied.iter().any(|(module, version)| schema.mentions(module, *version, name))
     };
-    old_names::rename(tx, is_named).await.within("failed to rename the gate's tables")
+    tx.execute("SAVEPOINT quire_rename", params![]).await?;
+    match old_names::rename(tx, is_named).await {
+        Err(Error::Database(error)) if error.kind == DatabaseErrorKind::Refused => {
+            tx.execute("ROLLBACK TO quire_rename", params![]).await?;
+            keep_old_names(tx, &error.text).await?;
+        }
+        renamed => renamed.within("failed to rename the gate's tables")?,
+    }
+    tx.execute("RELEASE quire_rename", params![]).await?;
+    Ok(())
+}
+
+async fn keep_old_names(tx: &mut dyn Tx, cause: &str) -> Result<(), Error> {
+    tracing::info!(cause, "the gate's tables keep their names of Quire 0.1");
+    old_names::keep(tx).await
 }
 
 /// Writes this node's level into its row, and compares it with the levels of all nodes. Does
@@ -140,7 +172,8 @@ async fn check(own: &Own, current: u64, tx: &mut dyn Tx) -> Result<bool, Error> 
     match &own.registration {
         Some(registration) => join::register(tx, registration, &own.level, unclustered).await?,
         None => {
-            if !unclustered && count(tx, "SELECT count(*) FROM quire_nodes", params![]).await? == 0
+            if !unclustered
+                && count_own(tx, "SELECT count(*) FROM quire_nodes", params![]).await? == 0
             {
                 return Ok(true);
             }
@@ -171,7 +204,7 @@ async fn has_published(tx: &mut dyn Tx, own: &Own) -> Result<bool, Error> {
 /// Returns true for the database of one unclustered node.
 async fn unclustered(tx: &mut dyn Tx) -> Result<bool, Error> {
     let sql = "SELECT count(*) FROM quire_nodes WHERE address = ?";
-    let found = count(tx, sql, params![UNCLUSTERED]).await;
+    let found = count_own(tx, sql, params![UNCLUSTERED]).await;
     match found.within("failed to fetch unclustered nodes count")? {
         0 => Ok(false),
         1 => Ok(true),
@@ -204,7 +237,7 @@ pub(super) async fn ensure_levels(tx: &mut dyn Tx) -> Result<(), Error> {
                    node_id INTEGER PRIMARY KEY REFERENCES quire_nodes(id) ON DELETE CASCADE, \
                    modules TEXT NOT NULL, \
                    extensions TEXT)";
-        tx.execute(sql, params![]).await?;
+        execute(tx, sql, params![]).await?;
     }
     Ok(())
 }
@@ -254,7 +287,7 @@ pub(super) async fn publish(
     }
     let (schema, api) = numbers(level);
     let sql = "UPDATE quire_nodes SET schema = ?, api_extensions = ? WHERE id = ?";
-    match tx.execute(sql, params![schema, api, id]).await? {
+    match execute(tx, sql, params![schema, api, id]).await? {
         1 => write_detail(tx, id, level).await,
         n => Err(Error::LevelRows(n)),
     }
@@ -268,7 +301,7 @@ pub(super) fn numbers(level: &Level) -> (i64, i64) {
 /// Writes the modules and the extensions of a level into `quire_node_levels`.
 pub(super) async fn write_detail(tx: &mut dyn Tx, id: i64, level: &Level) -> Result<(), Error> {
     let Some(detail) = &level.detail else {
-        tx.execute("DELETE FROM quire_node_levels WHERE node_id = ?", params![id]).await?;
+        execute(tx, "DELETE FROM quire_node_levels WHERE node_id = ?", params![id]).await?;
         return Ok(());
     };
     let text = |json: serde_json::Result<String>| {
@@ -280,7 +313,7 @@ pub(super) async fn write_detail(tx: &mut dyn Tx, id: i64, level: &Level) -> Res
     let sql = "INSERT INTO quire_node_levels(node_id, modules, extensions) VALUES (?, ?, ?) \
                ON CONFLICT(node_id) DO UPDATE SET \
                modules = excluded.modules, extensions = excluded.extensions";
-    tx.execute(sql, params![id, modules, extensions]).await?;
+    execute(tx, sql, params![id, modules, extensions]).await?;
     Ok(())
 }
 
@@ -308,7 +341,7 @@ async fn is_clustered(tx: &mut dyn Tx) -> Result<bool, Error> {
     if !there || unclustered(tx).await? {
         return Ok(false);
     }
-    Ok(count(tx, "SELECT count(*) FROM quire_nodes", params![]).await? > 1)
+    Ok(count_own(tx, "SELECT count(*) FROM quire_nodes", params![]).await? > 1)
 }
 
 /// Inserts the row of an unclustered node into `quire_nodes`, in a separate transaction. Does
@@ -323,7 +356,7 @@ pub(super) async fn initial_row(
         let (schema, api) = numbers(level);
         let sql = "INSERT INTO quire_nodes(id, name, address, schema, api_extensions) \
                    SELECT 1, 'none', ?, ?, ? WHERE NOT EXISTS (SELECT 1 FROM quire_nodes)";
-        let inserted = tx.execute(sql, params![UNCLUSTERED, schema, api]).await?;
+        let inserted = execute(&mut *tx, sql, params![UNCLUSTERED, schema, api]).await?;
         if inserted == 1 {
             ensure_levels(&mut *tx).await?;
             write_detail(&mut *tx, 1, level).await?;

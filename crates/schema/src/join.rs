@@ -14,7 +14,7 @@ use super::gate::{
     LEVEL_COLUMNS, LevelRow, UNCLUSTERED, ensure_levels, level_of, numbers, publish, write_detail,
 };
 use super::level::Level;
-use super::query::{count, rows, update_one};
+use super::query::{count_own, execute, rows, update_one};
 use quire_client::Value;
 use quire_client::params;
 
@@ -79,7 +79,7 @@ pub async fn accept(tx: &mut dyn Tx, own: &Registration, level: &Level) -> Resul
         return Err(Error::other(format!("node {what} must not be empty")));
     }
     let sql = "SELECT count(*) FROM quire_nodes WHERE address = ?";
-    if count(tx, sql, params![UNCLUSTERED]).await? > 0 {
+    if count_own(tx, sql, params![UNCLUSTERED]).await? > 0 {
         return Err(Error::NotClustered);
     }
     check_names(tx, own).await?;
@@ -95,7 +95,7 @@ pub async fn accept(tx: &mut dyn Tx, own: &Registration, level: &Level) -> Resul
 async fn check_names(tx: &mut dyn Tx, own: &Registration) -> Result<(), Error> {
     for (column, value) in [("name", &own.name), ("address", &own.address)] {
         let sql = format!("SELECT count(*) FROM quire_nodes WHERE {column} = ? AND id <> ?");
-        if count(tx, &sql, params![value, own.id()]).await? > 0 {
+        if count_own(tx, &sql, params![value, own.id()]).await? > 0 {
             return Err(match column {
                 "name" => Error::NameTaken(value.clone()),
                 _ => Error::AddressTaken(value.clone()),
@@ -132,7 +132,7 @@ async fn insert(
     let sql = "INSERT INTO quire_nodes(id, name, address, schema, api_extensions, pending) \
                VALUES (?, ?, ?, ?, ?, ?)";
     let params = params![own.id(), &own.name, &own.address, schema, api, i64::from(pending)];
-    tx.execute(sql, params).await?;
+    execute(tx, sql, params).await?;
     write_detail(tx, own.id(), level).await
 }
 
@@ -145,12 +145,12 @@ pub(super) async fn complete_own_row(
     level: &Level,
 ) -> Result<(), Error> {
     let sql = "SELECT count(*) FROM quire_nodes WHERE id = ?";
-    if count(tx, sql, params![own.id()]).await? == 0 {
+    if count_own(tx, sql, params![own.id()]).await? == 0 {
         ensure_levels(tx).await?;
         return insert(tx, own, level, false).await;
     }
     // With this heartbeat other nodes see at once that the node is online.
     let sql = "UPDATE quire_nodes SET pending = 0, heartbeat = CURRENT_TIMESTAMP WHERE id = ?";
-    tx.execute(sql, params![own.id()]).await?;
+    execute(tx, sql, params![own.id()]).await?;
     Ok(())
 }

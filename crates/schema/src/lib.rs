@@ -43,6 +43,8 @@
 //! | `database`, `local` | the database: replicated, or an SQLite file (feature `local`) |
 //! | `transaction` | closures in a transaction |
 //! | `tables`, `old_names` | the names of the gate's tables, now and in Quire 0.1 |
+//! | `foreign_keys` | foreign keys off and on within a migration |
+//! | `statement` | the PRAGMA or the tables in one statement |
 //! | `backup` | the copy of the database that is made before a migration |
 //! | `query`, `retry`, `error` | small queries, retries, errors |
 //!
@@ -56,6 +58,7 @@ mod backup;
 mod builder;
 mod database;
 mod error;
+mod foreign_keys;
 mod gate;
 mod handle;
 mod join;
@@ -67,6 +70,7 @@ mod old_names;
 mod query;
 mod retry;
 mod schema;
+mod statement;
 mod status;
 mod tables;
 mod transaction;
@@ -79,16 +83,17 @@ pub use builder::{
 };
 pub use database::{Answer, Database, Pieces, Replicated, Tx};
 pub use error::{DatabaseError, DatabaseErrorKind, Error};
+pub use foreign_keys::foreign_keys_switch;
 pub use gate::{PATCH_FILE, UNCLUSTERED};
 pub use handle::{Cluster, Exclusive, Status};
 pub use join::{Registration, accept};
 pub use level::{ApiExtensions, BasicApiExtensions, Detail, Extensions, Level};
 #[cfg(feature = "local")]
 pub use local::Local;
-pub use old_names::with_present_names;
+pub use old_names::{OLD_NAMES_QUERY, with_present_names};
 pub use query::{config, count, set_config};
-pub use retry::{RETRIES_MAX, RETRY_DELAY, RealSleeper, Sleeper};
-pub use schema::{Change, Check, Finish, Hook, Module, Schema, Update, script};
+pub use retry::{RETRIES_MAX, RETRY_DELAY, RealSleeper, Retries, Sleeper};
+pub use schema::{Change, Check, Finish, Hook, Module, Schema, Update, script, stray_files};
 pub use status::{Gate, NodeStatus};
 pub use transaction::Work;
 pub use wait::{Notify, Polling, Signal, WaitOptions, Watch, WhenBehind};

@@ -13,12 +13,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rusqlite::backup::Backup;
+use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY as FOREIGN_KEYS;
 use rusqlite::types::Value as Stored;
 use rusqlite::{Connection, OpenFlags, params_from_iter};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::database::{Answer, Database, Pieces, Tx};
 use super::error::DatabaseError;
+use super::foreign_keys::foreign_keys_switch;
+use super::statement::{Pragma, is_listed};
 use quire_client::wire::code;
 use quire_client::{Rows, Value};
 
@@ -78,6 +81,10 @@ impl Database for Local {
         Box::pin(async {
             let connection = self.connection.clone().lock_owned().await;
             blocking(move || {
+                // A cancelled migration may have left foreign keys off.
+                if !connection.db_config(FOREIGN_KEYS)? {
+                    connection.set_db_config(FOREIGN_KEYS, true)?;
+                }
                 connection.execute_batch("BEGIN IMMEDIATE")?;
                 Ok(Box::new(LocalTx { connection: Some(connection) }) as Box<dyn Tx>)
             })
@@ -196,6 +203,17 @@ impl Tx for LocalTx {
 }
 
 fn collect(connection: &Connection, sql: &str, params: Vec<Value>) -> Result<Rows, DatabaseError> {
+    if let Some(on) = foreign_keys_switch(sql) {
+        connection.set_db_config(FOREIGN_KEYS, on)?;
+        return Ok(Rows::new(Vec::new(), Vec::new()));
+    }
+    let pragma = Pragma::parse(sql).filter(|pragma| is_listed(pragma.name, "foreign_keys"));
+    if let Some(on) = pragma.and_then(|pragma| pragma.switch())
+        && on != connection.db_config(FOREIGN_KEYS)?
+    {
+        let text = "PRAGMA foreign_keys has no effect in this transaction: put it into an update";
+        return Err(DatabaseError::refused(text));
+    }
     let mut statement = connection.prepare(sql)?;
     let columns: Vec<String> = statement.column_names().map(str::to_owned).collect();
     let width = columns.len();

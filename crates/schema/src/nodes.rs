@@ -14,13 +14,17 @@ use super::database::Tx;
 use super::error::Error;
 use super::gate::{LEVEL_COLUMNS, level_of};
 use super::level::Level;
-use super::query::{config, count, has_table, rows, update_one};
+use super::query::{config, count_own, execute, has_table, rows, update_one};
 use quire_client::Value;
 use quire_client::params;
 
 /// Time without a heartbeat after which a node is offline; the key `cluster.offline_threshold` in
 /// the table `quire_config` overrides this default.
 pub const OFFLINE_THRESHOLD: Duration = Duration::from_secs(30);
+
+/// Time without a heartbeat after which a row of Quire 0.1's table `services` is offline.
+#[deprecated(note = "the gate does not use the table `services`")]
+pub const SERVICES_OFFLINE_THRESHOLD: Duration = Duration::from_secs(120);
 
 const OFFLINE_KEY: &str = "cluster.offline_threshold";
 
@@ -167,7 +171,7 @@ pub async fn pending_by_address(tx: &mut dyn Tx, address: &str) -> Result<NodeRo
 /// [`Error::AlreadyDefined`]: a node already has the new name.
 pub async fn rename(tx: &mut dyn Tx, old: &str, new: &str) -> Result<(), Error> {
     let sql = "SELECT count(*) FROM quire_nodes WHERE name = ?";
-    if count(tx, sql, params![new]).await? > 0 {
+    if count_own(tx, sql, params![new]).await? > 0 {
         return Err(Error::AlreadyDefined);
     }
     update_one(tx, "UPDATE quire_nodes SET name = ? WHERE name = ?", params![new, old]).await
@@ -175,7 +179,7 @@ pub async fn rename(tx: &mut dyn Tx, old: &str, new: &str) -> Result<(), Error> 
 
 /// Returns the number of nodes that are not pending.
 pub async fn nodes_count(tx: &mut dyn Tx) -> Result<u64, Error> {
-    count(tx, "SELECT count(*) FROM quire_nodes WHERE pending = 0", params![]).await
+    count_own(tx, "SELECT count(*) FROM quire_nodes WHERE pending = 0", params![]).await
 }
 
 /// Returns true when another node has a higher level than the node at this address.
@@ -200,7 +204,7 @@ pub async fn is_outdated(tx: &mut dyn Tx, address: &str) -> Result<bool, Error> 
 /// [`Error::HeartbeatRows`]: no node has this address.
 pub async fn heartbeat(tx: &mut dyn Tx, address: &str, at: i64) -> Result<(), Error> {
     let sql = "UPDATE quire_nodes SET heartbeat = datetime(?, 'unixepoch') WHERE address = ?";
-    match tx.execute(sql, params![at, address]).await? {
+    match execute(tx, sql, params![at, address]).await? {
         1 => Ok(()),
         n => Err(Error::HeartbeatRows(n)),
     }
@@ -208,7 +212,18 @@ pub async fn heartbeat(tx: &mut dyn Tx, address: &str, at: i64) -> Result<(), Er
 
 /// Returns the time without a heartbeat after which a node is offline.
 pub async fn offline_threshold(tx: &mut dyn Tx) -> Result<Duration, Error> {
-    let Some(text) = config(tx, OFFLINE_KEY).await? else { return Ok(OFFLINE_THRESHOLD) };
-    let wrong = |_| Error::other(format!("{OFFLINE_KEY} is \"{text}\", not a number of seconds"));
+    threshold(tx, OFFLINE_KEY, OFFLINE_THRESHOLD).await
+}
+
+/// Returns the time without a heartbeat after which a service is offline.
+#[deprecated(note = "read the key `discovery.offline_threshold` with `config`")]
+#[allow(deprecated)]
+pub async fn services_offline_threshold(tx: &mut dyn Tx) -> Result<Duration, Error> {
+    threshold(tx, "discovery.offline_threshold", SERVICES_OFFLINE_THRESHOLD).await
+}
+
+async fn threshold(tx: &mut dyn Tx, key: &str, default: Duration) -> Result<Duration, Error> {
+    let Some(text) = config(tx, key).await? else { return Ok(default) };
+    let wrong = |_| Error::other(format!("{key} is \"{text}\", not a number of seconds"));
     text.parse().map(Duration::from_secs).map_err(wrong)
 }

@@ -5,25 +5,74 @@
 //! id to the table `quire_renaming`, to record that it knows the new names. The last upgraded node
 //! renames the tables.
 //!
+//! A database *keeps* the old names if its updates use them, or if the application has a table with
+//! one of the new names. A trigger then discards each row for `quire_renaming`. So nodes of Quire
+//! 0.14 do not rename the tables either.
+//!
 //! *Invariant*: the tables are renamed only when every node has recorded that it knows the new
 //! names.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use super::database::{Answer, Tx};
 use super::error::Error;
-use super::query::{count, has_table};
-use super::tables::{self, ends_name};
+use super::query::{count, has_table, rows};
+use super::tables::{self, GATE, UNUSED, ends_name};
 use quire_client::{Rows, Value, params};
 
-const RENAMED: [&str; 5] = ["nodes", "node_levels", "schema", "schema_modules", "schema_patches"];
+/// Query that returns 1 when the gate's tables have their old names, and otherwise 0.
+#[doc(hidden)]
+pub const OLD_NAMES_QUERY: &str = "SELECT \
+    count(*) FILTER (WHERE name IN ('schema', 'schema_modules', 'schema_patches')) = 3 \
+    AND count(*) FILTER (WHERE name IN ('quire_schema', 'quire_schema_modules')) < 2 \
+    FROM sqlite_master";
 
-/// Returns true when the gate's tables have their old names.
+const RENAMING: &str = "CREATE TABLE IF NOT EXISTS quire_renaming(node_id INTEGER PRIMARY KEY)";
+
+/// Returns true when the gate's tables have their old names. `tx` must not translate names.
 pub(super) async fn are_used(tx: &mut dyn Tx) -> Result<bool, Error> {
-    let sql = "SELECT count(*) FROM sqlite_master \
-               WHERE name IN ('schema', 'schema_modules', 'schema_patches') \
-               AND NOT EXISTS (SELECT 1 FROM sqlite_master WHERE name = 'quire_schema')";
-    Ok(count(tx, sql, params![]).await? == 3)
+    Ok(count(tx, OLD_NAMES_QUERY, params![]).await? == 1)
+}
+
+/// True when `tx` replaces the new names by the old ones.
+pub(super) fn are_translated(tx: &dyn Tx) -> bool {
+    tx.gate_sql("quire_nodes") == "nodes"
+}
+
+/// Returns true when the database keeps the old names permanently.
+pub(super) async fn are_kept(tx: &mut dyn Tx) -> Result<bool, Error> {
+    let sql = "SELECT count(*) FROM sqlite_master WHERE name = 'quire_keep_names'";
+    Ok(count(tx, sql, params![]).await? > 0)
+}
+
+/// Records that the database keeps the old names.
+pub(super) async fn keep(tx: &mut dyn Tx) -> Result<(), Error> {
+    let trigger = "CREATE TRIGGER quire_keep_names BEFORE INSERT ON quire_renaming \
+                   BEGIN SELECT RAISE(IGNORE); END";
+    for sql in [RENAMING, "DELETE FROM quire_renaming", trigger] {
+        tx.execute(sql, params![]).await?;
+    }
+    Ok(())
+}
+
+/// Returns the new names that belong to the application, in a database with the old names.
+pub(super) async fn taken(tx: &mut dyn Tx) -> Result<Vec<String>, Error> {
+    let sql = "SELECT lower(name) FROM sqlite_master WHERE name LIKE 'quire%'";
+    let mut names: Vec<String> = rows(tx, sql, params![]).await?;
+    names.retain(|name| name.strip_prefix("quire_").is_some_and(|old| GATE.contains(&old)));
+    Ok(names)
+}
+
+/// Gives the gate's tables their old names.
+pub(super) async fn remove_prefix(tx: &mut dyn Tx) -> Result<(), Error> {
+    tables::drop_nodes_view(tx).await?;
+    for name in GATE {
+        if has_table(tx, &format!("quire_{name}")).await? {
+            tx.execute(&format!("ALTER TABLE quire_{name} RENAME TO {name}"), params![]).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns a transaction in which statements can use the new table names, even in a database of
@@ -33,7 +82,11 @@ pub(super) async fn are_used(tx: &mut dyn Tx) -> Result<bool, Error> {
 ///
 /// An error of the database.
 pub async fn with_present_names(mut tx: Box<dyn Tx>) -> Result<Box<dyn Tx>, Error> {
-    Ok(if are_used(&mut *tx).await? { Box::new(Translated(tx)) } else { tx })
+    if !are_used(&mut *tx).await? {
+        return Ok(tx);
+    }
+    let taken = taken(&mut *tx).await?;
+    Ok(Box::new(Translated { tx, taken }))
 }
 
 /// Records that a node knows the new table names. Returns true when all nodes do.
@@ -42,8 +95,7 @@ pub(super) async fn note_node(
     id: Option<u64>,
     address: &str,
 ) -> Result<bool, Error> {
-    let sql = "CREATE TABLE IF NOT EXISTS quire_renaming(node_id INTEGER PRIMARY KEY)";
-    tx.execute(sql, params![]).await?;
+    tx.execute(RENAMING, params![]).await?;
     let sql = "INSERT OR IGNORE INTO quire_renaming SELECT ?1 WHERE ?1 IS NOT NULL \
                UNION SELECT id FROM nodes WHERE ?1 IS NULL AND address IN (?2, '0.0.0.0')";
     tx.execute(sql, params![id.map(u64::cast_signed), address]).await?;
@@ -56,8 +108,8 @@ pub(super) async fn note_node(
 /// update of the application mentions it (`is_named`).
 pub(super) async fn rename(tx: &mut dyn Tx, is_named: impl Fn(&str) -> bool) -> Result<(), Error> {
     tx.execute("DROP TABLE quire_renaming", params![]).await?;
-    for name in RENAMED {
-        if has_table(tx, name).await? {
+    for name in GATE {
+        if name != "config" && has_table(tx, name).await? {
             tx.execute(&format!("ALTER TABLE {name} RENAME TO quire_{name}"), params![]).await?;
         }
     }
@@ -65,7 +117,7 @@ pub(super) async fn rename(tx: &mut dyn Tx, is_named: impl Fn(&str) -> bool) -> 
     if has_table(tx, "config").await? {
         tx.execute("INSERT INTO quire_config SELECT id, key, value FROM config", params![]).await?;
     }
-    for name in ["config", "operations", "tasks", "services"] {
+    for name in [&["config"][..], &UNUSED].concat() {
         if !has_table(tx, name).await? {
             continue;
         }
@@ -82,39 +134,53 @@ pub(super) async fn rename(tx: &mut dyn Tx, is_named: impl Fn(&str) -> bool) -> 
 }
 
 /// Transaction that replaces the new table names in each statement by the old ones.
-struct Translated(Box<dyn Tx>);
+struct Translated {
+    tx: Box<dyn Tx>,
+    /// New names that belong to the application. Only the gate's statements get them replaced.
+    taken: Vec<String>,
+}
 
-fn translate(sql: &str) -> String {
-    let is_old = |word: &&str| {
+fn translate(sql: &str, taken: &[String]) -> String {
+    let mut translated = String::with_capacity(sql.len());
+    for word in sql.split_inclusive(ends_name) {
         let name = word.trim_end_matches(ends_name);
-        name == "config" || RENAMED.contains(&name)
-    };
-    let words = sql.split_inclusive(ends_name);
-    words.map(|word| word.strip_prefix("quire_").filter(is_old).unwrap_or(word)).collect()
+        let is_gates = name.strip_prefix("quire_").is_some_and(|old| GATE.contains(&old))
+            && !taken.iter().any(|taken| taken == name);
+        translated += word.strip_prefix("quire_").filter(|_| is_gates).unwrap_or(word);
+    }
+    translated
 }
 
 impl Tx for Translated {
     fn execute<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, u64> {
-        Box::pin(async move { self.0.execute(&translate(sql), params).await })
+        Box::pin(async move { self.tx.execute(&translate(sql, &self.taken), params).await })
     }
 
     fn query<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, Rows> {
-        Box::pin(async move { self.0.query(&translate(sql), params).await })
+        Box::pin(async move { self.tx.query(&translate(sql, &self.taken), params).await })
     }
 
     fn exempt(&mut self) -> Answer<'_, ()> {
-        self.0.exempt()
+        self.tx.exempt()
     }
 
     fn set_statement_timeout(&mut self, limit: Duration) {
-        self.0.set_statement_timeout(limit);
+        self.tx.set_statement_timeout(limit);
+    }
+
+    fn set_patience(&mut self, limit: Duration) {
+        self.tx.set_statement_timeout(limit);
+    }
+
+    fn gate_sql<'s>(&self, sql: &'s str) -> Cow<'s, str> {
+        Cow::Owned(translate(sql, &[]))
     }
 
     fn commit(self: Box<Self>) -> Answer<'static, ()> {
-        self.0.commit()
+        self.tx.commit()
     }
 
     fn rollback(self: Box<Self>) -> Answer<'static, ()> {
-        self.0.rollback()
+        self.tx.rollback()
     }
 }

@@ -28,22 +28,43 @@ pub async fn count(tx: &mut dyn Tx, sql: &str, params: Vec<Value>) -> Result<u64
     }
 }
 
+/// Does the same as [`count`], for a query of the gate.
+pub(super) async fn count_own(
+    tx: &mut dyn Tx,
+    sql: &str,
+    params: Vec<Value>,
+) -> Result<u64, Error> {
+    let sql = tx.gate_sql(sql);
+    count(tx, &sql, params).await
+}
+
+/// Runs a statement of the gate.
+pub(super) async fn execute(
+    tx: &mut dyn Tx,
+    sql: &str,
+    params: Vec<Value>,
+) -> Result<u64, DatabaseError> {
+    let sql = tx.gate_sql(sql);
+    tx.execute(&sql, params).await
+}
+
 /// Returns the rows of a query as typed values; see [`quire_client::Row::to`].
 pub(super) async fn rows<T: DeserializeOwned>(
     tx: &mut dyn Tx,
     sql: &str,
     params: Vec<Value>,
 ) -> Result<Vec<T>, Error> {
-    let rows = tx.query(sql, params).await?;
+    let sql = tx.gate_sql(sql);
+    let rows = tx.query(&sql, params).await?;
     Ok(rows.to().map_err(DatabaseError::from)?)
 }
 
-pub(super) async fn has_table(tx: &mut dyn Tx, name: &'static str) -> Result<bool, Error> {
+pub(super) async fn has_table(tx: &mut dyn Tx, name: &str) -> Result<bool, Error> {
     // In a database of Quire 0.1, the module `old_names` replaces the gate's table names by their
     // old names. It changes only the SQL text, so `name` must be in the text, not a parameter.
     let sql =
         format!("SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = '{name}'");
-    Ok(count(tx, &sql, params![]).await? > 0)
+    Ok(count_own(tx, &sql, params![]).await? > 0)
 }
 
 /// Runs a statement that must change exactly one row.
@@ -52,7 +73,7 @@ pub(super) async fn update_one(
     sql: &str,
     params: Vec<Value>,
 ) -> Result<(), Error> {
-    match tx.execute(sql, params).await? {
+    match execute(tx, sql, params).await? {
         1 => Ok(()),
         n => Err(Error::UpdatedRows(n)),
     }
@@ -75,11 +96,11 @@ pub async fn config(tx: &mut dyn Tx, key: &str) -> Result<Option<String>, Error>
 /// An error of the database.
 pub async fn set_config(tx: &mut dyn Tx, key: &str, value: &str) -> Result<(), Error> {
     if value.is_empty() {
-        tx.execute("DELETE FROM quire_config WHERE key = ?", params![key]).await?;
+        execute(tx, "DELETE FROM quire_config WHERE key = ?", params![key]).await?;
         return Ok(());
     }
     let sql = "INSERT INTO quire_config(key, value) VALUES (?, ?) \
                ON CONFLICT(key) DO UPDATE SET value = excluded.value";
-    tx.execute(sql, params![key, value]).await?;
+    execute(tx, sql, params![key, value]).await?;
     Ok(())
 }

@@ -18,20 +18,20 @@ use crate::trio::Trio;
 const COMMON_NAMES: &str = "CREATE TABLE tasks(x); CREATE TABLE nodes(x); CREATE TABLE config(x);
     CREATE TABLE services(x); CREATE TABLE operations(x); CREATE TABLE schema(x)";
 
-fn local() -> Arc<dyn Database> {
+pub fn local() -> Arc<dyn Database> {
     Arc::new(Local::in_memory().unwrap())
 }
 
-fn app(updates: &[&str]) -> Module {
+pub fn app(updates: &[&str]) -> Module {
     Module::files("app", (1..).map(|number| format!("{number:04}_a.sql")).zip(updates)).unwrap()
 }
 
-fn node(database: &Arc<dyn Database>, id: u64, module: Module) -> Builder {
+pub fn node(database: &Arc<dyn Database>, id: u64, module: Module) -> Builder {
     let own = Registration { id, name: format!("n{id}"), address: format!("a{id}") };
     builder().module(module).registration(own).database(database.clone())
 }
 
-async fn ensure(node: Builder) -> Result<Status, String> {
+pub async fn ensure(node: Builder) -> Result<Status, String> {
     node.build().ensure_schema("", dir()).await.map_err(|error| error.to_string())
 }
 

@@ -187,7 +187,8 @@ impl Tx for ScriptedTx {
         })
     }
 
-    fn set_statement_timeout(&mut self, limit: Duration) {
+    // The name of Quire 0.1: the engine must still reach an implementation of that release.
+    fn set_patience(&mut self, limit: Duration) {
         *self.script.patience.lock() = limit;
     }
 

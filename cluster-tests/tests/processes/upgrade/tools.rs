@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::{Cluster, Options, program, wait_for};
 use quire_client::params;
 
-use super::fleet::{Builds, OPEN, WORDS};
+use super::fleet::{Builds, DATABASE, Fleet, OPEN, WORDS};
 
 fn schema(arguments: &[&str], dir: &Path) -> Result<Output> {
     let mut command = Command::new(program()?);
@@ -88,6 +88,89 @@ fn new_makes_the_next_file_and_never_overwrites_one() -> Result<()> {
     let said = bad(schema(&["new", "third"], &dir)?)?;
     ensure!(said.contains("0002_add_email.sql"), "{said}");
     assert_eq!(names(&dir)?, ["0002_add_email.sql"]);
+    Ok(())
+}
+
+/// Past bug: `check` said ok for a directory in which a file, or a part of a file, had no effect.
+#[test]
+fn check_names_what_would_be_skipped() -> Result<()> {
+    let builds = Builds::new()?;
+    let table = "CREATE TABLE b(n);";
+    for (at, (file, sql, words)) in [
+        ("0002_b.SQL", table, "0002_b.SQL"),
+        ("0002_b.sql.txt", table, "0002_b.sql.txt"),
+        ("0002_b", table, "0002_b"),
+        ("b.Sql", table, "b.Sql"),
+        ("extensions.txt", "more", "extensions.txt"),
+        ("0002_b.sql", "/* a note\nCREATE TABLE b(n);", "comment"),
+        ("0002_b.sql", "-- a note\rCREATE TABLE b(n);\r", "comment"),
+        ("0002_b.sql", "CREATE TABLE b(n)\0 STRICT;", "NUL"),
+        ("0002_b.sql", "PRAGMA foreign_key = OFF;", "no PRAGMA foreign_key"),
+        ("0002_b.sql", "PRAGMA auto_vacuum = FULL;", "VACUUM"),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let dir = builds.make(&format!("b{at}"), &[], &[("0001_a.sql", WORDS), (file, sql)])?;
+        let said = bad(schema(&["check"], &dir)?)?;
+        ensure!(said.contains(file) && said.contains(words), "{file}: {said}");
+    }
+    let dir = builds.make("folder", &[], &[("0001_a.sql", WORDS)])?;
+    std::fs::create_dir(dir.join("0002_b"))?;
+    std::fs::write(dir.join("0002_b/up.sql"), table)?;
+    ensure!(bad(schema(&["check"], &dir)?)?.contains("0002_b"));
+    let new = schema(&["new", "c"], &dir)?;
+    ensure!(!new.status.success() && !dir.join("0002_c.sql").exists(), "number 2 twice: {new:?}");
+
+    let leftovers =
+        ["._0001_a.sql", ".#0001_a.sql", "#0001_a.sql#", "0001_a.sql~", "0001_a.sql.orig"];
+    let mut files = leftovers.map(|name| (name, "garbage")).to_vec();
+    files.extend([("README.md", ""), ("extensions", "\u{feff}base\r\n")]);
+    files.push(("0001_a.sql", "PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL;"));
+    let said = good(schema(&["check"], &builds.make("fine", &[], &files)?)?)?;
+    ensure!(said.contains("level (3, 1)"), "{said}");
+    Ok(())
+}
+
+#[test]
+fn dump_keeps_the_user_version_and_names_the_rows_that_it_omits() -> Result<()> {
+    let builds = Builds::new()?;
+    let updates = [("0001_a.sql", WORDS), ("0002_b.sql", "PRAGMA user_version = 7;")];
+    let output = schema(&["dump"], &builds.make("rows", &[], &updates)?)?;
+    let said = String::from_utf8(output.stderr.clone())?;
+    ensure!(said.lines().count() == 1 && said.contains("words"), "{said}");
+    ensure!(good(output)?.contains("\nPRAGMA user_version = 7;\n"));
+    Ok(())
+}
+
+/// Three nodes get a build that rebuilds a parent table. Past bug: all child rows were deleted.
+/// The build also has mistakes with which earlier releases started. The nodes start, and warn.
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_keep_child_rows_and_warn_of_what_they_skip() -> Result<()> {
+    let mut fleet = Fleet::old().await?;
+    let tables = "CREATE TABLE parent(id INTEGER PRIMARY KEY);
+        CREATE TABLE child(id REFERENCES parent ON DELETE CASCADE);
+        INSERT INTO parent VALUES (1), (2), (3); INSERT INTO child VALUES (1), (2), (3);";
+    fleet.database()?.execute_batch(tables).await?;
+    let rebuild = "PRAGMA foreign_keys = OFF;
+        CREATE TABLE copy(id INTEGER PRIMARY KEY, name); INSERT INTO copy(id) SELECT id FROM parent;
+        DROP TABLE parent; ALTER TABLE copy RENAME TO parent;";
+    let files = [
+        ("0001_rebuild.sql", rebuild),
+        ("0002_delete.sql", "DELETE FROM parent WHERE id = 3; /* unclosed\nDROP TABLE child;"),
+        ("0003_upper.SQL", "DROP TABLE child;"),
+        ("extensions.txt", "more"),
+    ];
+    let build = fleet.builds.make("rebuild", &["base"], &files)?;
+    fleet.upgrade_all(&build).await?;
+    fleet.check_migrated(&[2, 3, 4]).await?;
+    let database = fleet.cluster.client()?.database(DATABASE);
+    assert_eq!(database.query_as::<i64>("SELECT id FROM child", ()).await?, [1, 2]);
+    let log = fleet.cluster.log(1);
+    for file in ["0002_delete.sql", "0003_upper.SQL", "extensions.txt"] {
+        let warnings = log.lines().filter(|line| line.contains("WARN") && line.contains(file));
+        ensure!(warnings.count() > 0, "{file}: {log}");
+    }
     Ok(())
 }
 

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use super::update::Module;
 use crate::database::Tx;
 use crate::error::{Context, Error};
-use crate::query::{has_table, rows};
+use crate::query::{execute, has_table, rows};
 use quire_client::params;
 
 const TABLES: [(&str, &str); 4] = [
@@ -48,7 +48,7 @@ pub(super) async fn ensure_tables(tx: &mut dyn Tx) -> Result<(), Error> {
     for (name, sql) in TABLES {
         let there = has_table(tx, name).await.within("failed to check if schema table is there")?;
         if !there {
-            tx.execute(sql, params![]).await.within("failed to create schema table")?;
+            execute(tx, sql, params![]).await.within("failed to create schema table")?;
         }
     }
     Ok(())
@@ -67,11 +67,17 @@ pub(super) async fn current(tx: &mut dyn Tx) -> Result<u64, Error> {
     Ok(versions.last().copied().unwrap_or(0))
 }
 
+/// Returns the recorded version of a module.
+pub(super) async fn applied(tx: &mut dyn Tx, module: &str) -> Result<u64, Error> {
+    let sql = "SELECT version FROM quire_schema_modules WHERE module = ?";
+    Ok(rows(tx, sql, params![module]).await?.pop().unwrap_or(0))
+}
+
 /// Records that the database has reached a version.
 pub(super) async fn insert(tx: &mut dyn Tx, version: u64) -> Result<(), Error> {
     let sql = "INSERT INTO quire_schema(version, updated_at) VALUES (?, strftime('%s'))";
     let version_ = i64::try_from(version).unwrap_or(i64::MAX);
-    let done = tx.execute(sql, params![version_]).await;
+    let done = execute(tx, sql, params![version_]).await;
     done.map(drop).within(format!("failed to insert version {version}"))
 }
 
@@ -105,7 +111,7 @@ pub(super) async fn check_digests(
 pub(super) async fn insert_digests(tx: &mut dyn Tx, digests: Vec<DigestRow>) -> Result<(), Error> {
     for (module, version, digest) in digests {
         let sql = "INSERT INTO quire_schema_digests VALUES (?, ?, ?)";
-        tx.execute(sql, params![module, version, digest]).await?;
+        execute(tx, sql, params![module, version, digest]).await?;
     }
     Ok(())
 }
@@ -176,7 +182,7 @@ impl Versions {
         for (module, version) in &self.versions {
             if self.stored.get(module) != Some(version) {
                 let version = i64::try_from(*version).unwrap_or(i64::MAX);
-                tx.execute(sql, params![module, version]).await?;
+                execute(tx, sql, params![module, version]).await?;
             }
         }
         Ok(())

@@ -8,29 +8,31 @@
 use super::{Schema, book};
 use crate::database::{Database, Tx, end};
 use crate::error::{Context, Error};
-use crate::old_names;
+use crate::old_names::{self, with_present_names};
 use crate::query::{has_table, rows};
-use crate::tables::{BOOKKEEPING, NODES_VIEW};
+use crate::tables::{BOOKKEEPING, NODES_TRIGGERS, NODES_VIEW};
 use quire_client::params;
 
 impl Schema {
     /// Returns the flattened schema of a database that has all updates. The text has tables,
-    /// indices, views and triggers, each sorted by name. A last statement records the number of
-    /// updates.
+    /// indices, views and triggers, each sorted by name. It sets `user_version` and
+    /// `application_id`, unless they are 0. A last statement records the number of updates. The text
+    /// has no other rows.
     ///
     /// # Errors
     ///
     /// [`Error::UpdateLevel`]: the database has more or fewer updates than this schema.
     /// [`Error::MissingUpdates`]: the updates recorded in the database have a gap.
     pub async fn dump(&self, database: &dyn Database) -> Result<String, Error> {
-        let mut tx = database.begin().await.within("failed to begin")?;
+        let tx = database.begin().await.within("failed to begin")?;
+        let mut tx = with_present_names(tx).await?;
         let text = dump(&mut *tx, self.len()).await;
         end(tx, text).await
     }
 }
 
 async fn dump(tx: &mut dyn Tx, expected: u64) -> Result<String, Error> {
-    if old_names::are_used(tx).await? {
+    if old_names::are_translated(tx) && !old_names::are_kept(tx).await? {
         return Err(Error::other("this database is of Quire 0.1: upgrade all its nodes first"));
     }
     let current = if has_table(tx, "quire_schema").await? { book::current(tx).await? } else { 0 };
@@ -50,20 +52,28 @@ async fn dump(tx: &mut dyn Tx, expected: u64) -> Result<String, Error> {
     // creates them itself.
     let shadows: Vec<String> =
         rows(tx, "SELECT name FROM pragma_table_list WHERE type = 'shadow'", params![]).await?;
+    let bookkeeping = BOOKKEEPING.map(|table| tx.gate_sql(table));
     let mut text = String::new();
     for kind in ["table", "index", "view", "trigger"] {
         for (_, name, table, sql) in found.iter().filter(|(of, ..)| of == kind) {
-            if BOOKKEEPING.contains(&table.as_str()) || shadows.contains(name) || sql == NODES_VIEW
-            {
+            let is_gates = sql == NODES_VIEW || NODES_TRIGGERS.contains(&sql.as_str());
+            if is_gates || bookkeeping.iter().any(|own| own == table) || shadows.contains(name) {
                 continue;
             }
             text += &if kind == "table" { format_table(sql) } else { sql.clone() };
             text += ";\n";
         }
     }
-    text += &format!(
-        "INSERT INTO quire_schema(version, updated_at) VALUES ({current}, strftime('%s'));\n"
-    );
+    for pragma in ["PRAGMA user_version", "PRAGMA application_id"] {
+        if let [value] = rows::<i64>(tx, pragma, params![]).await?[..]
+            && value != 0
+        {
+            text += &format!("{pragma} = {value};\n");
+        }
+    }
+    let table = tx.gate_sql("quire_schema");
+    text +=
+        &format!("INSERT INTO {table}(version, updated_at) VALUES ({current}, strftime('%s'));\n");
     Ok(text)
 }
 

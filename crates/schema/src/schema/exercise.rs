@@ -27,7 +27,8 @@ impl Schema {
             return Err(Error::other(text));
         }
         let database = Local::in_memory()?;
-        let mut schema = Schema { modules: self.modules.clone(), ..Schema::default() };
+        let (modules, is_strict) = (self.modules.clone(), self.is_strict);
+        let mut schema = Schema { modules, is_strict, ..Schema::default() };
         let mut before = schema.clone();
         before.trim(version - 1);
         before.ensure(&database).await?;

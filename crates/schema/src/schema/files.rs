@@ -1,18 +1,21 @@
-//! Updates as SQL files. An error names the file, the statement and the line.
+//! Updates as SQL files in a directory.
 //!
-//! *Invariant*: no statement of a file begins or ends a transaction.
+//! A *stray* file looks like an update, but is not applied because of its name. Applying it would
+//! raise the level above that of earlier releases, which read the same directory.
+//!
+//! *Invariant*: each entry that looks like an update is read, refused, or named as stray.
 
+use std::ffi::OsString;
 use std::path::Path;
 
 use super::update::Module;
-use crate::database::Tx;
-use crate::error::{DatabaseError, Error};
-use quire_client::sql;
+use crate::error::Error;
+use crate::statement::is_listed;
 
 const FILES_MAX: usize = 9999;
 
-/// An error shows at most this many characters of a statement's first line.
-const SHOWN_MAX: usize = 80;
+/// Extensions of the copies that editors and merge tools leave.
+const LEFTOVERS: &str = "bak orig rej swo swp tmp";
 
 /// Returns the number in `NNNN_WORDS.sql`.
 pub(super) fn parse_name(file: &str) -> Result<u64, Error> {
@@ -31,66 +34,71 @@ pub(super) fn parse_name(file: &str) -> Result<u64, Error> {
     })
 }
 
+fn failed(path: &Path, error: &std::io::Error) -> Error {
+    Error::File(format!("{}: {error}", path.display()))
+}
+
+/// Returns the sorted names in a directory, without hidden files and editors' leftovers.
+fn names(dir: &Path) -> Result<Vec<OsString>, Error> {
+    let mut names = Vec::new();
+    for entry in std::fs::read_dir(dir).map_err(|error| failed(dir, &error))? {
+        let name = entry.map_err(|error| failed(dir, &error))?.file_name();
+        let text = name.to_string_lossy();
+        let is_leftover = text.rsplit_once('.').is_some_and(|(_, end)| is_listed(end, LEFTOVERS));
+        if !(text.starts_with('.') || text.ends_with(['~', '#']) || is_leftover) {
+            names.push(name);
+        }
+    }
+    names.sort();
+    Ok(names)
+}
+
+/// Returns the names in a directory that [`Module::read`] skips, although they look like updates:
+/// `0002_b.SQL`, `0002_b.sql.txt`, or a directory `0002_b`.
+///
+/// # Errors
+///
+/// The directory cannot be read.
+pub fn stray_files(dir: &Path) -> Result<Vec<String>, Error> {
+    let is_stray = |name: &OsString| {
+        let text = name.to_string_lossy();
+        let words = text.trim_start_matches(|c: char| c.is_ascii_digit());
+        let is_numbered =
+            words.len() < text.len() && (words.is_empty() || words.starts_with(['_', '-']));
+        let is_sql = text.split('.').skip(1).any(|end| is_listed(end.trim(), "sql"));
+        (is_numbered || is_sql) && !name.to_str().is_some_and(|name| name.ends_with(".sql"))
+    };
+    let strays = names(dir)?.into_iter().filter(is_stray);
+    Ok(strays.map(|name| name.to_string_lossy().into_owned()).collect())
+}
+
 impl Module {
-    /// Reads the SQL files of a directory as a module, like [`Module::files`]. Files that do not
-    /// end in `.sql` are ignored.
+    /// Reads the SQL files of a directory as a module, like [`Module::files`]. Skips hidden files,
+    /// and files that do not end in `.sql`. Logs a warning for each of the [`stray_files`].
     ///
     /// # Errors
     ///
     /// The directory or a file cannot be read, or an error of [`Module::files`].
     pub fn read(name: &str, dir: &Path) -> Result<Module, Error> {
-        let failed = |path: &Path, error| Error::File(format!("{}: {error}", path.display()));
         let mut files = Vec::new();
-        for entry in std::fs::read_dir(dir).map_err(|error| failed(dir, error))? {
-            let path = entry.map_err(|error| failed(dir, error))?.path();
-            let Some(file) = path.file_name().and_then(|file| file.to_str()) else { continue };
-            if !file.ends_with(".sql") {
-                continue;
-            }
+        for file in names(dir)? {
+            let Some(file) = file.to_str().filter(|file| file.ends_with(".sql")) else { continue };
             if files.len() == FILES_MAX {
                 let text = format!("{} has more than {FILES_MAX} updates", dir.display());
                 return Err(Error::File(text));
             }
-            let text = std::fs::read_to_string(&path).map_err(|error| failed(&path, error))?;
+            let path = dir.join(file);
+            let text = std::fs::read_to_string(&path).map_err(|error| failed(&path, &error))?;
             files.push((file.to_owned(), text));
         }
+        for file in stray_files(dir)? {
+            tracing::warn!(
+                ?dir,
+                file,
+                "this file is not applied: an update is named NNNN_WORDS.sql"
+            );
+        }
         Module::files(name, files)
-    }
-}
-
-/// Runs the statements of a text in order.
-///
-/// # Errors
-///
-/// [`Error::Statement`]: a statement failed. The statements before it were executed.
-pub async fn script(tx: &mut dyn Tx, file: &str, text: &str) -> Result<(), Error> {
-    // Some editors begin a file with a byte order mark.
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    for (number, piece) in (1..).zip(sql::pieces(text)) {
-        let done = match sql::control(piece.text) {
-            Some(sql::Control::Begin | sql::Control::Commit | sql::Control::Rollback) => {
-                let text = "the file already runs in a transaction: remove BEGIN, COMMIT and \
-                            ROLLBACK";
-                Err(DatabaseError::refused(text))
-            }
-            _ => tx.execute(piece.text, Vec::new()).await,
-        };
-        done.map_err(|cause| Error::Statement {
-            file: file.to_owned(),
-            number,
-            line: piece.line,
-            statement: shown(piece.text),
-            cause,
-        })?;
-    }
-    Ok(())
-}
-
-fn shown(statement: &str) -> String {
-    let line = statement.lines().next().unwrap_or_default().trim_end();
-    match line.char_indices().nth(SHOWN_MAX) {
-        Some((end, _)) => format!("{}...", line.get(..end).unwrap_or_default()),
-        None => line.to_owned(),
     }
 }
 

@@ -6,7 +6,10 @@
 //! | file | content |
 //! |---|---|
 //! | `update` | one update; a module of updates |
-//! | `files` | updates as numbered SQL files, with errors that name the file and line |
+//! | `files` | updates as numbered SQL files in a directory |
+//! | `script` | runs the statements of one update, its PRAGMAs among them |
+//! | `rebuild` | finds the rebuilds of tables in a file |
+//! | `old_tables` | updates that use the tables of Quire 0.1 |
 //! | `book` | the tables that record updates and patches |
 //! | `patch` | the patch file, which runs once |
 //! | `dump` | a whole schema as one text |
@@ -21,7 +24,10 @@ mod dump;
 #[cfg(feature = "local")]
 mod exercise;
 mod files;
+mod old_tables;
 mod patch;
+mod rebuild;
+mod script;
 mod update;
 
 use std::collections::BTreeMap;
@@ -32,12 +38,14 @@ use futures::future::BoxFuture;
 
 use super::database::{Database, Tx, end};
 use super::error::{Context, Error};
-use super::old_names::with_present_names;
+use super::old_names::{self, with_present_names};
 use super::tables;
 use quire_disk::Disk;
 
-pub use files::script;
+pub use files::stray_files;
 use patch::PatchFile;
+use script::Script;
+pub use script::script;
 pub use update::{Module, Update};
 
 /// Name of the module with Quire's own updates.
@@ -95,6 +103,7 @@ pub struct Schema {
     hook: Option<Hook>,
     finish: Option<Finish>,
     patch: Option<PatchFile>,
+    is_strict: bool,
 }
 
 impl Schema {
@@ -118,8 +127,8 @@ impl Schema {
     ///
     /// # Errors
     ///
-    /// Another module has the same name, the module's baseline ([`Module::with_baseline`]) exceeds
-    /// its number of updates, or an update redefines a table of the gate.
+    /// Another module has the same name, or the module's baseline ([`Module::with_baseline`])
+    /// exceeds its number of updates.
     pub fn add_module(&mut self, module: Module) -> Result<(), Error> {
         if self.modules.iter().any(|known| known.name() == module.name()) {
             let text = format!("there are two modules of updates named {}", module.name());
@@ -129,14 +138,6 @@ impl Schema {
             let (baseline, updates) = (module.baseline, module.len());
             let text = format!("the baseline is {baseline}, but there are only {updates} updates");
             return Err(Error::other(text));
-        }
-        for update in module.updates().iter().filter(|_| module.name() != OWN_MODULE) {
-            if let Some(table) = update.text().and_then(tables::redefined_in) {
-                return Err(Error::other(format!(
-                    "{}: the table {table} belongs to the schema gate: choose another name",
-                    update.name()
-                )));
-            }
         }
         self.modules.push(module);
         Ok(())
@@ -205,6 +206,13 @@ impl Schema {
         self.patch = Some(PatchFile { disk, path: path.to_owned(), shown: shown.into() });
     }
 
+    /// Refuses an update or a flattened schema with a part that has no effect, such as the rest of
+    /// a file after an unclosed comment. By default such a part is only logged as a warning. A
+    /// patch file is always run strictly.
+    pub fn strict(&mut self) {
+        self.is_strict = true;
+    }
+
     /// Sets the [`Check`].
     pub fn check(&mut self, check: Check) {
         self.check = Some(check);
@@ -229,7 +237,10 @@ impl Schema {
     /// outcome of the commit is unknown. If the outcome is unknown, call this function again: it
     /// applies only missing updates.
     pub async fn ensure(&self, database: &dyn Database) -> Result<u64, Error> {
-        self.ensure_in(Schema::begin(database).await?).await
+        match self.ensure_in(Schema::begin(database).await?).await {
+            Err(error) => self.retry_with_old_tables(database, error).await,
+            done => done,
+        }
     }
 
     /// Begins the transaction for [`Schema::ensure_in`].
@@ -270,6 +281,7 @@ impl Schema {
         book::ensure_tables(tx).await?;
         let initial = book::current(tx).await?;
         let digests = book::check_digests(tx, &self.modules).await?;
+        self.check_names(tx).await?;
         if let Some(check) = &self.check {
             check(initial, tx).await?;
         }
@@ -282,7 +294,8 @@ impl Schema {
         {
             allow_long_change(tx).await?;
             self.call_hook(Change::Fresh, tx).await?;
-            script(tx, "the fresh schema", fresh).await.within("cannot apply fresh schema")?;
+            let done = Script::new(tx, "the fresh schema", self.is_strict).run(fresh).await;
+            done.within("cannot apply fresh schema")?;
             current = book::current(tx).await?;
             if current == 0 {
                 current = self.len();
@@ -310,6 +323,24 @@ impl Schema {
         Ok(initial)
     }
 
+    /// Refuses a missing update that redefines a table of the gate.
+    async fn check_names(&self, tx: &mut dyn Tx) -> Result<(), Error> {
+        for module in self.modules.iter().filter(|module| module.name() != OWN_MODULE) {
+            for (version, update) in (1..).zip(module.updates()) {
+                let Some(table) = update.text().and_then(tables::redefined_in) else { continue };
+                let is_applications = old_names::are_translated(tx)
+                    && old_names::taken(tx).await?.contains(&table.to_ascii_lowercase());
+                if !is_applications && version > book::applied(tx, module.name()).await? {
+                    return Err(Error::other(format!(
+                        "{}: the table {table} belongs to the schema gate: choose another name",
+                        update.name()
+                    )));
+                }
+            }
+        }
+        Ok(())
+    }
+
     async fn update(
         &self,
         tx: &mut dyn Tx,
@@ -317,6 +348,7 @@ impl Schema {
         mut versions: book::Versions,
         has_baseline: bool,
     ) -> Result<(), Error> {
+        let mut texts = Vec::new();
         for module in &self.modules {
             let applied = versions.of(module.name());
             let baseline = if has_baseline && applied == 0 { module.baseline } else { 0 };
@@ -329,14 +361,16 @@ impl Schema {
                     tracing::info!(module = of, update = name, "the baseline contains this update");
                 } else {
                     tracing::info!(module = of, update = name, "an update is applied");
-                    let done = update.run(tx).await;
+                    let done = update.run(tx, self.is_strict).await;
                     done.within(format!("failed to apply update {current}"))?;
+                    texts.extend(update.text());
                 }
                 current += 1;
                 book::insert(tx, current).await?;
                 versions.set(module.name(), version);
             }
         }
+        self.check_references(tx, &texts).await?;
         versions.write(tx).await
     }
 

@@ -12,11 +12,11 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::files::script;
+use super::script::Script;
 use super::{Change, Hook, book};
 use crate::database::Tx;
 use crate::error::{Context, Error};
-use crate::query::{count, has_table};
+use crate::query::{count_own, execute, has_table};
 use quire_client::params;
 use quire_disk::{self, Disk};
 
@@ -82,10 +82,11 @@ impl Patch {
         if let Some(hook) = hook {
             hook(Change::Patch, tx).await.within("failed to execute hook")?;
         }
-        script(tx, &self.file.path, &self.text).await?;
+        // The file is removed afterwards, so no part of it may be skipped.
+        Script::new(tx, &self.file.path, true).run(&self.text).await?;
         book::ensure_tables(tx).await?;
         let sql = "INSERT INTO quire_schema_patches(digest, run_at) VALUES (?, strftime('%s'))";
-        tx.execute(sql, params![&self.digest]).await?;
+        execute(tx, sql, params![&self.digest]).await?;
         Ok(())
     }
 
@@ -94,7 +95,7 @@ impl Patch {
             return Ok(false);
         }
         let sql = "SELECT count(*) FROM quire_schema_patches WHERE digest = ?";
-        Ok(count(tx, sql, params![&self.digest]).await? > 0)
+        Ok(count_own(tx, sql, params![&self.digest]).await? > 0)
     }
 
     /// Removes the file. If the removal fails, the next start removes the file without running it

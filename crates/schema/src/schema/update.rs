@@ -7,7 +7,8 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::files::{parse_name, script};
+use super::files::parse_name;
+use super::script::Script;
 use crate::database::Tx;
 use crate::error::Error;
 
@@ -49,6 +50,9 @@ impl Update {
     /// The function may run more than once, each time in a new transaction. Only one of these
     /// transactions is committed. So the function's effects outside of the transaction must be safe
     /// to repeat. The function has no time limit, and other writers wait for it.
+    ///
+    /// To rebuild a table, the function first runs `PRAGMA foreign_keys = OFF`. Foreign keys are
+    /// switched on and checked after the function.
     pub fn function(
         name: &str,
         work: impl for<'t> Fn(&'t mut dyn Tx) -> BoxFuture<'t, Result<(), Error>>
@@ -79,10 +83,14 @@ impl Update {
         Some(format!("{:032x}", xxh3_128(text.as_bytes())))
     }
 
-    pub(super) async fn run(&self, tx: &mut dyn Tx) -> Result<(), Error> {
+    pub(super) async fn run(&self, tx: &mut dyn Tx, is_strict: bool) -> Result<(), Error> {
+        let mut script = Script::new(tx, &self.name, is_strict);
         match &self.work {
-            UpdateBody::Sql(text) => script(tx, &self.name, text).await,
-            UpdateBody::Function(work) => work(tx).await,
+            UpdateBody::Sql(text) => script.run(text).await,
+            UpdateBody::Function(work) => {
+                let done = work(&mut script).await;
+                script.finish(done).await
+            }
         }
     }
 }

@@ -1,0 +1,197 @@
+//! Switches foreign keys off and on within a migration's transaction, and checks them afterwards.
+//!
+//! SQLite ignores `PRAGMA foreign_keys` in a transaction, but obeys `SQLITE_DBCONFIG_ENABLE_FKEY`
+//! there. A node and `Local` set that option for the statements [`OFF`] and [`ON`]. Other servers
+//! refuse or ignore these statements, so each switch is read back.
+//!
+//! *Invariant*: a statement that must run without foreign keys never fires an ON DELETE or ON
+//! UPDATE action. If the server cannot switch, a statement that could fire one is refused.
+
+use std::collections::BTreeMap;
+
+use serde::de::DeserializeOwned;
+
+use super::database::Tx;
+use super::error::{DatabaseError, DatabaseErrorKind};
+use super::statement::{self, Use};
+use quire_client::sql::{self, Verb};
+use quire_client::{Value, params};
+
+const OFF: &str = "PRAGMA quire_foreign_keys = OFF";
+const ON: &str = "PRAGMA quire_foreign_keys = ON";
+
+/// Returns the setting that `sql` asks for, if it is a migration's switch of foreign keys.
+#[doc(hidden)]
+#[inline]
+pub fn foreign_keys_switch(sql: &str) -> Option<bool> {
+    match sql {
+        OFF => Some(false),
+        ON => Some(true),
+        _ => None,
+    }
+}
+
+/// Result of `PRAGMA foreign_key_check` for one table.
+enum Checked {
+    /// Number of references to missing rows, and the parent table of one such reference.
+    Orphans(u64, String),
+    /// SQLite's error for a foreign key that does not name a unique key of its parent.
+    Mismatch(String),
+}
+
+/// State of the foreign keys during one update.
+#[derive(Default)]
+pub(super) struct ForeignKeys {
+    /// Setting before the update's first switch.
+    was_on: Option<bool>,
+    /// Each child table as it was when foreign keys were first switched off.
+    before: Option<BTreeMap<String, Checked>>,
+    /// True while the update wants foreign keys off.
+    wants_off: bool,
+    /// True while the update wants foreign keys off, but the server has left them on.
+    is_stuck: bool,
+}
+
+impl ForeignKeys {
+    pub(super) fn wants_off(&self) -> bool {
+        self.wants_off
+    }
+
+    pub(super) async fn set(&mut self, tx: &mut dyn Tx, on: bool) -> Result<(), DatabaseError> {
+        let is_on = are_on(tx).await?;
+        let was_on = *self.was_on.get_or_insert(is_on);
+        (self.wants_off, self.is_stuck) = (!on, false);
+        if on == is_on {
+            return Ok(());
+        }
+        if was_on && self.before.is_none() {
+            // This changes nothing. But a client never returns a connection to its pool after a
+            // statement that sets `foreign_keys`.
+            tx.execute("PRAGMA foreign_keys = ON", params![]).await?;
+            self.before = Some(check_all(tx).await?);
+        }
+        match tx.execute(if on { ON } else { OFF }, params![]).await {
+            Err(error) if error.kind != DatabaseErrorKind::Refused => return Err(error),
+            _ if are_on(tx).await? == on => {}
+            _ if on && was_on => {
+                return Err(DatabaseError::refused("foreign keys cannot be switched on"));
+            }
+            _ => self.is_stuck = !on,
+        }
+        Ok(())
+    }
+
+    /// Refuses a statement that could change child rows because the server cannot switch.
+    pub(super) async fn admit(&self, tx: &mut dyn Tx, text: &str) -> Result<(), DatabaseError> {
+        if !self.is_stuck {
+            return Ok(());
+        }
+        let dropped = statement::tables(text).into_iter().find(|(how, _)| *how == Use::Drop);
+        let replaces = |word: &str| statement::is_listed(word, "REPLACE UPDATE");
+        let parent = match (Verb::of(text), dropped) {
+            (_, Some((_, table))) => Some(table),
+            // These statements can reach any table through triggers.
+            (Verb::Update | Verb::Delete | Verb::With, _) => None,
+            (Verb::Insert, _) if sql::words(text).any(replaces) => None,
+            _ => return Ok(()),
+        };
+        let query = "SELECT DISTINCT t.name FROM sqlite_master t, pragma_foreign_key_list(t.name) k \
+                     WHERE t.type = 'table' AND t.name <> 'quire_node_levels' \
+                     AND coalesce(k.\"table\" = ? COLLATE NOCASE, 1) \
+                     AND (k.on_delete NOT IN ('NO ACTION', 'RESTRICT') \
+                     OR k.on_update NOT IN ('NO ACTION', 'RESTRICT'))";
+        for child in rows::<String>(tx, query, params![parent]).await? {
+            let query = format!("SELECT 1 FROM \"{}\" LIMIT 1", child.replace('"', "\"\""));
+            if !tx.query(&query, params![]).await?.rows.is_empty() {
+                return Err(DatabaseError::refused(format!(
+                    "this could delete or change rows of {child}, because the server cannot \
+                     switch foreign keys off in a migration: first upgrade all nodes to a Quire \
+                     after 0.14"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Restores the setting from before the update.
+    pub(super) async fn restore(&mut self, tx: &mut dyn Tx) -> Result<(), DatabaseError> {
+        match self.was_on {
+            Some(on) => self.set(tx, on).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Fails if the update has left references to missing rows. References that were already broken
+    /// do not count. Returns SQLite's error if the update has left a table that cannot be checked.
+    pub(super) async fn check(&self, tx: &mut dyn Tx) -> Result<Option<String>, DatabaseError> {
+        let Some(before) = &self.before else { return Ok(None) };
+        let after = check_all(tx).await?;
+        let orphans = |checked: &Checked| match checked {
+            Checked::Orphans(count, _) => *count,
+            Checked::Mismatch(_) => 0,
+        };
+        // A renamed table takes its broken references to its new name.
+        let gone = before.iter().filter(|(table, _)| !after.contains_key(*table));
+        let renamed: u64 = gone.map(|(_, checked)| orphans(checked)).sum();
+        let mut mismatch = None;
+        for (table, checked) in &after {
+            match (before.get(table), checked) {
+                (Some(Checked::Mismatch(_)), _) => {}
+                (_, Checked::Mismatch(text)) => mismatch = Some(text.clone()),
+                (earlier, Checked::Orphans(count, parent)) => {
+                    let more = count.saturating_sub(earlier.map_or(renamed, orphans));
+                    if more > 0 {
+                        return Err(DatabaseError::refused(format!(
+                            "FOREIGN KEY constraint failed: the file leaves {more} rows of {table} \
+                             without their row in {parent}; keep those parent rows, or delete the \
+                             child rows in the file"
+                        )));
+                    }
+                }
+            }
+        }
+        Ok(mismatch)
+    }
+}
+
+async fn rows<T: DeserializeOwned>(
+    tx: &mut dyn Tx,
+    sql: &str,
+    params: Vec<Value>,
+) -> Result<Vec<T>, DatabaseError> {
+    Ok(tx.query(sql, params).await?.to()?)
+}
+
+async fn are_on(tx: &mut dyn Tx) -> Result<bool, DatabaseError> {
+    Ok(rows::<i64>(tx, "PRAGMA foreign_keys", params![]).await? == [1])
+}
+
+/// Returns the tables with a foreign key to `parent`. For `None`, any parent counts.
+pub(super) async fn children(
+    tx: &mut dyn Tx,
+    parent: Option<&str>,
+) -> Result<Vec<String>, DatabaseError> {
+    let query = "SELECT DISTINCT t.name FROM sqlite_master t, pragma_foreign_key_list(t.name) k \
+                 WHERE t.type = 'table' AND coalesce(k.\"table\" = ? COLLATE NOCASE, 1)";
+    rows(tx, query, params![parent]).await
+}
+
+/// Checks table by table, because one mismatch ends a check of the whole database.
+async fn check_all(tx: &mut dyn Tx) -> Result<BTreeMap<String, Checked>, DatabaseError> {
+    let query = "SELECT count(*), coalesce(min(parent), '') FROM pragma_foreign_key_check(?)";
+    let mut all = BTreeMap::new();
+    for table in children(tx, None).await? {
+        let checked = match rows::<(u64, String)>(tx, query, params![&table]).await {
+            Ok(mut found) => {
+                let (count, parent) = found.pop().unwrap_or_default();
+                Checked::Orphans(count, parent)
+            }
+            Err(error) if error.text.contains("foreign key mismatch") => {
+                Checked::Mismatch(error.text)
+            }
+            Err(error) => return Err(error),
+        };
+        all.insert(table.to_ascii_lowercase(), checked);
+    }
+    Ok(all)
+}

@@ -1,0 +1,260 @@
+//! Runs the statements of one update, patch file or flattened schema. An error names the file, the
+//! statement and the line.
+//!
+//! SQLite silently skips some parts of a text. Such a part is a *doubt*: an error for a strict
+//! schema, and otherwise a warning, because earlier releases have accepted the file.
+//!
+//! *Invariant*: no statement begins or ends a transaction. Each statement takes effect, fails, or
+//! is named in the log.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use super::rebuild::Rebuilds;
+use crate::database::{Answer, Tx};
+use crate::error::{Context, DatabaseError, DatabaseErrorKind, Error};
+use crate::foreign_keys::{self, ForeignKeys, foreign_keys_switch};
+use crate::statement::{Pragma, is_listed};
+use quire_client::sql::{self, Verb};
+use quire_client::{Rows, Value, params};
+
+/// An error shows at most this many characters of a statement's first line.
+const SHOWN_MAX: usize = 80;
+
+/// PRAGMAs that change no data, and that a node accepts and ignores. In a transaction, plain SQLite
+/// ignores them, refuses them, or answers with a row.
+const HARMLESS: &str = "analysis_limit busy_timeout encoding journal_mode journal_size_limit \
+                        locking_mode mmap_size page_size secure_delete synchronous temp_store \
+                        threads wal_autocheckpoint wal_checkpoint";
+
+/// Boolean PRAGMAs that outlast a transaction. All are off on a new connection.
+const LASTING: &str = "case_sensitive_like ignore_check_constraints legacy_alter_table query_only \
+                       recursive_triggers";
+
+/// Runs the statements of a text in order.
+///
+/// `PRAGMA foreign_keys` takes effect, until the end of the text at most. The DROP TABLE of a
+/// table's rebuild keeps the child rows even without that PRAGMA.
+///
+/// # Errors
+///
+/// [`Error::Statement`]: a statement failed. The statements before it were executed. Another error:
+/// the text has broken a foreign key while foreign keys were off. The caller must roll back then.
+pub async fn script(tx: &mut dyn Tx, file: &str, text: &str) -> Result<(), Error> {
+    let mut script = Script::new(tx, file, false);
+    let done = script.run_text(text).await;
+    // The caller owns the transaction, and may want its other settings to last.
+    script.lasting.clear();
+    script.finish(done).await
+}
+
+/// Transaction as one file or one update in Rust sees it.
+pub(super) struct Script<'a> {
+    tx: &'a mut dyn Tx,
+    file: &'a str,
+    is_strict: bool,
+    keys: ForeignKeys,
+    /// Names of the [`LASTING`] PRAGMAs that are on.
+    lasting: Vec<String>,
+}
+
+impl<'a> Script<'a> {
+    pub(super) fn new(tx: &'a mut dyn Tx, file: &'a str, is_strict: bool) -> Script<'a> {
+        Script { tx, file, is_strict, keys: ForeignKeys::default(), lasting: Vec::new() }
+    }
+
+    /// Runs a whole file.
+    pub(super) async fn run(mut self, text: &str) -> Result<(), Error> {
+        let done = self.run_text(text).await;
+        self.finish(done).await
+    }
+
+    /// Restores the connection's settings, so that the next update does not depend on this one.
+    /// Then checks the foreign keys, unless `done` is an error.
+    pub(super) async fn finish(mut self, done: Result<(), Error>) -> Result<(), Error> {
+        let restored = self.restore().await;
+        done?;
+        restored.within(self.file)?;
+        match self.keys.check(self.tx).await.within(self.file)? {
+            Some(mismatch) => self.doubt(&mismatch).within(self.file),
+            None => Ok(()),
+        }
+    }
+
+    async fn restore(&mut self) -> Result<(), DatabaseError> {
+        self.keys.restore(self.tx).await?;
+        for name in &self.lasting {
+            self.tx.execute(&format!("PRAGMA {name} = OFF"), params![]).await?;
+        }
+        Ok(())
+    }
+
+    fn doubt(&self, text: &str) -> Result<(), DatabaseError> {
+        if self.is_strict {
+            return Err(DatabaseError::refused(text));
+        }
+        tracing::warn!(file = self.file, cause = text, "a part of this file has no effect");
+        Ok(())
+    }
+
+    async fn run_text(&mut self, text: &str) -> Result<(), Error> {
+        // Some editors begin a file with a byte order mark.
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        if let Err(skipped) = sql::check_script(text) {
+            self.doubt(&skipped).within(self.file)?;
+        }
+        if let Some((before, _)) = text.split_once('\0') {
+            let line = before.matches('\n').count() + 1;
+            let nul = format!("line {line} has a NUL character, where SQLite stops reading");
+            self.doubt(&nul).within(self.file)?;
+        }
+        let rebuilds = Rebuilds::of(text);
+        for (number, piece) in (1..).zip(sql::pieces(text)) {
+            let done = self.run_piece(piece.text, number, &rebuilds).await;
+            done.map_err(|cause| Error::Statement {
+                file: self.file.to_owned(),
+                number,
+                line: piece.line,
+                statement: shown(piece.text),
+                cause,
+            })?;
+        }
+        Ok(())
+    }
+
+    async fn run_piece(
+        &mut self,
+        text: &str,
+        number: usize,
+        rebuilds: &Rebuilds<'_>,
+    ) -> Result<(), DatabaseError> {
+        use sql::Control::{Begin, Commit, Rollback};
+        if matches!(sql::control(text), Some(Begin | Commit | Rollback)) {
+            let text = "the file already runs in a transaction: remove BEGIN, COMMIT and ROLLBACK";
+            return Err(DatabaseError::refused(text));
+        }
+        if let Some(table) = rebuilds.dropped_by(number).filter(|_| !self.keys.wants_off()) {
+            let children = foreign_keys::children(self.tx, Some(table)).await?;
+            let is_refilled = children.iter().any(|child| rebuilds.refills(number, child));
+            if !children.is_empty() && !is_refilled {
+                tracing::info!(file = self.file, table, "a table is rebuilt: its child rows stay");
+                self.keys.set(self.tx, false).await?;
+                self.run_statement(text, params![]).await?;
+                return self.keys.restore(self.tx).await;
+            }
+        }
+        // Alembic records its version with INSERT ... RETURNING.
+        if matches!(Verb::of(text), Verb::Insert | Verb::Update | Verb::Delete)
+            && sql::words(text).any(|word| is_listed(word, "RETURNING"))
+        {
+            return self.query(text, params![]).await.map(drop);
+        }
+        self.run_statement(text, params![]).await.map(drop)
+    }
+
+    async fn run_statement(
+        &mut self,
+        text: &str,
+        params: Vec<Value>,
+    ) -> Result<u64, DatabaseError> {
+        let Some(pragma) = Pragma::parse(text) else {
+            self.keys.admit(self.tx, text).await?;
+            return self.tx.execute(text, params).await;
+        };
+        if self.switch(text).await? {
+            return Ok(0);
+        }
+        let name = pragma.name;
+        if is_listed(name, HARMLESS) {
+            tracing::info!(file = self.file, name, "a migration skips this PRAGMA");
+            return Ok(0);
+        }
+        if let Some(value) = pragma.value.as_deref().filter(|_| is_listed(name, "auto_vacuum")) {
+            let is_on = self.number("PRAGMA auto_vacuum", params![]).await? != 0;
+            let wants_on = is_listed(value, "1 2 full incremental");
+            if is_on != wants_on {
+                let cause = "PRAGMA auto_vacuum needs a VACUUM, which no migration can run: send \
+                             both with `quire sql`";
+                return self.doubt(cause).map(|()| 0);
+            }
+        }
+        let changed = self.tx.execute(text, params).await?;
+        // A node refuses an unknown PRAGMA, but plain SQLite ignores it.
+        let known = "SELECT count(*) FROM pragma_pragma_list WHERE name = lower(?)";
+        match self.number(known, params![name]).await {
+            Ok(0) => self.doubt(&format!("SQLite has no PRAGMA {name}"))?,
+            Err(error) if error.kind != DatabaseErrorKind::Refused => return Err(error),
+            // An old SQLite does not have the list.
+            _ => {}
+        }
+        Ok(changed)
+    }
+
+    /// Runs a statement that sets foreign keys, and returns true. Otherwise only notes a setting
+    /// that must be restored, and returns false.
+    async fn switch(&mut self, text: &str) -> Result<bool, DatabaseError> {
+        let Some(pragma) = Pragma::parse(text) else { return Ok(false) };
+        let Some(on) = pragma.switch() else { return Ok(false) };
+        if is_listed(pragma.name, "foreign_keys") || foreign_keys_switch(text).is_some() {
+            return self.keys.set(self.tx, on).await.map(|()| true);
+        }
+        if is_listed(pragma.name, LASTING) {
+            self.lasting.retain(|name| !name.eq_ignore_ascii_case(pragma.name));
+            self.lasting.extend(on.then(|| pragma.name.to_owned()));
+        }
+        Ok(false)
+    }
+
+    async fn number(&mut self, query: &str, params: Vec<Value>) -> Result<i64, DatabaseError> {
+        let mut numbers: Vec<i64> = self.tx.query(query, params).await?.to()?;
+        Ok(numbers.pop().unwrap_or_default())
+    }
+}
+
+impl Tx for Script<'_> {
+    fn execute<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, u64> {
+        Box::pin(self.run_statement(sql, params))
+    }
+
+    fn query<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, Rows> {
+        Box::pin(async move {
+            if self.switch(sql).await? {
+                return Ok(Rows::new(Vec::new(), Vec::new()));
+            }
+            self.keys.admit(self.tx, sql).await?;
+            self.tx.query(sql, params).await
+        })
+    }
+
+    fn exempt(&mut self) -> Answer<'_, ()> {
+        self.tx.exempt()
+    }
+
+    fn set_statement_timeout(&mut self, limit: Duration) {
+        self.tx.set_statement_timeout(limit);
+    }
+
+    fn set_patience(&mut self, limit: Duration) {
+        self.tx.set_statement_timeout(limit);
+    }
+
+    fn gate_sql<'s>(&self, sql: &'s str) -> Cow<'s, str> {
+        self.tx.gate_sql(sql)
+    }
+
+    fn commit(self: Box<Self>) -> Answer<'static, ()> {
+        Box::pin(std::future::ready(Err(DatabaseError::refused("an update cannot commit"))))
+    }
+
+    fn rollback(self: Box<Self>) -> Answer<'static, ()> {
+        Box::pin(std::future::ready(Err(DatabaseError::refused("an update cannot roll back"))))
+    }
+}
+
+fn shown(statement: &str) -> String {
+    let line = statement.lines().next().unwrap_or_default().trim_end();
+    match line.char_indices().nth(SHOWN_MAX) {
+        Some((end, _)) => format!("{}...", line.get(..end).unwrap_or_default()),
+        None => line.to_owned(),
+    }
+}

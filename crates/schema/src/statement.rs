@@ -1,0 +1,231 @@
+//! Reads single statements: the setting of a PRAGMA, and the tables that a statement names.
+//!
+//! *Invariant*: the functions are pure, and accept any text. SQLite reports syntax errors.
+
+use quire_client::sql::{self, Verb};
+
+/// Word, sign, string or quoted name.
+#[derive(Clone, Copy, Debug)]
+struct Token<'a> {
+    /// Text without its quotes.
+    text: &'a str,
+    is_quoted: bool,
+}
+
+impl Token<'_> {
+    /// True for a keyword or sign in `any`, a list with spaces between its items.
+    fn is(&self, any: &str) -> bool {
+        !self.is_quoted && is_listed(self.text, any)
+    }
+}
+
+/// True when `word` is in `list`, which has spaces between its items. Ignores case.
+pub(super) fn is_listed(word: &str, list: &str) -> bool {
+    list.split(' ').any(|one| one.eq_ignore_ascii_case(word))
+}
+
+fn is_word(c: char) -> bool {
+    c.is_ascii_alphanumeric() || c == '_' || c == '$' || !c.is_ascii()
+}
+
+/// Returns the tokens of one statement, without comments and semicolons.
+fn tokens(statement: &str) -> Vec<Token<'_>> {
+    let (mut rest, mut found) = (sql::skip_blank(statement), Vec::new());
+    while let Some(first) = rest.chars().next() {
+        let is_quoted = "'\"`[".contains(first);
+        let (text, after) = if is_quoted {
+            split_quoted(rest.get(1..).unwrap_or_default(), if first == '[' { ']' } else { first })
+        } else if is_word(first) {
+            rest.split_at(rest.find(|c| !is_word(c)).unwrap_or(rest.len()))
+        } else {
+            rest.split_at(1)
+        };
+        found.push(Token { text, is_quoted });
+        rest = sql::skip_blank(after);
+    }
+    found
+}
+
+/// Splits a text at its closing quote. A doubled quote does not close the text.
+fn split_quoted(text: &str, close: char) -> (&str, &str) {
+    let mut rest = text;
+    while let Some((_, after)) = rest.split_once(close) {
+        match after.strip_prefix(close).filter(|_| close != ']') {
+            Some(more) => rest = more,
+            None => return (text.get(..text.len() - after.len() - 1).unwrap_or_default(), after),
+        }
+    }
+    (text, "")
+}
+
+/// Returns the name at the start of `tokens`, without its schema, and the tokens after the name.
+fn split_name<'a, 't>(tokens: &'t [Token<'a>]) -> Option<(&'a str, &'t [Token<'a>])> {
+    match tokens {
+        [_, dot, name, rest @ ..] if dot.is(".") => Some((name.text, rest)),
+        [name, rest @ ..] => Some((name.text, rest)),
+        [] => None,
+    }
+}
+
+/// PRAGMA statement.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Pragma<'a> {
+    pub(super) name: &'a str,
+    pub(super) value: Option<String>,
+}
+
+impl<'a> Pragma<'a> {
+    /// Reads a text that is exactly one well-formed PRAGMA.
+    pub(super) fn parse(statement: &'a str) -> Option<Pragma<'a>> {
+        if Verb::of(statement) != Verb::Pragma || sql::pieces(statement).nth(1).is_some() {
+            return None;
+        }
+        let tokens = tokens(statement);
+        let (name, rest) = split_name(tokens.get(1..)?)?;
+        let value = match rest {
+            [] => return Some(Pragma { name, value: None }),
+            [open, value @ .., close] if open.is("(") && close.is(")") => value,
+            [equals, again, value @ ..] if equals.is("=") && again.is("=") => value,
+            [equals, value @ ..] if equals.is("=") => value,
+            _ => return None,
+        };
+        let (sign, value) = match value {
+            [sign, number @ ..] if sign.is("+ -") => (sign.text.trim_matches('+'), number),
+            value => ("", value),
+        };
+        let value = match value {
+            [value] => value,
+            [whole, dot, _] if dot.is(".") => whole,
+            _ => return None,
+        };
+        Some(Pragma { name, value: Some(format!("{sign}{}", value.text)) })
+    }
+
+    /// Returns the value of a boolean PRAGMA by SQLite's rules: an unknown word means false.
+    pub(super) fn switch(&self) -> Option<bool> {
+        let value = self.value.as_deref()?.to_ascii_lowercase();
+        let (digits, radix) = value.strip_prefix("0x").map_or((&*value, 10), |hex| (hex, 16));
+        let digits = digits.split(|c: char| !c.is_digit(radix)).next().unwrap_or_default();
+        // SQLite keeps only the lowest byte of a number.
+        let is_number_on = i32::from_str_radix(digits, radix).is_ok_and(|number| number & 255 != 0);
+        Some(is_number_on || is_listed(&value, "on yes true"))
+    }
+}
+
+/// Way in which a statement uses a table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Use {
+    Create,
+    Drop,
+    /// ALTER TABLE, or a new index or trigger on the table.
+    Alter,
+    /// The new name in ALTER TABLE RENAME TO.
+    RenameTo,
+    Read,
+    Insert,
+    /// UPDATE or DELETE.
+    Change,
+    /// The parent table of a foreign key.
+    Refer,
+}
+
+/// Returns the names that stand where SQL expects a table. Misses the tables after a comma in FROM,
+/// and includes the names of common table expressions.
+pub(super) fn tables(statement: &str) -> Vec<(Use, &str)> {
+    let tokens = tokens(statement);
+    let mut found = Vec::new();
+    let mut expects_on = tokens.iter().take(3).any(|token| token.is("INDEX TRIGGER"));
+    let mut rest = tokens.as_slice();
+    while let [first, others @ ..] = rest {
+        let (how, mut after) = match others {
+            [kind, after @ ..]
+                if first.is("CREATE TEMP TEMPORARY VIRTUAL") && kind.is("TABLE VIEW") =>
+            {
+                (Some(Use::Create), after)
+            }
+            [kind, after @ ..] if first.is("DROP") && kind.is("TABLE") => (Some(Use::Drop), after),
+            [kind, after @ ..] if first.is("ALTER") && kind.is("TABLE") => {
+                (Some(Use::Alter), after)
+            }
+            [to, after @ ..] if first.is("RENAME") && to.is("TO") => (Some(Use::RenameTo), after),
+            [from, after @ ..] if first.is("DELETE") && from.is("FROM") => {
+                (Some(Use::Change), after)
+            }
+            [from, after @ ..] if first.is("DISTINCT") && from.is("FROM") => (None, after),
+            [or, _, after @ ..] if first.is("UPDATE") && or.is("OR") => (Some(Use::Change), after),
+            [next, ..] if first.is("UPDATE") && !next.is("ON OF SET") => {
+                (Some(Use::Change), others)
+            }
+            _ if first.is("FROM JOIN") => (Some(Use::Read), others),
+            _ if first.is("INTO") => (Some(Use::Insert), others),
+            _ if first.is("REFERENCES") => (Some(Use::Refer), others),
+            _ if first.is("ON") && std::mem::take(&mut expects_on) => (Some(Use::Alter), others),
+            _ => (None, others),
+        };
+        if let Some(how) = how {
+            while let [condition, more @ ..] = after
+                && condition.is("IF NOT EXISTS")
+            {
+                after = more;
+            }
+            found.extend(split_name(after).map(|(name, _)| (how, name)));
+        }
+        rest = after;
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_switch_is_read_as_sqlite_reads_it() {
+        for (sql, on) in [
+            ("PRAGMA foreign_keys=OFF", false),
+            ("pragma main . \"Foreign_Keys\" /* a; */ ( 'no' ) ; -- b", false),
+            ("PRAGMA [foreign_keys] == 0x0", false),
+            ("PRAGMA foreign_keys = -1", false),
+            ("PRAGMA foreign_keys = 256", false),
+            ("PRAGMA foreign_keys = 0.5", false),
+            ("PRAGMA foreign_keys = perhaps", false),
+            ("PRAGMA foreign_keys = True;", true),
+            ("PRAGMA foreign_keys(+2)", true),
+        ] {
+            let pragma = Pragma::parse(sql).unwrap();
+            assert!(is_listed(pragma.name, "foreign_keys"), "{sql}");
+            assert_eq!(pragma.switch(), Some(on), "{sql}");
+        }
+        assert_eq!(Pragma::parse("PRAGMA foreign_keys").unwrap().switch(), None);
+        for sql in ["PRAGMA", "PRAGMA a =", "PRAGMA a = 0 DROP TABLE t", "PRAGMA a; b", "SELECT 1"]
+        {
+            assert_eq!(Pragma::parse(sql), None, "{sql}");
+        }
+    }
+
+    #[test]
+    fn tables_are_found_by_their_position() {
+        use Use::{Alter, Change, Create, Drop, Insert, Read, Refer, RenameTo};
+        for (sql, expected) in [
+            (
+                "create temp table if not exists `a b`(x references \"p\"(y))",
+                &[(Create, "a b"), (Refer, "p")][..],
+            ),
+            ("DROP TABLE IF EXISTS main.[t];", &[(Drop, "t")]),
+            ("ALTER TABLE n RENAME TO 'it''s'", &[(Alter, "n"), (RenameTo, "it''s")]),
+            ("ALTER TABLE t RENAME COLUMN a TO b", &[(Alter, "t")]),
+            (
+                "INSERT INTO a SELECT 'FROM x' FROM b JOIN c ON d",
+                &[(Insert, "a"), (Read, "b"), (Read, "c")],
+            ),
+            ("UPDATE OR IGNORE t SET a = b IS DISTINCT FROM c -- FROM d", &[(Change, "t")]),
+            (
+                "CREATE TRIGGER r AFTER UPDATE ON t BEGIN DELETE FROM u; END",
+                &[(Alter, "t"), (Change, "u")],
+            ),
+            ("DROP TABLE \"ä", &[(Drop, "ä")]),
+        ] {
+            assert_eq!(tables(sql), expected, "{sql}");
+        }
+    }
+}

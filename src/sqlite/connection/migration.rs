@@ -1,0 +1,25 @@
+//! Lets a migration of the schema gate switch foreign keys within its transaction. SQLite ignores
+//! `PRAGMA foreign_keys` there, and a migration must be one transaction.
+//!
+//! *Invariant*: a connection that has switched stays with its session, and serves no other client.
+
+use rusqlite::config::DbConfig;
+
+use super::{Connection, SqlError};
+
+/// Statement without effect and without rows.
+const NOTHING: &str = "PRAGMA synchronous = OFF";
+
+impl Connection {
+    /// Switches foreign keys if `sql` is the gate's statement for that, and returns the text to
+    /// prepare instead. Outside a transaction, the guard refuses the statement as an unknown PRAGMA.
+    pub(super) fn switch_foreign_keys(&self, sql: &str) -> Result<Option<&'static str>, SqlError> {
+        let Some(on) = quire_schema::foreign_keys_switch(sql) else { return Ok(None) };
+        if self.is_shared() || self.is_autocommit() {
+            return Ok(None);
+        }
+        self.guard.own(true);
+        self.raw.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, on)?;
+        Ok(Some(NOTHING))
+    }
+}
