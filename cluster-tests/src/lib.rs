@@ -571,6 +571,7 @@ impl Node {
         {
             return Ok(());
         }
+        let is_first_start = !self.log_path().exists();
         let log = OpenOptions::new().create(true).append(true).open(self.log_path())?;
         let tested = match &options.program {
             Some(other) => other,
@@ -594,6 +595,10 @@ impl Node {
             command.args(["--cluster", &all.join(",")]);
         } else if self.founds {
             command.arg("--bootstrap");
+            if is_first_start && options.program.is_none() {
+                // No cluster exists yet, so the founder need not listen for one.
+                command.args(["--set", "timeouts.bootstrap=0s"]);
+            }
         } else {
             all.retain(|address| *address != self.address);
             command.args(["--join", &all.join(",")]);

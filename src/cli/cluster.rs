@@ -86,6 +86,8 @@ pub(crate) enum ClusterCommand {
         /// First DNS name of the member's new certificate
         name: String,
     },
+    /// Clear the report of lost writes, after you have saved them with `quire salvage`
+    ClearLoss(Asked),
     /// Make a new cluster from a remaining data directory when the quorum is lost for good
     Recover(recover::RecoverArgs),
 }
@@ -149,6 +151,13 @@ async fn perform(command: &ClusterCommand) -> Result<()> {
                 asked.api().call(Method::POST, "/invitations", serde_json::Value::Null).await?;
             say(super::users::text(&answer["invitation"]));
             Ok(())
+        }
+        ClusterCommand::ClearLoss(asked) => {
+            let answer =
+                asked.api().call(Method::DELETE, "/cluster/loss", serde_json::Value::Null).await?;
+            let was_none = answer["cleared"].as_array().is_none_or(Vec::is_empty);
+            let text = if was_none { "no loss was reported" } else { "the report is cleared" };
+            asked.show(&[answer], |_| text.to_owned())
         }
         ClusterCommand::RenameCertificate { named, name } => {
             let path = format!("/members/{}/certificate", named.find().await?.id);

@@ -177,6 +177,9 @@ async fn compare(args: &DigestArgs) -> Result<(Vec<MemberDigest>, Comparison)> {
         match history.judge(&answers) {
             Some(verdict) => return Ok((answers, verdict)),
             None if Instant::now() > deadline => {
+                if let Some(verdict) = ahead(&answers, target) {
+                    return Ok((answers, verdict));
+                }
                 let why = format!(
                     "the copies could not be compared: because of ongoing writes, the members were \
                      never at one version within {} s; try again when there are fewer writes",
@@ -187,6 +190,18 @@ async fn compare(args: &DigestArgs) -> Result<(Vec<MemberDigest>, Comparison)> {
             None => tokio::time::sleep(PAUSE).await,
         }
     }
+}
+
+/// Names a member that is ahead of a leader which is still at version `target`.
+fn ahead(answers: &[MemberDigest], target: u64) -> Option<Comparison> {
+    answers.iter().find(|answer| answer.leads && answer.digest.version == target)?;
+    let ahead = answers.iter().find(|answer| answer.digest.version > target)?;
+    Some(Comparison::Bad(format!(
+        "{} is at version {}, but the leader stays at {target}: that member may have writes that \
+         the cluster has lost. Do not empty its data directory: see `quire salvage`",
+        ahead.name(),
+        ahead.digest.version
+    )))
 }
 
 fn behind(answers: &[MemberDigest], target: u64, seconds: u64) -> Comparison {

@@ -12,7 +12,6 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior};
@@ -20,7 +19,8 @@ use tokio::time::{Instant, MissedTickBehavior};
 use crate::raft::CoreView;
 use crate::raft::calls::CallError;
 use crate::raft::connection::ConnectError;
-use crate::raft::messages::Question;
+use crate::raft::messages::Inquiry;
+use crate::raft::trust::Certainty;
 use quire_base::quorum::{self, Reachability};
 use quire_base::{MemberInfo, NodeId, Role};
 
@@ -154,21 +154,34 @@ impl Member {
         ClusterStatus { term: view.term, leader, heard, members, why, wrong }
     }
 
-    /// Returns false while this node is silent, that is, while it may have forgotten its votes.
+    /// Returns false while this node is silent or unsure: it may have forgotten its votes.
     ///
     /// A silent node gives no reason for a missing leader, because the reason would be wrong.
     /// `Member::why` counts one vote for this node and for each voter that answers a ping. But a
     /// silent node does not vote.
     fn speaks(&self) -> bool {
-        self.network.promises().check(self.id).is_ok()
+        self.abstention().is_empty()
+    }
+
+    /// Answers [`Inquiry::Abstention`].
+    pub(crate) fn abstention(&self) -> &'static str {
+        let promises = self.network.promises();
+        match (promises.is_silent(), promises.trust().certainty()) {
+            (true, _) => "has lost data and does not vote",
+            (false, Certainty::Unsure) => "does not vote until all voters answer",
+            (false, _) => "",
+        }
     }
 
     /// Returns the reason why this node does not serve, other than a missing leader.
     fn what_is_wrong(&self) -> Option<String> {
-        let silent = || self.network.promises().check(self.id).err().map(|why| why.to_string());
+        let promises = self.network.promises();
+        let advice = "If all members run and none leads, see `quire cluster recover`";
+        let silent = || promises.check(self.id).err().map(|why| format!("{why}. {advice}"));
         let removed = self.check_belongs().err().map(|failure| failure.to_string());
         removed
             .or_else(silent)
+            .or_else(|| promises.trust().waits_for())
             .or_else(|| self.concerns.failure())
             .or_else(|| {
                 self.refusal_reason().map(|why| format!("it accepts no clients yet: {why}"))
@@ -259,8 +272,10 @@ impl Member {
     async fn ask_around(&self, view: &CoreView) {
         let others = view.members.iter().filter(|member| member.id != self.id);
         let ask = others.map(|MemberInfo { id, address, .. }| async move {
-            let asked = self.network.call(*id, address, Question::Ping, Bytes::new(), ASK_EVERY);
-            (*id, trouble(asked.await.err()))
+            match self.network.inquire(*id, address, Inquiry::Abstention, ASK_EVERY).await {
+                Ok(why) if !why.is_empty() => (*id, Some(why.escape_ascii().to_string())),
+                answer => (*id, trouble(answer.err())),
+            }
         });
         let answers = futures::future::join_all(ask).await;
         let mut contacts = self.diagnosis.contacts.lock();

@@ -15,6 +15,7 @@
 //! | [`repair`] | repair of a damaged copy from other members |
 //! | [`diagnosis`] | reasons why there is no leader |
 //! | `concerns` | lasting failures of background tasks |
+//! | `losses` | the record of acknowledged writes that the cluster lacks |
 //! | `options`, `failure` | settings; reasons why a request fails |
 //! | `entry` | admission of clients |
 //! | `places`, `sql_threads` | limits on the threads that short and other statements use |
@@ -33,6 +34,7 @@ mod failure;
 mod import;
 mod keeper;
 mod lead;
+pub(crate) mod losses;
 pub(crate) mod membership;
 mod options;
 mod places;
@@ -60,6 +62,7 @@ use tokio::task::AbortHandle;
 use crate::metrics::Metrics;
 use crate::raft::lease::LeaseGuard;
 use crate::raft::network::Network;
+use crate::raft::trust::Progress;
 use crate::raft::{Command, Core, Outcome, WriteFailure};
 use crate::sqlite::{RequestClock, TempSpace};
 use quire_base::memory::Account;
@@ -80,7 +83,7 @@ pub use state::Leadership;
 
 /// Waits until everything appended so far is durable. The log finishes appends in order, so it is
 /// enough to wait for an empty append.
-fn wait_durable(log: &Log) -> std::io::Result<()> {
+pub(crate) fn wait_durable(log: &Log) -> std::io::Result<()> {
     let (sender, receiver) = std::sync::mpsc::sync_channel(1);
     let on_durable = move |result| {
         // The receiver below waits for this message.
@@ -182,6 +185,14 @@ impl Member {
 
     pub(crate) fn network(&self) -> &Network {
         &self.network
+    }
+
+    /// Returns the state of this member's log. `None` when consensus has ended.
+    pub(crate) async fn progress(&self) -> Option<Progress> {
+        let state = self.log.state();
+        let (term, committed) = (state.vote.map_or(0, |vote| vote.term), state.committed);
+        let members = self.core.newest_members().await?;
+        Some(Progress { node: self.id, term, last: state.last, committed, members })
     }
 
     pub fn catalog(&self) -> &Arc<Catalog> {

@@ -70,10 +70,11 @@ struct Lent {
 
 impl Member {
     /// Returns true if this member would accept a handover of leadership. The member refuses while
-    /// a copy is damaged here, or while a lease that it granted before its restart may still be
-    /// valid.
+    /// a copy is damaged here, while a lease that it granted before its restart may still be valid,
+    /// and while it is not sure of its data directory.
     pub fn may_lead(&self) -> bool {
-        !self.has_damaged_copy() && self.lease.check().is_ok()
+        let is_sure = self.network.promises().trust().is_sure();
+        !self.has_damaged_copy() && self.lease.check().is_ok() && is_sure
     }
 
     /// Returns true while this member avoids leadership because one of its copies is damaged. A

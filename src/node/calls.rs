@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::member::Member;
 use crate::member::membership::{JoinAnswer, Past};
-use crate::raft::messages::{PeerRefusal, Question, put_entry, read_entry};
+use crate::raft::messages::{Inquiry, PeerRefusal, Question, put_entry, read_entry};
 use crate::raft::peers::PeerHooks;
 use crate::raft::snapshot::SnapshotSink;
 use crate::raft::view::IncomingSink;
@@ -28,6 +28,7 @@ use super::ended::{self, End};
 use super::founding::{ANSWER_MAX, Founding, FoundingState, NodeStatus};
 use super::gate::NodeGate;
 use super::identity::StoredIdentity;
+use super::losses;
 
 const MEMBER: u8 = 0;
 const ASK_LEADER: u8 = 1;
@@ -252,14 +253,16 @@ impl Hooks {
     /// Returns the members of the old cluster that still have to be told of a recovery. In a
     /// recovery, an operator makes a new cluster from this node's data.
     pub(crate) fn old_members(&self) -> Vec<String> {
-        self.stored.lock().old_members.clone()
+        self.stored.lock().old_members.iter().filter(|one| one.contains(' ')).cloned().collect()
     }
 
-    /// Removes a member from [`Hooks::old_members`].
+    /// Removes a member from [`Hooks::old_members`]. The id of its cluster stays stored.
     pub(crate) async fn forget_old_member(self: &Arc<Hooks>, member: &str) -> io::Result<()> {
         let member = member.to_owned();
         self.note(move |mut stored| {
-            stored.old_members.retain(|one| *one != member);
+            let cluster = member.split(' ').next().unwrap_or_default();
+            stored.old_members.retain(|one| *one != member && one != cluster);
+            stored.old_members.push(cluster.to_owned());
             stored
         })
         .await
@@ -278,13 +281,50 @@ impl Hooks {
         if own_cluster == 0 || old != own_cluster || new == own_cluster {
             return Err(PeerRefusal::new("this node belongs to another cluster"));
         }
+        // After an error the caller repeats the call later.
+        self.give_way(member, address).await.map(|()| Bytes::new()).map_err(PeerRefusal::new)
+    }
+
+    /// Notes durably that the cluster at `address` has replaced this node's cluster. Stops the
+    /// node, even if that note cannot be written.
+    pub(crate) async fn give_way(
+        self: &Arc<Hooks>,
+        member: &Member,
+        address: String,
+    ) -> io::Result<()> {
         let why = ended::why(&address);
         let noted =
             self.note(|stored| StoredIdentity { recovered_at: Some(address), ..stored }).await;
-        // The node stops even if writing `node.toml` failed. The caller then gets an error, and
-        // repeats the call later.
         member.catalog().node_end().fail(&why);
-        noted.map(|()| Bytes::new()).map_err(PeerRefusal::new)
+        noted
+    }
+
+    async fn answer_inquiry(
+        &self,
+        member: &Member,
+        inquiry: Inquiry,
+        body: &[u8],
+    ) -> Result<Bytes, PeerRefusal> {
+        let stopping = || PeerRefusal::new("this node is stopping");
+        match inquiry {
+            Inquiry::Abstention => Ok(member.abstention().into()),
+            // Such a node may have promised more than its log says.
+            Inquiry::Progress if member.network().is_silent() || !self.has_history() => {
+                Err(PeerRefusal::new("this node has lost data"))
+            }
+            Inquiry::Progress => member.progress().await.map(|it| it.encode()).ok_or_else(stopping),
+            Inquiry::Stop => {
+                // The directory may have been replaced since the leader compared the logs.
+                let committed = member.network().identity().history().and_then(|it| it.committed());
+                if committed.is_none_or(|committed| losses::encode_stop(committed) != body) {
+                    return Err(PeerRefusal::new("this node has another log"));
+                }
+                let disk = self.disk.clone();
+                let marked = self.executor.blocking(move || losses::mark(&*disk)).await;
+                member.catalog().node_end().fail(losses::HOLDS);
+                marked.ok_or_else(stopping)?.map(|()| Bytes::new()).map_err(PeerRefusal::new)
+            }
+        }
     }
 
     /// Notes durably whether this node is silent.
@@ -360,6 +400,9 @@ impl PeerHooks for Hooks {
             let Some(member) = member else {
                 return Err(PeerRefusal::new("this node is starting"));
             };
+            if let Some((inquiry, hooks)) = Inquiry::numbered(kind).zip(own.upgrade()) {
+                return hooks.answer_inquiry(&member, inquiry, &body).await;
+            }
             let Some(question) = Question::numbered(kind) else {
                 return Err(PeerRefusal::new(format!(
                     "node {from} asked a question that this version does not know"

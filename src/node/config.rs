@@ -112,6 +112,9 @@ pub struct MemberSettings {
     pub failure_domain: u64,
     /// Rank as a voter: the leader prefers nodes with a lower weight. Default 0.
     pub weight: u64,
+    /// True when the node takes no part after a start until all voters have answered it, as if its
+    /// data directory were a copy. Default false.
+    pub wait_for_voters: bool,
 }
 
 /// Wanted numbers of members in each role. Only the leader's settings apply, so give all nodes the
@@ -175,6 +178,11 @@ pub struct Timeouts {
     /// same length. Default 450 ms.
     #[serde(with = "text::duration")]
     pub election_max: Duration,
+    /// Time that a node listens for the calls of an existing cluster, before it founds one alone or
+    /// leads alone from a copy. `none` means three times `election_max`, or no time for a node of
+    /// `Node::start_on`. Default none.
+    #[serde(with = "text::optional_duration")]
+    pub bootstrap: Option<Duration>,
     /// Longest wait of a writer for the write slot, before `database is locked`. Default 5 s.
     #[serde(with = "text::duration")]
     pub busy: Duration,
@@ -370,6 +378,7 @@ impl Default for Timeouts {
             import: limits::IMPORT_IDLE_MAX,
             transaction: limits::TRANSACTION_MAX,
             statement: None,
+            bootstrap: None,
             frame: limits::FRAME_TIMEOUT,
         }
     }

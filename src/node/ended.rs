@@ -2,7 +2,8 @@
 //! node of a cluster that lost its quorum the only member of a new cluster ([`super::offline`]). If
 //! the other old members came back, they could form a quorum, and two clusters would accept writes.
 //! So the recovered node tells each old member that the old cluster has ended. The old member
-//! stores that fact in its `node.toml`, and stops.
+//! stores that fact in its `node.toml`, and stops. The recovered node also says so to each old
+//! member that connects to it ([`crate::raft::clusters`]). A member asks all others at its start.
 //!
 //! *Invariant*: a member stops only if the message has the id of that member's cluster.
 
@@ -12,16 +13,18 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use tokio::sync::watch;
 
+use crate::member::Member;
 use crate::raft::calls::{CallClient, CallError};
-use crate::raft::connection::{ConnectError, Identity};
+use crate::raft::connection::{ConnectError, Identity, connect};
+use crate::raft::frames::Channel;
 use crate::raft::messages::{PeerRequest, Question};
-use quire_base::NodeId;
 use quire_base::codec::{Malformed, Reader};
+use quire_base::{NodeId, limits};
 
 use super::calls::Hooks;
 use quire_client::Dial;
 
-const CALL_EVERY: Duration = Duration::from_secs(5);
+const CALL_EVERY: Duration = Duration::from_secs(1);
 
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
@@ -62,6 +65,25 @@ pub(crate) fn why(goes_on: &str) -> String {
 /// Formats an entry of `old_members` in `node.toml`: the ended cluster's id and a member's address.
 pub(crate) fn old_member(cluster: u64, address: &str) -> String {
     format!("{cluster:016x} {address}")
+}
+
+/// Connects to `addresses`, so that a recovered node among them can say that this cluster has
+/// ended. Waits only a moment, because members may be starting too. A later answer still counts.
+pub(crate) async fn ask(addresses: &[String], identity: &Arc<Identity>, dialer: &Arc<dyn Dial>) {
+    let ask = |address: &String| {
+        let connecting = connect(dialer, identity, 0, address, Channel::Requests);
+        tokio::spawn(async move { drop(connecting.await) })
+    };
+    let answers = futures::future::join_all(addresses.iter().map(ask));
+    let _ = tokio::time::timeout(limits::JOIN_CHECK_MAX, answers).await;
+}
+
+/// Stops this node when a recovered node refuses it as a member of an ended cluster.
+pub(crate) async fn listen(hooks: Arc<Hooks>, member: Arc<Member>, identity: Arc<Identity>) {
+    let address = identity.other_clusters().wait_for_successor().await.to_owned();
+    if let Err(error) = hooks.give_way(&member, address).await {
+        tracing::warn!(%error, "cannot store in node.toml that this cluster has ended");
+    }
 }
 
 /// Sends [`End`] to each member of the old cluster. Retries until the member answers, or until the

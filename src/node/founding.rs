@@ -36,6 +36,8 @@ use quire_base::codec::{Malformed, Reader};
 use quire_base::{Env, NodeId, limits};
 
 use super::calls::Hooks;
+use super::error::failed;
+use super::identity::ENTRIES_NEEDED_UNKNOWN;
 use super::{Config, NodeError};
 use quire_client::Dial;
 
@@ -233,6 +235,38 @@ pub(crate) async fn known_as(
     let answers: Vec<NodeId> = join_all(others.map(ask)).await.into_iter().flatten().collect();
     let listed = answers.iter().copied().find(|id| *id != 0);
     answers.first().map(|_| listed)
+}
+
+pub(super) const SECOND_CLUSTER: &str = "bootstrap: a running cluster has called this address, and \
+    this node would found a second: start it with --join and a member's address instead of \
+    --bootstrap. For a new cluster, stop the old nodes and use an empty directory";
+
+/// True if an empty node with this configuration founds a cluster of its own.
+pub(super) fn founds_alone(config: &Config) -> bool {
+    config.bootstrap && config.join.is_empty()
+}
+
+/// Listens for `time` before an empty node founds a cluster alone. The node may be a member that
+/// has lost its directory. It cannot ask, because it knows no address, but its cluster calls it.
+pub(super) async fn check_not_called(
+    time: Duration,
+    hooks: &Arc<Hooks>,
+    identity: &Identity,
+) -> Result<(), NodeError> {
+    if identity.cluster() != 0 || time.is_zero() {
+        return Ok(());
+    }
+    tokio::time::sleep(time).await;
+    // A member without a vote has joined again by now.
+    if identity.cluster() != 0 || !identity.other_clusters().was_called() {
+        return Ok(());
+    }
+    if identity.other_clusters().listed_ago().is_some() {
+        // The next start must refuse too, even if the other members are down then.
+        let noted = hooks.remember_joined(ENTRIES_NEEDED_UNKNOWN).await;
+        noted.map_err(failed("node.toml"))?;
+    }
+    Err(NodeError::Configuration(SECOND_CLUSTER.to_owned()))
 }
 
 /// Returns the default id of a founder: the position of its address in `cluster`, from 1.

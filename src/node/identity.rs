@@ -64,7 +64,7 @@ pub struct StoredIdentity {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub founding: bool,
     /// After a recovery on this node: members of the old cluster that were not told yet that their
-    /// cluster has ended ([`super::ended`]).
+    /// cluster has ended ([`super::ended`]). An entry without an address only names such a cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_members: Vec<String>,
     /// Address of the new cluster, if a recovery on another node has replaced this node's cluster.
@@ -129,6 +129,12 @@ impl StoredIdentity {
     pub(crate) fn cluster_id(&self) -> u64 {
         let hex = self.cluster.as_deref().unwrap_or("0");
         u64::from_str_radix(hex, 16).unwrap_or(0)
+    }
+
+    /// Ids of the clusters from which this node was recovered.
+    pub(crate) fn replaced_clusters(&self) -> Vec<u64> {
+        let ids = self.old_members.iter().filter_map(|member| member.split(' ').next());
+        ids.filter_map(|id| u64::from_str_radix(id, 16).ok()).collect()
     }
 
     pub(crate) fn in_cluster(mut self, cluster: u64) -> StoredIdentity {

@@ -21,13 +21,16 @@ mod gate;
 mod identity;
 mod in_process;
 mod log_repair;
+mod losses;
 mod machine;
 pub mod offline;
 mod registration;
 pub mod salvage;
 pub mod security;
 mod silence;
+mod stamp;
 mod start;
+mod unsure;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -67,11 +70,13 @@ use error::{REJOIN_ADVICE, cannot_open, failed};
 use founding::Founding;
 use gate::{NodeGate, Parts, Program};
 use in_process::InProcess;
+use losses::LossWatch;
 use registration::Belonging;
 use start::{
-    NO_IDENTITY, at_own_address, check_log_reaches, check_not_running, check_same_cluster, claim,
-    covered_beyond_log, finish_install, identify, refuse_newer_formats,
+    NO_IDENTITY, at_own_address, check_log_reaches, check_not_ended, check_not_running,
+    check_same_cluster, claim, covered_beyond_log, finish_install, identify, refuse_newer_formats,
 };
+use unsure::Verification;
 
 pub use config::{Config, ConfigError};
 pub use error::NodeError;
@@ -195,6 +200,7 @@ impl Node {
         let dialer = tls.as_ref().map_or(dialer.clone(), |tls| tls.dialer(dialer));
         let known = StoredIdentity::load(&*disk)?;
         refuse_newer_formats(&*disk)?;
+        losses::refuse_marked(&*disk)?;
         let is_new = known.is_none();
         if let Some(goes_on) = known.as_ref().and_then(|known| known.recovered_at.as_ref()) {
             return Err(NodeError::Configuration(ended::why(goes_on)));
@@ -202,7 +208,7 @@ impl Node {
         let before = known.as_ref().map(|known| known.address.clone());
         let mut stored = identify(&config, known, &dialer, &env).await?;
         check_not_running(before, &stored, &dialer).await?;
-        check_same_cluster(&config, &stored, &dialer).await?;
+        check_same_cluster(&*disk, &config, &stored, &dialer).await?;
         let log = log_repair::open_log(
             &mut listener,
             tls.as_deref(),
@@ -244,7 +250,20 @@ impl Node {
         if stored.silent {
             identity.promises().fall_silent();
         }
+        let history = losses::recall(&*disk, &log, env.executor).map_err(failed("terms"))?;
+        identity.set_history(history.clone());
+        identity.other_clusters().set_replaced(stored.replaced_clusters(), &stored.address);
+        let doubt = unsure::examine(&*disk, &config, &log, identity.promises());
+        let doubt = doubt.map_err(failed("stamp"))?;
+        if doubt.is_none() && !unsure::renew_stamp(&*disk) && has_directory {
+            tracing::warn!(
+                "the file system stores no birth times, so this node cannot notice an older copy \
+                 of its data directory: consider `member.wait_for_voters`"
+            );
+        }
         let timeouts = timeouts_of(&config);
+        let listen = if has_directory { 3 * timeouts.election_max } else { Duration::ZERO };
+        let listen = config.timeouts.bootstrap.unwrap_or(listen);
         identity.set_lease(timeouts.lease());
         let is_fresh = log.state().is_empty();
         let lease = Arc::new(LeaseGuard::at_start(env.clock.clone(), &timeouts, is_fresh));
@@ -255,6 +274,11 @@ impl Node {
         let machine = Machine::new(of, log.clone(), holds.clone(), env.executor, notify);
         let machine = machine.map_err(failed("the apply thread"))?;
         let core = build(&stored, &timeouts, &network, &log, &machine, &env).await?;
+        let others = core.view().members.into_iter().filter(|member| member.id != stored.id);
+        let mut unasked: Vec<String> = others.map(|member| member.address).collect();
+        unasked.retain(|address| !config.known_addresses().contains(address));
+        ended::ask(&unasked, &identity, &dialer).await;
+        check_not_ended(&*disk, &stored, &identity)?;
         machine.open_views();
         let room = catalog.room().clone();
         let space = TempSpace::with_room(disk.clone(), limits::TEMP_BYTES_MAX, room);
@@ -299,6 +323,7 @@ impl Node {
         });
         hooks.attach(&member, gate.as_ref(), &founding);
         core.set_entries_needed(stored.entries_needed);
+        core.set_unsure(doubt.is_some());
         let peers = Arc::new(PeerHandler {
             raft: Arc::new(core.raft().clone()),
             identity: identity.clone(),
@@ -354,7 +379,21 @@ impl Node {
             env.executor,
             stopping.subscribe(),
         )));
+        if founding::founds_alone(&config) {
+            founding::check_not_called(listen, &hooks, &identity).await?;
+        }
         registration::found(&config, &core, &hooks, &identity, &env).await?;
+        let verification = Verification {
+            cause: doubt,
+            known: config.known_addresses(),
+            listen,
+            member: member.clone(),
+            hooks: hooks.clone(),
+            disk: disk.clone(),
+            log: log.clone(),
+        };
+        tasks.push(tokio::spawn(verification.keep(stopping.subscribe())));
+        tasks.push(tokio::spawn(ended::listen(hooks.clone(), member.clone(), identity.clone())));
         let telling = ended::tell(hooks.clone(), stored.id, dialer.clone(), stopping.subscribe());
         tasks.push(tokio::spawn(telling));
         let address = config.address.clone();
@@ -376,6 +415,11 @@ impl Node {
             let _clients = clients.as_ref().map(Handle::enter);
             tasks.extend(gate.iter().flat_map(NodeGate::spawn));
             tasks.push(tokio::spawn(schedule::keep(member.clone())));
+            let may_have_founded = founding::founds_alone(&config);
+            let of = member.clone();
+            let watch =
+                LossWatch { member: of, identity, history, disk: disk.clone(), may_have_founded };
+            tasks.push(tokio::spawn(watch.keep()));
             tasks.push(tokio::spawn(access.keep(disk.clone())));
             let reloading = tls.clone().map(|tls| security::keep_reloading(tls, member.clone()));
             tasks.extend(reloading.map(tokio::spawn));

@@ -22,7 +22,7 @@ use quire_store::pages::{Catalog, Change, DeltaHeader};
 
 use super::ended::old_member;
 use super::identity::StoredIdentity;
-use super::{NodeError, check_log_reaches, finish_install, silence};
+use super::{NodeError, check_log_reaches, finish_install, losses, silence, stamp};
 
 /// Name prefix of the directories that keep the files from before a recovery.
 const KEPT: &str = "before-recovery";
@@ -139,6 +139,9 @@ impl Offline {
         durable(|done| log.save_vote(Vote { term, node: id, committed: true }, done))?;
         durable(|done| log.append(vec![entry], done))?;
         log.stop();
+        // The operator has chosen this directory, even if it is a copy or has lost writes.
+        losses::unmark(&*disk).map_err(failed)?;
+        stamp::renew(&*disk).map_err(failed)?;
         Ok(kept)
     }
 

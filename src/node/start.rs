@@ -13,6 +13,7 @@ use crate::raft::connection::{ConnectError, Identity, connect};
 use crate::raft::frames::Channel;
 use crate::raft::machine::purge as purge_log;
 use crate::server::Listener;
+use quire_base::address::for_members;
 use quire_base::{Env, limits, threads};
 use quire_client::Dial;
 use quire_disk::{Disk, RealDisk};
@@ -20,6 +21,7 @@ use quire_store::log::{Log, LogId};
 use quire_store::pages::Catalog;
 
 use super::config::Config;
+use super::ended;
 use super::error::{NodeError, failed};
 use super::founding;
 use super::identity::StoredIdentity;
@@ -155,6 +157,9 @@ pub(super) async fn identify(
              --id out",
             known.id
         )),
+        _ if known.joined && known.cluster.is_none() && founding::founds_alone(config) => {
+            wrong(founding::SECOND_CLUSTER.to_owned())
+        }
         _ if config.address == known.address => Ok(known),
         _ if known.cluster.is_none() && config.known_addresses().is_empty() => wrong(format!(
             "the address of this node has changed from {} to {}, but it knows no cluster to \
@@ -182,11 +187,15 @@ pub(super) fn finish_install(log: &Log, catalog: &Catalog) -> Result<(), NodeErr
 /// Fails if an address in `join` or `cluster` belongs to another cluster. Waits only a moment for
 /// answers, because members may be starting too.
 pub(super) async fn check_same_cluster(
+    disk: &dyn Disk,
     config: &Config,
     stored: &StoredIdentity,
     dialer: &Arc<dyn Dial>,
 ) -> Result<(), NodeError> {
-    let known = config.known_addresses();
+    let mut known = config.known_addresses();
+    // A recovered node must start although old members run, because it tells them to stop.
+    let old = || stored.old_members.iter().filter_map(|member| Some(member.split_once(' ')?.1));
+    known.retain(|address| old().all(|old| for_members(old) != address));
     if stored.cluster_id() == 0 || known.is_empty() {
         return Ok(());
     }
@@ -203,13 +212,28 @@ pub(super) async fn check_same_cluster(
     });
     let mut wrong = std::pin::pin!(wrong);
     match tokio::time::timeout(limits::JOIN_CHECK_MAX, wrong.next()).await {
-        Ok(Some(address)) => Err(NodeError::Configuration(format!(
-            "the data directory belongs to another cluster than {address}. If its cluster was \
-             recovered without this node, start with an empty directory. Otherwise correct --dir, \
-             --join or --cluster"
-        ))),
+        Ok(Some(address)) => {
+            check_not_ended(disk, stored, &identity)?;
+            Err(NodeError::Configuration(format!(
+                "the data directory belongs to another cluster than {address}. If its cluster was \
+                 recovered without this node, start with an empty directory. Otherwise correct \
+                 --dir, --join or --cluster"
+            )))
+        }
         Ok(None) | Err(_) => Ok(()),
     }
+}
+
+/// Fails if a recovered node has told `identity` that its cluster has ended, and stores that.
+pub(super) fn check_not_ended(
+    disk: &dyn Disk,
+    stored: &StoredIdentity,
+    identity: &Identity,
+) -> Result<(), NodeError> {
+    let Some(address) = identity.other_clusters().successor() else { return Ok(()) };
+    let ended = StoredIdentity { recovered_at: Some(address.to_owned()), ..stored.clone() };
+    ended.store(disk).map_err(failed("node.toml"))?;
+    Err(NodeError::Configuration(ended::why(address)))
 }
 
 /// Fails if a node with this id still runs at the old address `before`. In that case this data

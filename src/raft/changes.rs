@@ -388,6 +388,11 @@ impl Core {
     /// Appends a change and waits until it is committed.
     async fn change(&self, change: Change, retain: bool) -> Changed {
         let term = self.leading()?;
+        // Until a new leader has committed an entry of its own term, a change that an earlier leader
+        // began may still replace its log. openraft does not check that here.
+        if self.progress().1.is_none_or(|applied| applied.term != term) {
+            return Err(ChangeFailure::InProgress);
+        }
         let changing = self.raft.change_membership(change, retain);
         let changed = tokio::select! {
             biased;

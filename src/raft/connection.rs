@@ -11,8 +11,8 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -22,12 +22,15 @@ use rustix::net::sockopt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 
+use super::clusters::OtherClusters;
 use super::config::RaftTimeouts;
 use super::frames::{
     Admission, Cause, Channel, Frame, FrameQueue, HEADER_BYTES, HELLO_BYTES_MAX, Header, Hello,
     PREAMBLE, Rejection, Standing, VERSION, kind,
 };
+use super::history::History;
 use super::promises::Promises;
+use super::trust::{Certainty, Unsure};
 use quire_base::{MemberInfo, NodeId, address, limits};
 use quire_client::{Dial, PlainDial, Stream};
 
@@ -86,6 +89,8 @@ pub struct Identity {
     cluster: AtomicU64,
     members: Mutex<KnownMembers>,
     promises: Promises,
+    history: OnceLock<Arc<History>>,
+    other_clusters: OtherClusters,
     /// Lease that this node grants a leader, in milliseconds.
     lease_ms: AtomicU32,
 }
@@ -102,9 +107,15 @@ struct KnownMembers {
 impl Identity {
     /// Creates the identity of `node`. `cluster` is 0 until the node joins a cluster.
     pub fn new(node: u64, cluster: u64) -> Arc<Identity> {
-        let cluster = AtomicU64::new(cluster);
-        let (members, promises) = (Mutex::default(), Promises::default());
-        let identity = Identity { node, cluster, members, promises, lease_ms: AtomicU32::new(0) };
+        let identity = Identity {
+            node,
+            cluster: AtomicU64::new(cluster),
+            members: Mutex::default(),
+            promises: Promises::default(),
+            history: OnceLock::new(),
+            other_clusters: OtherClusters::default(),
+            lease_ms: AtomicU32::new(0),
+        };
         identity.set_lease(RaftTimeouts::default().lease());
         Arc::new(identity)
     }
@@ -141,6 +152,18 @@ impl Identity {
 
     pub fn promises(&self) -> &Promises {
         &self.promises
+    }
+
+    pub(crate) fn set_history(&self, history: Arc<History>) {
+        self.history.get_or_init(|| history);
+    }
+
+    pub(crate) fn history(&self) -> Option<&History> {
+        self.history.get().map(Arc::as_ref)
+    }
+
+    pub(crate) fn other_clusters(&self) -> &OtherClusters {
+        &self.other_clusters
     }
 
     /// Joins `cluster` permanently. `false` if this node belongs to another cluster.
@@ -385,13 +408,14 @@ pub fn connect(
             let hello = Hello { version: VERSION, cluster, from, to, channel, standing, promise };
             connection.send(hello.encode()).await?;
             let (frame_kind, body) = connection.expect().await?;
+            let claim = Admission::claim_in(&body);
             let answer = Admission::decode(frame_kind, body)?;
             connection.admit();
-            Ok((connection, answer))
+            Ok(((connection, claim), answer))
         };
         let limited = tokio::time::timeout(limits::PEER_CONNECT_TIMEOUT, handshake).await;
         match limited.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-            Ok((connection, Admission::Admitted { cluster, node, promise, lease_ms })) => {
+            Ok(((connection, claim), Admission::Admitted { cluster, node, promise, lease_ms })) => {
                 let local = identity.cluster();
                 if to != 0 && node != to {
                     let reason = format!("expected node {to}, but node {node} answered");
@@ -406,9 +430,16 @@ pub fn connect(
                 // has. The error is ignored, because a silent node may still connect. Before this
                 // node asks for a vote, `network.rs` checks that it is not silent.
                 let _ = identity.promises.hear(identity.node(), promise);
+                if let Some(history) = identity.history().filter(|_| !claim.is_empty())
+                    && history.is_contradicted(node, claim).await
+                {
+                    let reason = "it has committed entries that this node lacks".to_owned();
+                    return Err(ConnectError::Refused { address, reason });
+                }
                 Ok(connection)
             }
-            Ok((_, Admission::Refused(Rejection { cause: Cause::WrongCluster, .. }))) => {
+            Ok((_, Admission::Refused(Rejection { cause: Cause::WrongCluster, reason }))) => {
+                identity.other_clusters.note_refusal(&reason);
                 Err(ConnectError::WrongCluster { address })
             }
             Ok((_, Admission::Refused(rejection))) => {
@@ -470,6 +501,9 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
             format!("unknown protocol version {}, expected {VERSION}", hello.version).into()
         );
     }
+    if hello.cluster != 0 && hello.cluster != local {
+        identity.other_clusters.note_call(identity.node(), hello)?;
+    }
     // The cluster is checked before the node ids, because other clusters may use the same ids.
     if hello.cluster != 0 && local != 0 && hello.cluster != local {
         return Err(Rejection { cause: Cause::WrongCluster, reason: WRONG_CLUSTER.to_owned() });
@@ -508,6 +542,10 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
         && appends
     {
         return Err(silent.to_string().into());
+    }
+    if appends && identity.promises.trust().certainty() == Certainty::Unsure {
+        // This cause is not logged, because the state usually ends within a moment.
+        return Err(Rejection { cause: Cause::NotListedYet, reason: Unsure.to_string() });
     }
     if hello.standing == Standing::Unknown && local == 0 && channel != Channel::Requests {
         return Err(not_listed_yet());

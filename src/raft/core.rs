@@ -26,6 +26,7 @@ use quire_store::log::LogId;
 use quire_store::pages::Store;
 
 use super::machine::Machine;
+use super::membership::Members;
 use super::types::{
     Command, Membership, Metrics, Outcome, Peer, RaftOf, ServerMetrics, TypeConfig, WriteResult,
     leading_term, log_id,
@@ -121,6 +122,8 @@ struct CampaignBlocks {
     /// Length that the applied part of the log must reach before this node may campaign. `None`
     /// after this node has caught up.
     lacks: Option<u64>,
+    /// Set while the log may be older than what this node has promised ([`super::trust`]).
+    is_unsure: bool,
 }
 
 impl Core {
@@ -275,6 +278,15 @@ impl Core {
         }
     }
 
+    /// Newest membership in the log. Unlike [`Core::view`], it never lags behind the log. `None`
+    /// when the core has ended.
+    pub(crate) async fn newest_members(&self) -> Option<Members> {
+        let read = self
+            .raft
+            .with_raft_state(|state| Members::of(state.membership_state.effective().membership()));
+        read.await.ok()
+    }
+
     pub fn applied_index(&self) -> Option<u64> {
         self.metrics.borrow_watched().last_applied.as_ref().map(|id| id.index)
     }
@@ -377,10 +389,17 @@ impl Core {
         });
     }
 
+    /// Forbids or allows campaigns of a node that may run on an older copy. Refusing its requests
+    /// for votes is not enough: in its own log it may be the only voter.
+    pub(crate) fn set_unsure(&self, is_unsure: bool) {
+        self.weigh(|against| against.is_unsure = is_unsure);
+    }
+
     fn weigh(&self, change: impl FnOnce(&mut CampaignBlocks)) {
         let mut against = self.against.lock();
         change(&mut against);
-        self.raft.runtime_config().elect(!against.steps_back && against.lacks.is_none());
+        let is_blocked = against.steps_back || against.lacks.is_some() || against.is_unsure;
+        self.raft.runtime_config().elect(!is_blocked);
     }
 
     /// Applies the rest of the log to a repaired copy, and serves the copy again.

@@ -356,7 +356,8 @@ pub struct Rejection {
 pub enum Cause {
     Other = 0,
     WrongCluster = 1,
-    /// The receiver is still joining or founding its cluster. This state is temporary.
+    /// The receiver is still joining or founding its cluster, or waits for the voters' answers.
+    /// This state is temporary.
     NotListedYet = 2,
 }
 
@@ -366,8 +367,20 @@ impl From<String> for Rejection {
     }
 }
 
+/// Bytes of an admission before the claim.
+const ADMITTED_BYTES: usize = 20 + Promise::BYTES;
+
 impl Admission {
     pub fn encode(&self) -> Frame {
+        self.encode_with_claim(&[])
+    }
+
+    /// Returns the claim ([`super::history`]) in the body of an admission. Empty if there is none.
+    pub(super) fn claim_in(body: &Bytes) -> Bytes {
+        body.slice(ADMITTED_BYTES.min(body.len())..)
+    }
+
+    pub(super) fn encode_with_claim(&self, claim: &[u8]) -> Frame {
         match self {
             Admission::Admitted { cluster, node, promise, lease_ms } => {
                 let mut frame = FrameBuilder::new(kind::ADMITTED, 32);
@@ -375,6 +388,7 @@ impl Admission {
                 frame.fields().put_u64_le(*node);
                 promise.put(frame.fields());
                 frame.fields().put_u32_le(*lease_ms);
+                frame.fields().put_slice(claim);
                 frame.finish()
             }
             Admission::Refused(Rejection { cause, reason }) => {

@@ -95,7 +95,7 @@ impl Members {
         !self.voters.is_empty() && self.voters.iter().all(majority)
     }
 
-    fn of(membership: &Membership) -> Members {
+    pub(super) fn of(membership: &Membership) -> Members {
         let address = |(id, peer): (&NodeId, &Peer)| (*id, peer.address.clone());
         let addresses = membership.nodes().map(address).collect();
         Members { addresses, voters: membership.get_joint_config().clone() }

@@ -198,6 +198,25 @@ impl Question {
     }
 }
 
+/// Further requests between nodes, numbered like [`Question`]. Earlier builds refuse them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub(crate) enum Inquiry {
+    /// Asks a member for its term, its last entries and its membership.
+    Progress = 48,
+    /// Asks a member why it does not vote. The answer is a text, which is empty if it does vote.
+    Abstention = 49,
+    /// Reports that the receiver has committed entries which the cluster lacks. The receiver stops.
+    Stop = 50,
+}
+
+impl Inquiry {
+    pub(crate) fn numbered(number: u8) -> Option<Inquiry> {
+        let all = [Inquiry::Progress, Inquiry::Abstention, Inquiry::Stop];
+        all.into_iter().find(|inquiry| *inquiry as u8 == number)
+    }
+}
+
 /// Refusal of a request. Nothing was done, unless `fate` says that the outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]

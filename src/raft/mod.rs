@@ -11,6 +11,10 @@
 //! | [`lease`] | keeps a restarted node out of elections until leases that it granted expire |
 //! | [`terms`] | confirms leadership for reads, by asking voters for their term |
 //! | [`promises`] | promises of members, and silent members |
+//! | [`trust`] | rules for a node that may run on an older copy of its directory |
+//! | [`history`] | finds a member with committed entries that the leader lacks |
+//! | [`reversion`] | drops late answers of a peer that has lost entries |
+//! | [`clusters`] | contacts with other clusters, after a recovery or a second founding |
 //! | [`log_store`] | openraft's log storage over the log on disk |
 //! | [`network`] | openraft's network: requests to peers |
 //! | [`peers`] | answers to requests of peers |
@@ -29,12 +33,14 @@
 pub(crate) mod append;
 pub(crate) mod calls;
 pub(crate) mod changes;
+pub(crate) mod clusters;
 pub mod command;
 pub(crate) mod config;
 pub mod connection;
 pub(crate) mod core;
 pub(crate) mod fields;
 pub mod frames;
+pub(crate) mod history;
 pub(crate) mod holds;
 pub(crate) mod lease;
 pub(crate) mod log_store;
@@ -44,10 +50,12 @@ pub mod messages;
 pub(crate) mod network;
 pub(crate) mod peers;
 pub mod promises;
+pub(crate) mod reversion;
 pub mod runtime;
 pub(crate) mod snapshot;
 pub(crate) mod terms;
 pub(crate) mod transfer;
+pub(crate) mod trust;
 pub(crate) mod types;
 pub(crate) mod view;
 

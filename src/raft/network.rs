@@ -23,7 +23,7 @@ use futures::{Stream, StreamExt};
 use openraft::OptionalSend;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
-use openraft::raft::SnapshotResponse;
+use openraft::raft::{SnapshotResponse, StreamAppendError};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -33,8 +33,9 @@ use super::calls::{CallClient, CallError};
 use super::connection::{Identity, PeerAddress, connect};
 use super::frames::Channel;
 use super::lease::LeaseGuard;
-use super::messages::{PeerRequest, Question, decode_transfer_answer, decode_vote_answer};
+use super::messages::{Inquiry, PeerRequest, Question, decode_transfer_answer, decode_vote_answer};
 use super::promises::Promises;
+use super::reversion::Reversions;
 use super::snapshot::SnapshotHandle;
 use super::transfer;
 use super::types::{
@@ -80,6 +81,7 @@ struct PeerState {
     address: PeerAddress,
     calls: CallClient,
     room_bytes: Arc<AtomicU64>,
+    reversions: Arc<Reversions>,
 }
 
 impl Network {
@@ -133,6 +135,31 @@ impl Network {
         calls.ask(PeerRequest::of(question, body), limit).await
     }
 
+    /// Like [`Network::call`], for an [`Inquiry`] without a body.
+    pub(crate) async fn inquire(
+        &self,
+        target: NodeId,
+        address: &str,
+        inquiry: Inquiry,
+        limit: Duration,
+    ) -> Result<Bytes, CallError> {
+        let request = PeerRequest::Call { kind: inquiry as u8, body: Bytes::new() };
+        self.shared.known(target, address).calls.ask(request, limit).await
+    }
+
+    /// Like [`Network::call_address`], for an [`Inquiry`].
+    pub(crate) async fn inquire_at(
+        &self,
+        target: NodeId,
+        address: &str,
+        inquiry: Inquiry,
+        body: Bytes,
+        limit: Duration,
+    ) -> Result<Bytes, CallError> {
+        let calls = self.shared.new_calls(target, address.to_owned().into());
+        calls.ask(PeerRequest::Call { kind: inquiry as u8, body }, limit).await
+    }
+
     /// Sends a request to any node at `address`. The answer may take long: see
     /// [`CallClient::ask_patiently`].
     pub async fn call_patiently(
@@ -182,6 +209,10 @@ impl Network {
         self.shared.identity.promises()
     }
 
+    pub(crate) fn identity(&self) -> &Identity {
+        &self.shared.identity
+    }
+
     pub fn shortest_lease(&self) -> Option<Duration> {
         self.shared.identity.shortest_lease()
     }
@@ -224,6 +255,7 @@ impl Shared {
                 calls: self.new_calls(target, address.clone()),
                 address,
                 room_bytes: Arc::new(AtomicU64::new(u64::MAX)),
+                reversions: Arc::default(),
             }
         });
         if known.listed != listed {
@@ -274,11 +306,27 @@ fn append_error(error: AppendError) -> RpcError {
     unreachable(error).into()
 }
 
+/// Passes on the answer of an exchange that began after `began` reversions, unless it is outdated.
+fn screen(
+    reversions: &Reversions,
+    began: u64,
+    answer: Result<AppendResult, AppendError>,
+) -> Result<AppendResult, RpcError> {
+    let answer = answer.map_err(append_error)?;
+    match &answer {
+        Ok(last) => reversions.note_success(began, *last).map_err(unreachable)?,
+        Err(StreamAppendError::Conflict(missing)) => reversions.note_conflict(*missing),
+        Err(StreamAppendError::HigherVote(_)) => {}
+    }
+    Ok(answer)
+}
+
 impl PeerClient {
     /// Sends a request that belongs to an election.
     async fn ask(&self, request: PeerRequest, option: &RPCOption) -> Result<Bytes, RpcError> {
         let identity = &self.shared.identity;
         identity.promises().check(identity.node()).map_err(NetworkError::from_string)?;
+        identity.promises().trust().check_election(&request).map_err(NetworkError::from_string)?;
         self.shared.lease.check().map_err(NetworkError::from_string)?;
         self.known.calls.ask(request, option.soft_ttl()).await.map_err(|error| match error {
             CallError::Unreachable(_) => unreachable(error).into(),
@@ -296,12 +344,17 @@ impl PeerClient {
         };
         let Shared { dialer, identity, executor, .. } = &*self.shared;
         let address = self.known.address.get();
+        let (began, last) = (self.known.reversions.count(), snapshot.meta.last_log_id);
         let dial = connect(dialer, identity, self.target, &address, Channel::Snapshot);
         let mut connection = dial.await.map_err(unreachable)?;
         let from = identity.node();
         let sent =
             transfer::send(&mut connection, from, &vote, snapshot.meta, source, *executor).await;
-        Ok(SnapshotResponse::new(sent.map_err(unreachable)?))
+        let answer = sent.map_err(unreachable)?;
+        if answer == vote {
+            self.known.reversions.note_success(began, last).map_err(unreachable)?;
+        }
+        Ok(SnapshotResponse::new(answer))
     }
 }
 
@@ -314,10 +367,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         _option: RPCOption,
     ) -> Result<AppendAnswer, RpcError> {
         self.shared.note_sending(&request);
-        let input = futures::stream::iter([request]);
+        let (input, began) = (futures::stream::iter([request]), self.known.reversions.count());
         let mut answers = Box::pin(self.append.session(input).await.map_err(append_error)?);
         match answers.next().await {
-            Some(answer) => Ok(answer.map_err(append_error)?.into()),
+            Some(answer) => Ok(screen(&self.known.reversions, began, answer)?.into()),
             None => Err(unreachable("no answer").into()),
         }
     }
@@ -336,10 +389,11 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         Box::pin(async move {
             let (failures, shared) = (self.failures, self.shared.clone());
             let input = input.inspect(move |request| shared.note_sending(request));
+            let (reversions, began) = (&self.known.reversions, self.known.reversions.count());
             match self.append.session(input).await {
                 Ok(answers) => {
                     self.failures = 0;
-                    Ok(answers.map(|answer| answer.map_err(append_error)).boxed())
+                    Ok(answers.map(move |answer| screen(reversions, began, answer)).boxed())
                 }
                 Err(error) => {
                     // openraft's own pause between attempts runs inside the stream `input`. This

@@ -5,7 +5,8 @@
 //! order, each when its entries are on disk. Other requests are answered in any order. This node
 //! refuses votes, pre-votes and leadership transfers while a lease that it granted before its
 //! restart may still be valid. While the node is silent ([`super::promises`]), it refuses these
-//! three kinds of request too, and acknowledges no append.
+//! three kinds of request too, and acknowledges no append. [`super::trust`] has the rules for a
+//! node that may run on an older copy.
 //!
 //! *Invariant*: requests reach consensus only from connections that passed the handshake and sent
 //! the cluster's id in it. No request for a vote reaches consensus while this node belongs to no
@@ -233,7 +234,9 @@ async fn admit_peer(
             let promise = identity.promises().of(hello.from);
             let lease_ms = identity.lease_ms();
             let admitted = Admission::Admitted { cluster, node, promise, lease_ms };
-            connection.send(admitted.encode()).await?;
+            let is_leader = matches!(channel, Channel::Append | Channel::Snapshot);
+            let claim = identity.history().filter(|_| is_leader).map(|history| history.claim());
+            connection.send(admitted.encode_with_claim(&claim.unwrap_or_default())).await?;
             match channel {
                 Channel::Requests => connection.admit_up_to(limits::PEER_REQUEST_BYTES_MAX),
                 _ => connection.admit(),
@@ -260,6 +263,12 @@ impl PeerHandler {
             self.note_refused(from, &error.to_string());
             io::Error::other(error)
         })
+    }
+
+    /// Checks that this node may follow the leader with this vote.
+    fn check_leader(&self, from: NodeId, vote: &RaftVote) -> io::Result<()> {
+        self.check_term(from, vote)?;
+        self.identity.promises().trust().check_leader(log_vote(vote).term).map_err(io::Error::other)
     }
 
     /// Checks that this node can take the entries of `request`. A node with a full disk still takes
@@ -406,7 +415,7 @@ async fn serve_appends(
                 Some((kind::APPEND, body)) => {
                     let bytes = body.len();
                     let (sequence, request) = decode_append(body)?;
-                    handler.check_term(from, &request.vote)?;
+                    handler.check_leader(from, &request.vote)?;
                     handler.check_entries(from, &request)?;
                     appends.push(sequence, bytes, handler.raft.append(request)).await?;
                 }
@@ -508,6 +517,7 @@ async fn answer(
         return Err(PeerRefusal::new("this node has no log yet"));
     }
     handler.check_not_silent().map_err(PeerRefusal::new)?;
+    handler.identity.promises().trust().check_election(&request).map_err(PeerRefusal::new)?;
     handler.lease.check().map_err(PeerRefusal::new)?;
     let vote = match &request {
         PeerRequest::Vote(asked) | PeerRequest::PreVote(asked) => Some(&asked.vote),
@@ -557,7 +567,11 @@ async fn install(
     meta: super::types::SnapshotMeta,
     ready: super::snapshot::ReadySnapshot,
 ) -> io::Result<RaftVote> {
-    handler.check_term(from, &vote)?;
+    handler.check_leader(from, &vote)?;
     let snapshot = Snapshot { meta, snapshot: SnapshotHandle::Ready(ready) };
-    handler.raft.install(vote, snapshot).await.map_err(io::Error::other)
+    let vote = handler.raft.install(vote, snapshot).await.map_err(io::Error::other)?;
+    // openraft answers at once if the log has the snapshot's entries already, even if they are not
+    // durable yet. The leader counts the answer as an acknowledgement of them.
+    handler.identity.promises().wait_durable().await?;
+    Ok(vote)
 }

@@ -23,6 +23,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::trust::{Certainty, Trust};
 use quire_base::{MemberInfo, NodeId};
 use quire_store::log::{Log, LogState};
 
@@ -85,6 +86,7 @@ pub struct Promises {
     remembered: Mutex<BTreeMap<NodeId, Remembered>>,
     is_silent: AtomicBool,
     fell_silent: Notify,
+    trust: Trust,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -98,6 +100,10 @@ impl Promises {
     pub fn keep(&self, log: Log) {
         // `set` fails only on a second call, which passes the same log.
         let _ = self.log.set(log);
+    }
+
+    pub(crate) fn trust(&self) -> &Trust {
+        &self.trust
     }
 
     pub fn note(&self, member: NodeId, promise: Promise) {
@@ -162,6 +168,14 @@ impl Promises {
         last.map_or(Promise::default(), |last| Promise { term: last.term, entries: last.index + 1 })
     }
 
+    /// Waits until everything in this node's log is durable.
+    pub(super) async fn wait_durable(&self) -> std::io::Result<()> {
+        let Some(log) = self.log.get() else { return Ok(()) };
+        let (tell, receiver) = tokio::sync::oneshot::channel();
+        log.append(Vec::new(), Box::new(move |result| drop(tell.send(result))));
+        receiver.await.unwrap_or_else(|_| Err(std::io::Error::other("the log has stopped")))
+    }
+
     /// Fails for a term that no election of this cluster can have reached. Terms never fall, so
     /// accepting a huge term could leave the cluster without further term numbers.
     pub fn check_term(&self, term: u64) -> Result<(), TermTooHigh> {
@@ -207,8 +221,10 @@ impl Promises {
         self.fell_silent.notify_waiters();
     }
 
-    /// Ends the silence, after the vote of this node was removed.
+    /// Ends the silence, after the vote of this node was removed. No earlier promise matters
+    /// any more, so the node is sure too.
     pub fn end_silence(&self) {
+        self.trust.set(Certainty::Sure, None);
         self.is_silent.store(false, Ordering::Release);
     }
 

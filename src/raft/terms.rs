@@ -60,7 +60,8 @@ impl Voter {
 
 /// Term of this node. `None` if it has none, or if it may have forgotten a vote.
 pub(crate) fn own_term(log: &Log, network: &Network) -> Option<u64> {
-    log.state().vote.map(|vote| vote.term).filter(|_| !network.is_silent())
+    let remembers = !network.is_silent() && network.promises().trust().is_sure();
+    log.state().vote.map(|vote| vote.term).filter(|_| remembers)
 }
 
 impl TermRounds {

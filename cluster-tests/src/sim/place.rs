@@ -185,6 +185,11 @@ impl Place {
     /// description of what was done.
     pub fn restore(&self) -> &'static str {
         let Some(copy) = self.copy.take() else { return "nothing" };
+        // A stamp on a disk without birth times makes the node unsure. Without a stamp, the other
+        // members' memory must expose the copy.
+        if self.starts.get().is_multiple_of(2) {
+            let _ = quire_disk::replace(&copy, "stamp", b"1.000000000\n");
+        }
         self.disk.replace(copy);
         "older copy"
     }

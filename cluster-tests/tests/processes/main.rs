@@ -6,6 +6,7 @@ mod bundled;
 mod commands;
 mod concurrency;
 mod connections;
+mod copies;
 mod damage;
 mod databases;
 mod documented;

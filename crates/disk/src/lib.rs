@@ -17,6 +17,7 @@ mod room;
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 pub use real::{RealDisk, create_private_dir};
 pub use room::Room;
@@ -53,6 +54,13 @@ pub trait Disk: Send + Sync + 'static {
 
     /// Returns the free space of the disk in bytes.
     fn available_bytes(&self) -> io::Result<u64>;
+
+    /// Time since 1970 at which a file was created. A rename keeps that time, and a copy does not.
+    /// `None` if the disk does not store it.
+    fn birth_time(&self, path: &str) -> io::Result<Option<Duration>> {
+        let _ = path;
+        Ok(None)
+    }
 
     /// Number of files that may be open at a time.
     fn files_max(&self) -> usize {

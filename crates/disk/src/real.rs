@@ -19,6 +19,7 @@ use std::os::unix::fs::{DirBuilderExt as _, FileExt, OpenOptionsExt as _};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, UNIX_EPOCH};
 
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
@@ -198,6 +199,12 @@ impl Disk for RealDisk {
         note_blocking();
         let stat = rustix::fs::statvfs(&self.root)?;
         Ok(stat.f_bavail.saturating_mul(stat.f_frsize).min(self.budget.available_bytes()?))
+    }
+
+    fn birth_time(&self, path: &str) -> io::Result<Option<Duration>> {
+        let created = std::fs::metadata(self.at(path)?)?.created().ok();
+        // Some file systems report 0 for every file.
+        Ok(created.and_then(|at| at.duration_since(UNIX_EPOCH).ok()).filter(|at| !at.is_zero()))
     }
 
     fn files_max(&self) -> usize {

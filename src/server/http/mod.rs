@@ -27,6 +27,7 @@ mod files;
 mod flag;
 mod forward;
 mod hrana;
+mod losses;
 mod once;
 mod output;
 mod problem;

@@ -10,7 +10,7 @@ use crate::member::Member;
 
 use super::hrana::{self, Streams};
 use super::problem::Problem;
-use super::{admin, changes, files, query, state};
+use super::{admin, changes, files, losses, query, state};
 
 fn routes() -> Vec<(&'static str, MethodRouter<Arc<Streams>>)> {
     vec![
@@ -19,6 +19,7 @@ fn routes() -> Vec<(&'static str, MethodRouter<Arc<Streams>>)> {
         ("/openapi.json", get(state::openapi)),
         ("/version", get(state::version)),
         ("/cluster", get(state::cluster)),
+        ("/cluster/loss", delete(losses::clear)),
         ("/metrics", get(state::metrics)),
         ("/slow", get(state::slow)),
         ("/db", get(admin::list_databases)),
