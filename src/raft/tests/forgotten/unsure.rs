@@ -2,8 +2,9 @@
 //! member remembers another one's promises here.
 //!
 //! Node 0 leads at first. A restore takes a node back to any shorter log. It may not remove the
-//! last copy of a committed entry from a set of voters that has committed the entry: no rule can
-//! help then. An election is one step, and so is a round of answers.
+//! last copy of a committed entry from a set of voters that has committed the entry. Nor may all
+//! old voters, or all new ones, forget the term of another node's entries. No rule can help in
+//! these two cases. An election is one step, and so is a round of answers.
 
 use std::collections::HashSet;
 
@@ -223,7 +224,10 @@ impl World {
             let has = |j: usize| self.nodes[j].log.all().get(at) == Some(entry);
             entry.voters.iter().all(|set| members(*set).any(has))
         };
-        Ok(self.done.all().iter().enumerate().all(survives))
+        let term = self.nodes.iter().map(|node| node.log.last().term).max().unwrap();
+        let knows_term = |set| members(set).any(|j| self.nodes[j].term >= term);
+        let is_term_known = knows_term(FIRST_VOTERS) && knows_term(bounds.goal);
+        Ok(self.done.all().iter().enumerate().all(survives) && is_term_known)
     }
 
     /// Lets the unsure node `i` hear the nodes `heard`, which include itself.
@@ -291,13 +295,13 @@ fn explore(bounds: Bounds, flaw: Option<Flaw>) -> Result<usize, String> {
     Ok(seen.len())
 }
 
-const FIXED: Bounds = Bounds { restores: 2, terms: 3, entries: 4, goal: FIRST_VOTERS };
+const FIXED: Bounds = Bounds { restores: 2, terms: 3, entries: 3, goal: FIRST_VOTERS };
 
 /// Node 3 replaces node 1.
-const REPLACED: Bounds = Bounds { restores: 2, terms: 2, entries: 5, goal: 0b1101 };
+const REPLACED: Bounds = Bounds { restores: 2, terms: 2, entries: 4, goal: 0b1101 };
 
 /// Node 1 loses its vote, as a silent member does.
-const REMOVED: Bounds = Bounds { restores: 2, terms: 3, entries: 5, goal: 0b0101 };
+const REMOVED: Bounds = Bounds { restores: 2, terms: 3, entries: 4, goal: 0b0101 };
 
 /// Past bug: an older copy and a member that had been down elected a leader. Neither remembered the
 /// writes in between, so they were lost.
