@@ -5,7 +5,7 @@
 #       serve --bootstrap --address quire-1:9001
 #
 # That node draws a secret into /data, and has TLS and users: see docs/security.md.
-# compose.yaml runs a cluster of three.
+# compose.yaml runs a cluster of three. `--target shell` builds an image that also has `sh`.
 
 FROM rust:1.95-slim-bookworm AS build
 # SQLite and the allocator are compiled from source, which needs a C compiler and make.
@@ -21,7 +21,7 @@ RUN cargo rustc --release --locked --bin quire -- -C target-feature=+crt-static 
     && install --directory --owner 10001 --group 10001 --mode 0700 /image/data \
     && install --directory --mode 1777 /image/tmp
 
-FROM scratch
+FROM scratch AS bare
 COPY --from=build /image /
 ENV PATH=/usr/local/bin
 USER 10001:10001
@@ -34,3 +34,10 @@ HEALTHCHECK --interval=5s --timeout=5s --start-period=30s --retries=3 \
     CMD ["quire", "health"]
 ENTRYPOINT ["quire"]
 CMD ["serve"]
+
+FROM bare AS shell
+COPY --from=busybox:1.37-musl /bin /bin
+ENV PATH=/usr/local/bin:/bin
+
+# The last stage is the default.
+FROM bare

@@ -12,8 +12,8 @@
 # "/etc/quire-secret:/secret:ro" to the volumes of each node.
 
 x-node: &node
+  # No `image`: services that build one tag at the same time fail with "already exists".
   build: .
-  image: quire
   restart: unless-stopped
   stop_grace_period: 15s
   environment:

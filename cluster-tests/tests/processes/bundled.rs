@@ -49,3 +49,20 @@ fn subqueries_have_the_right_rows() {
                  SELECT count(*) FROM u";
     assert_eq!(answer(sql, &[], union), 2);
 }
+
+pub fn compile_options() -> Vec<String> {
+    let connection = Connection::open_in_memory().unwrap();
+    let mut options = connection.prepare("PRAGMA compile_options").unwrap();
+    options.query_map([], |row| row.get(0)).unwrap().map(Result::unwrap).collect()
+}
+
+/// Outside a checkout, build.rs compiles SQLite. A new rusqlite must not have more features.
+#[test]
+fn the_build_script_has_each_feature_of_the_bundled_sqlite() {
+    let script = include_str!("../../../build.rs");
+    let mut features = compile_options();
+    features.retain(|option| option.starts_with("ENABLE_"));
+    assert!(features.contains(&"ENABLE_PREUPDATE_HOOK".to_owned()), "{features:?}");
+    features.retain(|feature| !script.contains(&format!("\"SQLITE_{feature}")));
+    assert_eq!(features, [""; 0]);
+}

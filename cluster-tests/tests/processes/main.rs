@@ -19,6 +19,7 @@ mod faults;
 mod frames;
 mod go;
 mod harness;
+mod image;
 mod import;
 mod large;
 mod levels;

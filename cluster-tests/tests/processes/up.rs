@@ -8,6 +8,8 @@ use anyhow::{Context, Result};
 use cluster_tests::{free_ports, leader_known_to, program, wait_for};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
+use crate::real_input::{printed, script};
+
 struct Up {
     child: Child,
     out: PathBuf,
@@ -185,5 +187,77 @@ async fn two_of_three_go_on_without_one_that_does_not_start() -> Result<()> {
     })
     .await?;
     assert!(up.child.try_wait()?.is_none(), "{}", up.printed());
+    Ok(())
+}
+
+/// Each row of each table of the user in a database file, as text.
+fn rows_of(path: &Path) -> Result<Vec<String>> {
+    let file = rusqlite::Connection::open(path)?;
+    let tables = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB '_quire_*'";
+    let mut rows = Vec::new();
+    for table in file.prepare(tables)?.query_map([], |row| row.get::<_, String>(0))? {
+        let table = table?;
+        let mut select = file.prepare(&format!("SELECT * FROM [{table}]"))?;
+        let columns = select.column_count();
+        let mut found = select.query([])?;
+        while let Some(row) = found.next()? {
+            let values: Vec<_> = (0..columns).map(|column| row.get_ref_unwrap(column)).collect();
+            rows.push(format!("{table} {values:?}"));
+        }
+    }
+    rows.sort();
+    Ok(rows)
+}
+
+/// A program from `cargo install` had another SQLite than one from a checkout, and recorded no
+/// changes. `.ci/installs` runs this test on each installed program. `QUIRE_TEST_CHINOOK` can name
+/// the file of the Chinook database, which then replaces the generated shop.
+#[tokio::test]
+async fn an_installed_program_imports_records_backs_up_and_restores() -> Result<()> {
+    let temp = tempfile::tempdir()?;
+    let dir = temp.path();
+    let original = dir.join("music.db");
+    match std::env::var_os("QUIRE_TEST_CHINOOK") {
+        Some(path) => std::fs::write(&original, std::fs::read(path)?)?,
+        None => rusqlite::Connection::open(&original)?.execute_batch(&script()?)?,
+    }
+    let ports = free_ports(3)?;
+    let addresses: Vec<_> = ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+    let mut up = Up::start(dir, &["--port", &ports[0].to_string()])?;
+    up.wait_until_printed("Ctrl-C stops the cluster").await?;
+    let quire = |arguments: &[&str]| {
+        let mut command = Command::new(program()?);
+        command.current_dir(dir).env("QUIRE_SERVER", addresses.join(",")).args(arguments);
+        printed(&command.output()?)
+    };
+
+    quire(&["import", "music", "music.db"])?;
+    let options = quire(&["sql", "--mode", "csv", "music", "PRAGMA compile_options"])?;
+    assert_eq!(options.lines().skip(1).collect::<Vec<_>>(), crate::bundled::compile_options());
+
+    quire(&["changes", "on", "music"])?;
+    let update = "UPDATE Genre SET Name = 'Skiffle' WHERE GenreId = 1";
+    quire(&["sql", "music", update])?;
+    rusqlite::Connection::open(&original)?.execute_batch(update)?;
+    let feed = dir.join("feed.txt");
+    let child = Command::new("curl")
+        .args(["-sN", &format!("{}/db/music/changes?after=oldest", addresses[0])])
+        .stdout(std::fs::File::create(&feed)?)
+        .spawn()?;
+    Up { child, out: feed }.wait_until_printed(r#""Name":"Skiffle""#).await?;
+
+    quire(&["backup", "music", "backups"])?;
+    let leader = wait_for("a leader", async || Ok(leader_known_to(&addresses[0]).await)).await?;
+    let id = (1..).zip(&addresses).find(|(_, address)| **address == leader).context(leader)?.0;
+    kill_process(pid(node_pid(dir, id)?)?, Signal::KILL)?;
+    quire(&["dump", "music", "survived.db"])?;
+    quire(&["sql", "music", "DELETE FROM PlaylistTrack"])?;
+    quire(&["restore", "--replace", "music", "backups"])?;
+    quire(&["dump", "music", "restored.db"])?;
+
+    let rows = rows_of(&original)?;
+    assert_eq!(rows.len(), 15_607);
+    assert!(rows_of(&dir.join("survived.db"))? == rows, "the kill has changed rows");
+    assert!(rows_of(&dir.join("restored.db"))? == rows, "the restore has changed rows");
     Ok(())
 }
