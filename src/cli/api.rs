@@ -78,3 +78,8 @@ impl Api {
         bail!("no member can be reached: {}", failures.join("; "))
     }
 }
+
+/// Returns a JSON string without its quotes. Any other value gives the empty text.
+pub(crate) fn text(value: &serde_json::Value) -> &str {
+    value.as_str().unwrap_or_default()
+}

@@ -149,7 +149,7 @@ async fn perform(command: &ClusterCommand) -> Result<()> {
         ClusterCommand::Invite(asked) => {
             let answer =
                 asked.api().call(Method::POST, "/invitations", serde_json::Value::Null).await?;
-            say(super::users::text(&answer["invitation"]));
+            say(super::api::text(&answer["invitation"]));
             Ok(())
         }
         ClusterCommand::ClearLoss(asked) => {

@@ -12,12 +12,11 @@ use serde_json::Value as Json;
 use quire_client::wire::code;
 use quire_client::{Client, DriverError, Options, Value};
 
-use super::api::Api;
+use super::api::{Api, text};
 use super::args::{LogArgs, ServerArgs, parse_timeout};
 use super::logging;
 use super::process::{CommandError, runtime};
 use super::table::{Mode, Output};
-use super::users::text;
 
 /// Time limit and number of the attempts of [`look_up`].
 const LOOK_UP_MAX: Duration = Duration::from_secs(10);

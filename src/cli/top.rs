@@ -20,12 +20,11 @@ use quire_client::{Client, Options, Value};
 use quire_events::db::Cluster;
 use quire_events::projections::admin;
 
-use super::api::Api;
+use super::api::{Api, text};
 use super::args::{LogArgs, ServerArgs, parse_timeout};
 use super::logging;
 use super::process::{CommandError, runtime, say};
 use super::table::{Mode, Output};
-use super::users::text;
 
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 

@@ -16,7 +16,7 @@ use serde_json::{Map, Value as Json, json};
 use quire_base::{DatabaseName, Permission};
 use quire_client::Value;
 
-use super::api::Api;
+use super::api::{Api, text};
 use super::args::{LogArgs, parse_timeout};
 use super::database::ClusterArgs;
 use super::logging;
@@ -192,11 +192,6 @@ pub(crate) async fn user(api: &Api, command: &UserCommand) -> Result<()> {
 
 fn warn(answer: &Json) {
     answer["warning"].as_str().inspect(|warning| eprintln!("warning: {warning}"));
-}
-
-/// Returns a JSON string without its quotes. Any other value gives the empty text.
-pub(crate) fn text(value: &Json) -> &str {
-    value.as_str().unwrap_or_default()
 }
 
 fn list(listed: &Json, mode: Mode) -> Result<()> {

@@ -131,7 +131,8 @@ fn files_cannot_be_named() {
     for name in ["load_extension", "fts3_tokenizer"] {
         refused(&writer, &format!("SELECT {name}('/tmp/x.so')"));
         run(&writer, &format!("CREATE VIEW v_{name} AS SELECT {name}('/tmp/x.so')"));
-        refused(&writer, &format!("SELECT * FROM v_{name}"));
+        let error = fails(&writer, &format!("SELECT * FROM v_{name}"));
+        assert_eq!(error.message, format!("unsafe use of {name}()"));
     }
     for sql in [format!("VACUUM INTO '{outside}'"), format!("VACUUM INTO 'file:'||'{outside}'")] {
         fails(&writer, &sql);

@@ -46,7 +46,9 @@ async function drizzleKit() {
   const dir = await mkdtemp("scratch-");
   /** @type {(command: string, dialect: string, name: string) => Promise<unknown>} */
   const kit = async (command, dialect, name) => {
-    const settings = { dialect, schema: `${dir}/schema.ts`, out: `${dir}/out`, dbCredentials: config };
+    // Only the dialect turso has a field for the token.
+    const dbCredentials = dialect === "turso" ? config : { url: `${url}?authToken=${config.authToken}` };
+    const settings = { dialect, schema: `${dir}/schema.ts`, out: `${dir}/out`, dbCredentials };
     await writeFile(`${dir}/config.json`, JSON.stringify(settings));
     await writeFile(
       `${dir}/schema.ts`,

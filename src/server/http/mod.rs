@@ -36,6 +36,7 @@ mod routes;
 mod sink;
 mod state;
 mod statement;
+mod unused;
 
 use std::convert::Infallible;
 use std::sync::Arc;

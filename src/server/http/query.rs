@@ -20,7 +20,8 @@ use super::once::{self, Key, POSITION_HEADER};
 use super::output::{Output, respond};
 use super::problem::{Answer, JSON, Problem};
 use super::sink::{JsonSink, RowForm};
-use super::statement::{HttpSession, bind, changes, check_all_bound, check_script, unused};
+use super::statement::{HttpSession, bind, changes, check_all_bound, check_script};
+use super::unused::unused;
 
 const NDJSON: &str = "application/x-ndjson";
 

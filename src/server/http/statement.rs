@@ -3,8 +3,6 @@
 //! *Invariant*: the caller's permission is checked before each statement and each piece of rows. A
 //! statement stops when its request is dropped.
 
-mod unused;
-
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +22,6 @@ use super::call::{Call, MAIN};
 use super::output::Output;
 use super::problem::Problem;
 use super::sink::{JsonSink, RowForm};
-pub(super) use unused::{makes_temporary, unused};
 
 pub(super) struct HttpSession {
     pub session: Session,

@@ -5,20 +5,21 @@
 
 use crate::member::Failure;
 use crate::sqlite::pragma::{self, Setting};
+use crate::sqlite::tokens::{tokens, unquote};
 use quire_base::sql::{self, Verb};
 
-use super::super::problem::Problem;
-use super::HttpSession;
+use super::problem::Problem;
+use super::statement::HttpSession;
 
 /// True when `sql` makes a temporary object, or attaches a database.
-pub(in super::super) fn makes_temporary(sql: &str) -> bool {
+pub(super) fn makes_temporary(sql: &str) -> bool {
     matches!(Verb::of(sql), Verb::Create | Verb::Attach | Verb::Explain)
         && sql::leaves_state(sql)
         && !sql::operation(sql).eq_ignore_ascii_case("DETACH")
 }
 
 /// Returns those of a session's last statements that leave a state which no later statement uses.
-pub(in super::super) fn unused<'a>(statements: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+pub(super) fn unused<'a>(statements: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     let (mut settings, mut other) = (Vec::<(Setting, &str)>::new(), None);
     let (mut auto_vacuum, mut used) = (None, 0);
     for sql in statements.filter(|sql| sql::control(sql).is_none()) {
@@ -40,7 +41,7 @@ pub(in super::super) fn unused<'a>(statements: impl Iterator<Item = &'a str>) ->
 impl HttpSession {
     /// Returns the error for a statement that [`unused`] has found. Returns `None` for a
     /// `PRAGMA auto_vacuum` that needs no VACUUM, as in an empty database.
-    pub(in super::super) async fn refusal_of_unused(
+    pub(super) async fn refusal_of_unused(
         &mut self,
         sql: &str,
     ) -> Result<Option<Problem>, Failure> {
@@ -53,8 +54,10 @@ impl HttpSession {
             ("PRAGMA auto_vacuum".to_owned(), "in one request with VACUUM")
         } else if let Some(setting) = pragma::setting(sql) {
             (format!("PRAGMA {}", setting.name()), together)
+        } else if self.changes_other_statements(sql).await? {
+            ("a temporary object".to_owned(), together)
         } else {
-            ("a temporary object or attached database".to_owned(), together)
+            return Ok(None);
         };
         let mut why = format!(
             "{what} would have no effect, because its session ends with this request: \
@@ -64,6 +67,18 @@ impl HttpSession {
             why += ". With @libsql/client use migrate(), and with drizzle-kit the dialect turso";
         }
         Ok(Some(Problem::bad("SQL_INPUT_ERROR", why)))
+    }
+
+    /// True for a temporary trigger, and for a temporary table or view that hides a stored one. A
+    /// later request that needs any other temporary object fails by itself.
+    async fn changes_other_statements(&mut self, sql: &str) -> Result<bool, Failure> {
+        let ends_name =
+            |token: &str| ["(", "AS", "USING"].iter().any(|it| it.eq_ignore_ascii_case(token));
+        let name = tokens(sql).take_while(|token| !ends_name(token)).last().map(unquote);
+        let find = "SELECT 1 FROM main.sqlite_schema WHERE name = ? COLLATE NOCASE";
+        let hidden = self.select::<(i64,)>(find, vec![name.unwrap_or_default().into()]).await?;
+        let is_trigger = sql::words(sql).take(3).any(|word| word.eq_ignore_ascii_case("TRIGGER"));
+        Ok(is_trigger || !hidden.is_empty())
     }
 }
 

@@ -56,7 +56,7 @@ async fn run(secure: &mut Secure, command: &mut Command, scenario: &str) -> Resu
             let mut admin = secure.as_admin().await?;
             wait_for("the streams to expire", async || {
                 let metrics = admin.send("GET /metrics", "").await?.text();
-                Ok(metrics.lines().any(|line| line == "quire_streams 0").then_some(()))
+                Ok(metrics.lines().any(|line| line == "quire_streams 0.0").then_some(()))
             })
             .await?;
             stdin.write_all(b"done\n").await?;

@@ -9,7 +9,7 @@
 use crate::sqlite::pragma::{self, Setting};
 use quire_base::sql::{self, Verb};
 
-use super::super::statement::makes_temporary;
+use super::super::unused::makes_temporary;
 
 /// Bits of the first byte. Members of 0.14 send zeros, so their streams are never replaced.
 const REPLACEABLE: u8 = 1;
