@@ -8,6 +8,8 @@
 //! *Invariant*: a statement that cannot record its changes is undone. The newest change is never
 //! removed.
 
+mod undo;
+
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,8 +17,8 @@ use std::sync::Arc;
 use rusqlite::{OptionalExtension as _, ffi, params};
 
 use super::super::guard::is_reserved;
-use super::super::json;
 use super::super::preupdate::{self, Collector, Record, Records};
+use super::super::{json, tokens};
 use super::{Connection, Ran, RefusalNotingSink, RowSink, SqlError, Statement, Verb, View};
 use quire_base::Permission;
 
@@ -35,7 +37,23 @@ const FIRST: &str =
     "/* quire */ SELECT position, at FROM main._quire_changes ORDER BY position LIMIT 1";
 const FORGET: &str = "/* quire */ DELETE FROM main._quire_changes WHERE position = ?1";
 const TABLES: &str = "/* quire */ SELECT name FROM main.sqlite_schema WHERE type = 'table'";
-const SCHEMA_VERSION: &str = "/* quire */ PRAGMA main.schema_version";
+const MENTIONS_FAIL: &str = "/* quire */ \
+    SELECT 1 FROM main.sqlite_schema WHERE instr(lower(sql), 'fail') \
+    UNION ALL SELECT 1 FROM temp.sqlite_schema WHERE instr(lower(sql), 'fail')";
+
+/// A new value of one of these is a change of the schema.
+const SCHEMA_NUMBERS: [&str; 3] = [
+    "/* quire */ PRAGMA main.schema_version",
+    "/* quire */ PRAGMA main.user_version",
+    "/* quire */ PRAGMA main.application_id",
+];
+
+/// Full-text tables keep changes in memory until a savepoint begins.
+const WRITE_BUFFERS: [&str; 2] =
+    ["/* quire */ SAVEPOINT quire_buffers", "/* quire */ RELEASE quire_buffers"];
+
+/// Names of the rowid in a key, as JSON strings. The first one that no column of the key has is used.
+const ROWID_NAMES: [&[u8]; 3] = [b"\"rowid\"", b"\"_rowid_\"", b"\"oid\""];
 
 /// Value of `hidden` in `PRAGMA table_xinfo` for a virtual column.
 const VIRTUAL: i64 = 2;
@@ -57,6 +75,8 @@ pub(super) struct Recorder {
     tables: RefCell<BTreeMap<String, Arc<[TableColumn]>>>,
     /// Set while a rollback could undo a change of the schema, and make `tables` wrong.
     may_undo_schema: Cell<bool>,
+    /// Set once the connection has the table of [`undo`].
+    has_undo_table: Cell<bool>,
 }
 
 struct TableColumn {
@@ -85,8 +105,24 @@ impl Recorder {
     }
 }
 
-fn changes_rows(verb: Verb) -> bool {
-    verb.counts_changes() || matches!(verb, Verb::Create | Verb::Alter | Verb::Other)
+/// True if a statement that writes may need a change.
+fn may_need_change(verb: Verb, sql: &str) -> bool {
+    match verb {
+        Verb::Pragma => sets_schema_number(sql),
+        _ => verb.counts_changes() || matches!(verb, Verb::Create | Verb::Alter | Verb::Other),
+    }
+}
+
+fn sets_schema_number(pragma: &str) -> bool {
+    let mut name = "";
+    for token in tokens::tokens(pragma) {
+        if ["=", "("].contains(&token) {
+            let name = tokens::unquote(name).to_ascii_lowercase();
+            return name == "user_version" || name == "application_id";
+        }
+        name = token;
+    }
+    false
 }
 
 impl Connection {
@@ -100,7 +136,7 @@ impl Connection {
             return Ok(());
         }
         let verb = Verb::of(sql);
-        if self.link.view() != View::Head || !changes_rows(verb) && verb != Verb::Vacuum {
+        if self.link.view() != View::Head || !may_need_change(verb, sql) && verb != Verb::Vacuum {
             return Ok(());
         }
         if !recorder.is_checked.get() {
@@ -152,7 +188,7 @@ impl Connection {
     pub(super) fn records(&self, sql: &str) -> bool {
         self.recorder.is_on.get()
             && self.guard.permission() != Permission::Node
-            && changes_rows(Verb::of(sql))
+            && may_need_change(Verb::of(sql), sql)
     }
 
     /// Runs a statement that writes, and records its changes, in one savepoint.
@@ -169,26 +205,19 @@ impl Connection {
         let changes_schema = !Verb::of(sql).counts_changes();
         let mut sink = RefusalNotingSink { sink, refused: false };
         self.in_savepoint(|| {
-            let schema = match changes_schema.then(|| self.read_schema_version()).transpose() {
+            let schema = match changes_schema.then(|| self.read_schema_numbers()).transpose() {
                 Ok(schema) => schema,
                 Err(error) => return (Err(error), true),
             };
-            recorder.collector.begin();
-            let ran = self.step_writing(sql, statement, &mut sink);
-            let records = recorder.collector.take();
-            // A statement with OR FAIL keeps the rows that it changed before its error. Only then
-            // is `changes()` above 0. `total_changes()` also counts undone rows of triggers.
-            let keeps_rows = |error: &SqlError| {
-                error.primary() == ffi::SQLITE_CONSTRAINT
-                    && !self.is_autocommit()
-                    && !changes_schema
-                    && self.raw.changes() > 0
+            let ran = match self.step_collecting(sql, statement, &mut sink) {
+                Ok(ran) => ran,
+                Err(error) => {
+                    drop(recorder.collector.take());
+                    return (Err(error), true);
+                }
             };
-            if sink.refused || ran.as_ref().is_err_and(|error| !keeps_rows(error)) {
-                return (ran, true);
-            }
             let counters = self.counters();
-            let recorded = records.map_err(not_recorded).and_then(|it| self.record(&it, schema));
+            let recorded = self.take_records().and_then(|it| self.record(&it, schema));
             self.seed(&counters);
             match recorded {
                 Ok(()) => (ran, false),
@@ -197,10 +226,62 @@ impl Connection {
         })
     }
 
-    /// Writes the changes of a statement. `schema` is the schema's version before the statement, if
-    /// the statement may have changed the schema.
-    fn record(&self, records: &Records, schema: Option<i64>) -> Result<(), SqlError> {
-        let has_new_schema = schema.is_some() && schema != Some(self.read_schema_version()?);
+    /// Runs a statement while the collector is on. Fails if the statement must be undone. The inner
+    /// result is an error if the statement keeps its earlier rows, by the conflict rule FAIL.
+    fn step_collecting(
+        &self,
+        sql: &str,
+        statement: &mut Statement,
+        sink: &mut RefusalNotingSink<'_>,
+    ) -> Result<Result<Ran, SqlError>, SqlError> {
+        let (collector, counters) = (&self.recorder.collector, self.counters());
+        let may_keep_rows = |error: &SqlError| {
+            error.primary() == ffi::SQLITE_CONSTRAINT
+                && error.code != ffi::SQLITE_CONSTRAINT_DATATYPE
+                && !self.is_autocommit()
+                && Verb::of(sql).counts_changes()
+        };
+        collector.begin();
+        let error = match self.step_writing(sql, statement, sink) {
+            Ok(ran) => return Ok(Ok(ran)),
+            Err(error) if sink.refused || !may_keep_rows(&error) => return Err(error),
+            // SQLite sets `changes()` to 0 when it undoes a statement.
+            Err(error) if self.raw.changes() > 0 => return Ok(Err(error)),
+            Err(error) => error,
+        };
+        // FAIL at the first row keeps the rows of triggers, and looks the same as ABORT. A second
+        // run tells them apart. Watching the first run would slow every statement down.
+        let may_fail = sql.to_ascii_lowercase().contains("fail")
+            || self.run_own_statement(MENTIONS_FAIL, |it| it.exists([]))?;
+        if !may_fail {
+            return Err(error);
+        }
+        if self.take_records()?.each(drop, |_| Err(())).is_ok() {
+            // Only temporary tables may have changed, and SQLite has kept or undone that.
+            return if self.has_client_state() { Ok(Err(error)) } else { Err(error) };
+        }
+        self.internally("ROLLBACK TO quire_internal")?;
+        self.seed(&counters);
+        collector.begin();
+        match self.watch_undo(|| self.step_writing(sql, statement, sink))? {
+            (Err(error), is_undone) if is_undone || sink.refused || !may_keep_rows(&error) => {
+                Err(error)
+            }
+            (ran, _) => Ok(ran),
+        }
+    }
+
+    /// Ends the collection, after virtual tables have written their buffers.
+    fn take_records(&self) -> Result<Records, SqlError> {
+        let run = |sql| self.run_own_statement(sql, |it| it.execute([])).map(drop);
+        let written = WRITE_BUFFERS.into_iter().try_for_each(run);
+        written.and(self.recorder.collector.take().map_err(not_recorded))
+    }
+
+    /// Writes the changes of a statement. `schema` has the [`SCHEMA_NUMBERS`] before the statement,
+    /// if the statement may have changed the schema.
+    fn record(&self, records: &Records, schema: Option<[i64; 3]>) -> Result<(), SqlError> {
+        let has_new_schema = schema.is_some() && schema != Some(self.read_schema_numbers()?);
         self.recorder.may_undo_schema.update(|was| was || has_new_schema);
         if self.recorder.may_undo_schema.get() {
             self.recorder.forget_tables();
@@ -209,6 +290,12 @@ impl Connection {
         records.each(not_recorded, |Record { table, before, after }| {
             let columns = self.columns_of(table)?;
             if columns.is_empty() {
+                if has_new_schema
+                    && !self.unjudged(|| self.raw.table_exists(Some("main"), table))?
+                {
+                    // DROP TABLE deletes the rows first if foreign keys refer to them.
+                    return Ok(());
+                }
                 // An inner table has the name of its virtual table, and a suffix.
                 virtual_tables.extend(table.rsplit_once('_').map(|(name, _)| name.to_owned()));
                 return Ok(());
@@ -216,12 +303,14 @@ impl Connection {
             let mut append = |before, after| {
                 self.append(&mut appending, &describe(table, before, after, &columns))
             };
-            match (before.first(), after.first()) {
-                // The rowid is the key, and an update has no place for a new one.
-                (Some(old), Some(new)) if old != new && !has_key(&columns) => {
-                    append(&before, &[]).and_then(|()| append(&[], &after))
-                }
-                _ => append(&before, &after),
+            // An update has no place for a rowid that the next key of the row will have.
+            let gets_rowid = !before.is_empty()
+                && !after.is_empty()
+                && needs_rowid(&after, &columns)
+                && (before.first() != after.first() || !needs_rowid(&before, &columns));
+            match gets_rowid {
+                true => append(&before, &[]).and_then(|()| append(&[], &after)),
+                false => append(&before, &after),
             }
         })?;
         for table in virtual_tables {
@@ -234,8 +323,10 @@ impl Connection {
         appending.map_or(Ok(()), |appending| self.forget_changes(&appending))
     }
 
-    fn read_schema_version(&self) -> Result<i64, SqlError> {
-        self.run_own_statement(SCHEMA_VERSION, |it| it.query_row([], |row| row.get(0)))
+    fn read_schema_numbers(&self) -> Result<[i64; 3], SqlError> {
+        let read = |sql| self.run_own_statement(sql, |it| it.query_row([], |row| row.get(0)));
+        let [schema, user, application] = SCHEMA_NUMBERS.map(read);
+        Ok([schema?, user?, application?])
     }
 
     fn columns_of(&self, table: &str) -> Result<Arc<[TableColumn]>, SqlError> {
@@ -306,11 +397,18 @@ fn has_key(columns: &[TableColumn]) -> bool {
     columns.iter().any(|column| column.is_key)
 }
 
+/// True if the primary key does not identify a row. SQLite lets many rows have NULL in their key.
+fn needs_rowid(values: &[&[u8]], columns: &[TableColumn]) -> bool {
+    let mut row = columns.iter().zip(values.iter().skip(1));
+    !has_key(columns) || row.any(|(column, value)| column.is_key && *value == b"null")
+}
+
 fn not_recorded(code: i32) -> SqlError {
     SqlError::new(code, "there is no memory or disk space to record the changes of the statement")
 }
 
-/// Returns a change as JSON. The key is the row's primary key before the change, or its rowid.
+/// Returns a change as JSON. The key is the row's primary key before the change, with the rowid if
+/// that is needed.
 fn describe(table: &str, before: &[&[u8]], after: &[&[u8]], columns: &[TableColumn]) -> Vec<u8> {
     let (kind, keyed) = match (before.is_empty(), after.is_empty()) {
         (true, _) => ("insert", after),
@@ -320,9 +418,14 @@ fn describe(table: &str, before: &[&[u8]], after: &[&[u8]], columns: &[TableColu
     let mut out = format!(r#"{{"kind":"{kind}","table":"#).into_bytes();
     json::put(&mut out, table);
     out.extend_from_slice(b",\"key\":");
-    match keyed.first().filter(|_| !has_key(columns)) {
-        Some(rowid) => out.extend([b"{\"rowid\":", *rowid, b"}"].concat()),
-        None => put_row(&mut out, keyed, columns, |column| column.is_key),
+    if has_key(columns) {
+        put_row(&mut out, keyed, columns, |column| column.is_key);
+    }
+    if let Some(rowid) = keyed.first().filter(|_| needs_rowid(keyed, columns)) {
+        let is_free = |name: &&[u8]| !columns.iter().any(|it| it.is_key && it.name == *name);
+        let name = ROWID_NAMES.into_iter().find(is_free).unwrap_or(b"\"\"");
+        let opener: &[u8] = if out.pop_if(|last| *last == b'}').is_some() { b"," } else { b"{" };
+        out.extend([opener, name, b":", *rowid, b"}"].concat());
     }
     for (name, values) in [(&b",\"before\":"[..], before), (b",\"after\":", after)] {
         out.extend_from_slice(name);

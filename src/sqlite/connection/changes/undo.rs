@@ -1,0 +1,102 @@
+//! Tells whether SQLite has undone a failed statement. SQLite's API says so only to a virtual table
+//! that takes part in the transaction. So this module has such a table, without rows.
+//!
+//! *Invariant*: the table has a reserved name, and no statement can read or change its rows.
+#![allow(unsafe_code)]
+
+use std::cell::Cell;
+use std::ffi::{c_char, c_int, c_void};
+
+use rusqlite::ffi;
+
+use super::{Connection, SqlError};
+
+/// Makes the table a part of the open transaction.
+const JOIN: &str = "INSERT INTO main._quire_undo SELECT 0 WHERE 0";
+
+thread_local! {
+    /// SQLite calls the table on the thread that runs the statement.
+    static IS_UNDONE: Cell<bool> = const { Cell::new(false) };
+}
+
+static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
+    iVersion: 2,
+    xConnect: Some(connect),
+    xDisconnect: Some(disconnect),
+    xBestIndex: Some(refuse_read),
+    xUpdate: Some(refuse_write),
+    xBegin: Some(begin),
+    xRollbackTo: Some(note_undo),
+    // SAFETY: the other fields are optional function pointers, and zero is `None`.
+    ..unsafe { std::mem::zeroed() }
+};
+
+impl Connection {
+    /// Runs `work`. Also returns true if SQLite has undone a statement of `work`. A transaction
+    /// that may write must be open.
+    pub(super) fn watch_undo<T>(&self, work: impl FnOnce() -> T) -> Result<(T, bool), SqlError> {
+        if !self.recorder.has_undo_table.get() {
+            let (name, data) = (c"_quire_undo".as_ptr(), std::ptr::null_mut());
+            // SAFETY: the connection is open. The name and the module are static.
+            let code = unsafe {
+                ffi::sqlite3_create_module_v2(self.raw.handle(), name, &MODULE, data, None)
+            };
+            if code != ffi::SQLITE_OK {
+                return Err(super::not_recorded(code));
+            }
+            self.recorder.has_undo_table.set(true);
+        }
+        let counters = self.counters();
+        self.internally(JOIN)?;
+        self.seed(&counters);
+        IS_UNDONE.set(false);
+        let done = work();
+        Ok((done, IS_UNDONE.get()))
+    }
+}
+
+unsafe extern "C" fn connect(
+    db: *mut ffi::sqlite3,
+    _: *mut c_void,
+    _: c_int,
+    _: *const *const c_char,
+    table: *mut *mut ffi::sqlite3_vtab,
+    _: *mut *mut c_char,
+) -> c_int {
+    // SAFETY: SQLite passes its connection, and a place for the table. A table of zeros is valid.
+    unsafe {
+        let code = ffi::sqlite3_declare_vtab(db, c"CREATE TABLE x(unused)".as_ptr());
+        if code == ffi::SQLITE_OK {
+            *table = Box::into_raw(Box::new(std::mem::zeroed()));
+        }
+        code
+    }
+}
+
+unsafe extern "C" fn disconnect(table: *mut ffi::sqlite3_vtab) -> c_int {
+    // SAFETY: `connect` has made the box, and SQLite gives it back once.
+    drop(unsafe { Box::from_raw(table) });
+    ffi::SQLITE_OK
+}
+
+extern "C" fn refuse_read(_: *mut ffi::sqlite3_vtab, _: *mut ffi::sqlite3_index_info) -> c_int {
+    ffi::SQLITE_ERROR
+}
+
+extern "C" fn refuse_write(
+    _: *mut ffi::sqlite3_vtab,
+    _: c_int,
+    _: *mut *mut ffi::sqlite3_value,
+    _: *mut i64,
+) -> c_int {
+    ffi::SQLITE_READONLY
+}
+
+extern "C" fn begin(_: *mut ffi::sqlite3_vtab) -> c_int {
+    ffi::SQLITE_OK
+}
+
+extern "C" fn note_undo(_: *mut ffi::sqlite3_vtab, _: c_int) -> c_int {
+    IS_UNDONE.set(true);
+    ffi::SQLITE_OK
+}
