@@ -122,12 +122,12 @@ pub(crate) enum ChangesCommand {
         /// Name of the database
         #[arg(value_parser = DatabaseName::new)]
         database: DatabaseName,
-        /// Time for which changes are kept
-        #[arg(long, value_name = "TIME", value_parser = parse_timeout, default_value = "24h")]
-        keep: Duration,
-        /// Size up to which changes are kept
-        #[arg(long, value_name = "SIZE", default_value = "256MiB")]
-        keep_bytes: ByteSize,
+        /// Time for which changes are kept [default: as before, or 24h]
+        #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
+        keep: Option<Duration>,
+        /// Size up to which changes are kept [default: as before, or 256MiB]
+        #[arg(long, value_name = "SIZE")]
+        keep_bytes: Option<ByteSize>,
     },
     /// Stop recording, and remove the recorded changes
     Off {
@@ -255,12 +255,21 @@ pub(crate) async fn access(api: &Api, command: &AccessCommand) -> Result<()> {
 pub(crate) async fn changes(api: &Api, command: &ChangesCommand) -> Result<()> {
     let (database, method, body, said) = match command {
         ChangesCommand::On { database, keep, keep_bytes } => {
-            let kept = json!({ "keep_seconds": keep.as_secs(), "keep_bytes": keep_bytes.as_u64() });
-            (database, Method::PUT, kept, "recorded")
+            let seconds = keep.map(|time| time.as_secs() + u64::from(time.subsec_nanos() > 0));
+            let kept =
+                [("keep_seconds", seconds), ("keep_bytes", keep_bytes.map(|it| it.as_u64()))];
+            let named = kept.into_iter().filter_map(|(name, limit)| Some((name, limit?)));
+            (database, Method::PUT, named.collect(), "recorded")
         }
         ChangesCommand::Off { database } => (database, Method::DELETE, Json::Null, "not recorded"),
     };
-    api.call(method, &format!("/db/{database}/changes"), body).await?;
+    let answer = api.call(method, &format!("/db/{database}/changes"), body).await?;
     say(format_args!("{database}: changes are {said}"));
+    if let Some((seconds, bytes)) =
+        answer["keep_seconds"].as_u64().zip(answer["keep_bytes"].as_u64())
+    {
+        let time = humantime::format_duration(Duration::from_secs(seconds));
+        say(format_args!("they are kept for {time}, up to {}", ByteSize(bytes)));
+    }
     Ok(())
 }

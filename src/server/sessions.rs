@@ -4,6 +4,7 @@
 //! An operator's request to end a session is noted in the record. The connection's own task
 //! ([`super::gateway`]) then cancels the running statement, if there is one. Between two requests,
 //! the task tells the operator what has ended: the statement, the transaction or the connection.
+//! An HTTP request that counts as a client has a record too, such as a consumer of changes.
 //!
 //! *Invariant*: a statement locks only the record of its own connection. So statements of different
 //! connections never wait for each other in this module.

@@ -1,7 +1,8 @@
 //! One HTTP request: who makes it, its body, and its way to the member that must serve it.
 //!
 //! *Invariant*: only a member can name the caller of a request. A request is forwarded once at
-//! most, and is repeated only if it was certainly not executed.
+//! most, and is repeated only if it only reads, or was certainly not executed. A request that
+//! waits while it counts as a client is in the list of sessions, and an operator can end it.
 
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
@@ -12,10 +13,11 @@ use axum::extract::{FromRequest, FromRequestParts as _, RawPathParams, Request};
 use axum::http::header::{ACCEPT, AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, HOST, ORIGIN};
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
-use axum::http::{HeaderValue, StatusCode, Version, header::AsHeaderName};
+use axum::http::{HeaderValue, Method, StatusCode, Version, header::AsHeaderName};
 use axum::response::Response;
 use base64::Engine as _;
 use bytes::{Bytes, BytesMut};
+use futures::FutureExt as _;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Body as _;
 use parking_lot::Mutex;
@@ -24,17 +26,19 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::access::{Access, Caller, Need};
-use crate::member::Member;
+use crate::member::{Failure, Member};
 use crate::metrics::series;
 use quire_base::memory::Held;
-use quire_base::{DatabaseName, NodeId, Permission, address, limits};
+use quire_base::{DatabaseName, Freshness, NodeId, Permission, address, limits};
 
 use super::super::context::ConnectionContext;
+use super::super::sessions::SessionRecord;
 use super::super::sockets::SocketPlace;
 use super::super::visit::Origin;
-use super::flag;
 use super::forward::{Forwarder, Unanswered};
-use super::problem::{Answer, CODE_HEADER, NOT_LEADER, Problem};
+use super::output::{Output, PIECE_BYTES, respond};
+use super::problem::{Answer, CODE_HEADER, JSON, NOT_LEADER, Problem};
+use super::{flag, misplaced};
 
 /// Header of a forwarded request, with the [`Caller`] as JSON.
 const CALLER_HEADER: &str = "quire-caller";
@@ -91,7 +95,10 @@ pub(super) struct Asked {
     body: OnceLock<Bytes>,
     /// Memory of a large body, before and after it is parsed.
     held: Mutex<Option<Held>>,
-    place: OnceLock<SocketPlace>,
+    /// Set once the request counts as a client. A client of the control socket needs no place.
+    place: OnceLock<Option<SocketPlace>>,
+    /// Entry in the list of sessions. A request that runs SQL here has the entry of its session.
+    record: Mutex<Option<Arc<SessionRecord>>>,
 }
 
 impl std::ops::Deref for Call {
@@ -153,6 +160,7 @@ impl<S: Send + Sync> FromRequest<S> for Call {
             Some(caller) => serde_json::from_slice(caller.as_bytes()).map_err(malformed)?,
             None => {
                 check_head(&connection, &head)?;
+                misplaced::check(&head.method, &head.uri)?;
                 identify(&connection, &head).await?
             }
         };
@@ -168,6 +176,7 @@ impl<S: Send + Sync> FromRequest<S> for Call {
             body,
             held,
             place,
+            record: Mutex::default(),
         })))
     }
 }
@@ -315,14 +324,70 @@ impl Asked {
         self.context().access.audit(&self.caller, act);
     }
 
-    /// Counts this request as a client until the request has ended.
+    /// Counts this request as a client until the request has ended. Administration does not count.
     pub(super) fn take_place(&self) -> Result<(), Problem> {
         if self.place.get().is_none() {
-            let place = self.connection.place.for_request();
+            // A member passes the requests of its control socket on with a trusted caller.
+            let is_counted = self.connection.origin == Origin::Client || !self.caller.is_trusted();
+            let place = is_counted.then(|| self.connection.place.for_request()).transpose();
             let place = place.map_err(|why| Problem::unavailable("TOO_MANY_CLIENTS", why))?;
             self.place.get_or_init(|| place);
         }
         Ok(())
+    }
+
+    /// Puts the request into the list of sessions, if it counts as a client.
+    fn list(&self) -> Option<Arc<SessionRecord>> {
+        self.place.get()?;
+        let add = || {
+            let from = self.caller.from.clone();
+            let record = self.context().sessions.add(self.member(), from, false, true);
+            record.note_database(self.database().as_ref().map_or("", DatabaseName::as_str));
+            record.begin(&format!("{} {}", self.head.method, self.head.uri.path()));
+            record
+        };
+        Some(self.record.lock().get_or_insert_with(add).clone())
+    }
+
+    fn unlist(&self) {
+        self.record.lock().take();
+    }
+
+    /// Lists the request as a session, and runs `work` unless an operator ends that session. Only
+    /// one such call may wait at a time.
+    pub(super) async fn unless_ended<T>(
+        &self,
+        work: impl Future<Output = T>,
+    ) -> Result<T, Problem> {
+        let Some(record) = self.list() else { return Ok(work.await) };
+        tokio::select! {
+            biased;
+            () = record.asked_to_end() => {
+                Err(Problem::bad("SQLITE_INTERRUPT", "an operator ended the request"))
+            }
+            done = work => Ok(done),
+        }
+    }
+
+    /// Waits until this member has all acknowledged writes. Waits a few seconds for a leader.
+    pub(super) async fn catch_up(&self) -> Result<(), Problem> {
+        let (member, deadline) = (self.member(), Instant::now() + limits::HTTP_LEADER_WAIT_MAX);
+        loop {
+            let (mut leadership, asked) = (member.watch_leadership(), member.leadership().leader);
+            let check = async {
+                tokio::select! {
+                    biased;
+                    checked = member.check_level(Freshness::default()) => checked,
+                    // A leader that hangs would use up the whole time.
+                    _ = leadership.wait_for(|now| now.leader != asked) => Err(Failure::NotLeader),
+                }
+            };
+            match self.unless_ended(check).await? {
+                Err(Failure::NotLeader) if Instant::now() < deadline => {}
+                checked => return Ok(checked?),
+            }
+            tokio::time::sleep(LEADER_PAUSE).await;
+        }
     }
 
     /// Fails unless this node serves the databases to clients now.
@@ -342,7 +407,6 @@ impl Asked {
 
     /// Reads the whole body. The caller must be known by now.
     pub(super) async fn read_body(&self) -> Result<&Bytes, Problem> {
-        self.take_place()?;
         let (mut reader, max) = (self.take_body(), self.context().frame_bytes_max);
         let too_large = || {
             let why = format!("a body has at most {max} bytes (limits.frame_bytes)");
@@ -352,7 +416,13 @@ impl Asked {
             return Err(too_large());
         }
         let mut whole = BytesMut::new();
-        while let Some(piece) = reader.next().await? {
+        loop {
+            // Most bodies are there at once, and their requests need no entry in the list.
+            let piece = match reader.next().now_or_never() {
+                Some(piece) => piece,
+                None => Box::pin(self.unless_ended(reader.next())).await?,
+            };
+            let Some(piece) = piece? else { break };
             let bytes = whole.len() + piece.len();
             if bytes > max {
                 return Err(too_large());
@@ -361,6 +431,7 @@ impl Asked {
             self.hold(2 * bytes)?;
             whole.extend_from_slice(&piece);
         }
+        self.unlist();
         Ok(self.body.get_or_init(|| whole.freeze()))
     }
 
@@ -416,6 +487,7 @@ impl Call {
         loop {
             let mut problem = Problem::not_leader();
             if member.leading_term().is_ok() {
+                self.unlist();
                 match here().await {
                     Err(refused) if refused.code == NOT_LEADER => problem = refused,
                     answer => return answer,
@@ -427,6 +499,7 @@ impl Call {
                     }
                     Ok(answer) => return Ok(answer),
                     Err(Unanswered::NotSent) => {}
+                    Err(Unanswered::Lost) if self.head.method == Method::GET => {}
                     Err(Unanswered::Lost) => {
                         return Err(Problem::unknown("the leader did not answer"));
                     }
@@ -438,7 +511,7 @@ impl Call {
             if self.is_forwarded || Instant::now() >= deadline {
                 return Err(problem);
             }
-            tokio::time::sleep(LEADER_PAUSE).await;
+            Box::pin(self.unless_ended(tokio::time::sleep(LEADER_PAUSE))).await?;
         }
     }
 
@@ -462,12 +535,32 @@ impl Call {
         let request =
             request.header(CALLER_HEADER, caller).body(body).map_err(|_| Unanswered::NotSent)?;
         let services = &self.connection.services;
-        let (head, body) =
-            services.forwarder.send(&services.context, to, request).await?.into_parts();
+        let sent = self.unless_ended(services.forwarder.send(&services.context, to, request));
+        let (head, mut body) = sent.await.unwrap_or(Err(Unanswered::Lost))?.into_parts();
         // The request keeps its place until the answer has passed.
         let call = self.clone();
-        let body = body.map_err(move |error| (error, &call).0);
-        let mut response = Response::new(Body::new(body));
+        let mut response = if body.size_hint().upper().is_some_and(|it| it <= PIECE_BYTES as u64) {
+            Response::new(Body::new(body.map_err(move |error| (error, &call).0)))
+        } else {
+            // A task passes a long answer on. So the request can end while its client does not read.
+            let pass = |mut out: Output| async move {
+                loop {
+                    let next = async {
+                        tokio::select! {
+                            biased;
+                            () = out.closed() => Err(Problem::not_read()),
+                            frame = body.frame() => Ok(frame),
+                        }
+                    };
+                    let Some(frame) = call.unless_ended(next).await?? else { break };
+                    let piece = frame.map_err(Problem::unknown)?.into_data();
+                    out.bytes = piece.unwrap_or_default().into();
+                    call.unless_ended(out.flush()).await??;
+                }
+                Ok(out)
+            };
+            respond(JSON, pass).await.map_err(|_| Unanswered::Lost)?
+        };
         (*response.status_mut(), *response.headers_mut()) = (head.status, head.headers);
         Ok(response)
     }

@@ -8,7 +8,8 @@
 
 use std::time::Duration;
 
-use axum::http::{HeaderValue, StatusCode, header::CACHE_CONTROL};
+use axum::http::header::{ACCEPT, CACHE_CONTROL};
+use axum::http::{HeaderValue, StatusCode};
 use serde::Deserialize;
 
 use crate::access::Need;
@@ -20,7 +21,9 @@ use super::super::visit::Counted;
 use super::call::Call;
 use super::once::Position;
 use super::output::{Output, respond};
-use super::problem::{Answer, Problem, json};
+use super::problem::{Answer, CODE_HEADER, Problem, json, typed};
+
+const EVENTS: &str = "text/event-stream";
 
 /// Interval of the comments that keep a quiet stream open.
 const COMMENT_EVERY: Duration = Duration::from_secs(15);
@@ -38,21 +41,22 @@ const NEXT: &str = "SELECT recording, position, change FROM _quire_changes_kept 
     LEFT JOIN _quire_changes ON position > ?1 \
     AND position <= (SELECT min(position) FROM _quire_changes WHERE position > ?1) + 65536";
 
-#[derive(Clone, Copy, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+/// Reads the end of the next change, and whether that change is beyond the limits of the recording.
+const EXPIRED: &str = "SELECT position, \
+    unixepoch() - at > (SELECT seconds FROM _quire_changes_kept) \
+    OR (SELECT max(position) FROM _quire_changes) - position \
+    > (SELECT bytes FROM _quire_changes_kept) \
+    FROM _quire_changes WHERE position > ?1 ORDER BY position LIMIT 1";
+
+/// Limits of the kept changes. A missing limit stays as it is.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Kept {
-    keep_seconds: u32,
-    keep_bytes: u64,
+    keep_seconds: Option<u32>,
+    keep_bytes: Option<u64>,
 }
 
-impl Default for Kept {
-    fn default() -> Kept {
-        let keep_seconds = u32::try_from(limits::CHANGES_KEPT_FOR.as_secs()).unwrap_or(u32::MAX);
-        Kept { keep_seconds, keep_bytes: limits::CHANGES_KEPT_BYTES }
-    }
-}
-
-/// Turns the recording on, or changes how much is kept.
+/// Turns the recording on, or changes how much is kept. Answers with both limits.
 pub(super) async fn turn_on(call: Call) -> Answer {
     let name = call.require_on_database(Permission::Admin).await?;
     let Kept { keep_seconds, keep_bytes } = call.read_json().await?;
@@ -60,45 +64,63 @@ pub(super) async fn turn_on(call: Call) -> Answer {
         let why = "this node was built without SQLite's preupdate hook: see docs/http.md";
         return Err(Problem::bad("REFUSED", why));
     }
-    let (recording, keep_bytes) =
-        (rand::random::<i64>(), i64::try_from(keep_bytes).unwrap_or(i64::MAX));
     let create =
         CHANGES_TABLES.map(|(name, columns)| format!("CREATE TABLE IF NOT EXISTS {name}{columns}"));
-    let settings = [
-        format!(
-            "INSERT OR IGNORE INTO _quire_changes_kept(rowid, recording) VALUES(1, {recording})"
-        ),
-        format!("UPDATE _quire_changes_kept SET seconds = {keep_seconds}, bytes = {keep_bytes}"),
-    ];
-    change_tables(&call, &name, "record", &[create, settings].concat()).await
+    let mut all = create.to_vec();
+    all.push(format!(
+        "INSERT OR IGNORE INTO _quire_changes_kept(rowid, recording, seconds, bytes) \
+         VALUES(1, {}, {}, {})",
+        rand::random::<i64>(),
+        limits::CHANGES_KEPT_FOR.as_secs(),
+        limits::CHANGES_KEPT_BYTES
+    ));
+    for (column, limit) in [("seconds", keep_seconds.map(u64::from)), ("bytes", keep_bytes)] {
+        let limit = limit.map(|limit| i64::try_from(limit).unwrap_or(i64::MAX));
+        all.extend(limit.map(|it| format!("UPDATE _quire_changes_kept SET {column} = {it}")));
+    }
+    call.at_leader(|| async {
+        call.member().check_voters_record().await?;
+        let mut session = change_tables(&call, &name, "record", &all).await?;
+        let kept = read(&mut session, "SELECT seconds, bytes FROM _quire_changes_kept", vec![]);
+        let [Value::Integer(seconds), Value::Integer(bytes)] = kept.await?.concat()[..] else {
+            return Err(not_recorded(&name));
+        };
+        Ok(json(&serde_json::json!({ "keep_seconds": seconds, "keep_bytes": bytes })))
+    })
+    .await
 }
 
 pub(super) async fn turn_off(call: Call) -> Answer {
     let name = call.require_on_database(Permission::Admin).await?;
     let drop = CHANGES_TABLES.map(|(name, _)| format!("DROP TABLE IF EXISTS {name}"));
-    change_tables(&call, &name, "stop recording", &drop).await
-}
-
-async fn change_tables(call: &Call, name: &DatabaseName, act: &str, all: &[String]) -> Answer {
     call.at_leader(|| async {
-        call.audit(format_args!("{act} the changes of {name}"));
-        // An earlier build would lead without recording.
-        call.member().check_builds(|said| said.checks_access).await?;
-        let mut session =
-            Session::new(call.member().clone(), call.member().open_existing(name).await?);
-        session.set_permission(Permission::Node);
-        let statement = |sql: &String| BatchStatement {
-            sql: sql.clone(),
-            params: vec![],
-            changes: None,
-            may_return: false,
-        };
-        session
-            .batch(all.iter().map(statement).collect(), &Cancel::default(), AllRows::default())
-            .await?;
+        change_tables(&call, &name, "stop recording", &drop).await?;
         Ok(json(&serde_json::json!({})))
     })
     .await
+}
+
+/// On the leader: runs `all` as one transaction. Returns its session.
+async fn change_tables(
+    call: &Call,
+    name: &DatabaseName,
+    act: &str,
+    all: &[String],
+) -> Result<Session, Problem> {
+    call.audit(format_args!("{act} the changes of {name}"));
+    // An earlier build would lead without recording.
+    call.member().check_builds(|said| said.checks_access).await?;
+    let mut session = Session::new(call.member().clone(), call.member().open_existing(name).await?);
+    session.set_permission(Permission::Node);
+    let statement = |sql: &String| BatchStatement {
+        sql: sql.clone(),
+        params: vec![],
+        changes: None,
+        may_return: false,
+    };
+    let statements = all.iter().map(statement).collect();
+    session.batch(statements, &Cancel::default(), AllRows::default()).await?;
+    Ok(session)
 }
 
 struct Consumer {
@@ -109,13 +131,30 @@ struct Consumer {
 }
 
 pub(super) async fn consume(call: Call) -> Answer {
+    let wants_events =
+        call.header(ACCEPT).is_some_and(|accept| accept.to_ascii_lowercase().contains(EVENTS));
+    let mut response = match open_stream(&call).await {
+        // After any status but 200, an EventSource never connects again.
+        Err(problem) if wants_events && problem.status == StatusCode::SERVICE_UNAVAILABLE => {
+            // No empty line follows: it would end an event without an id, and so clear the last id.
+            let why = serde_json::to_string(&problem).unwrap_or_default();
+            let mut response = typed(EVENTS, format!("retry: 1000\n: {why}\n"));
+            response.headers_mut().insert(CODE_HEADER, HeaderValue::from_static(problem.code));
+            response
+        }
+        answer => answer?,
+    };
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
+    Ok(response)
+}
+
+async fn open_stream(call: &Call) -> Answer {
     let name = call.require_on_database(Permission::Read).await?;
     call.take_place()?;
     call.check_serves()?;
     let member = call.member();
     // The consumer may come from a member that was ahead of this one.
-    member.wait_for_leader(limits::HTTP_LEADER_WAIT_MAX).await;
-    member.check_level(Freshness::default()).await?;
+    call.catch_up().await?;
     let database = member.find_database(&name).ok_or(Failure::NoDatabase(name.clone()))?;
     let mut session = Session::new(member.clone(), database);
     session.set_level(ReadLevel::Local);
@@ -124,11 +163,14 @@ pub(super) async fn consume(call: Call) -> Answer {
     else {
         return Err(not_recorded(&name));
     };
-    let end = Position::new(&call, session.database_id(), recording, newest);
+    let end = Position::new(call, session.database_id(), recording, newest);
     let at = |offset| Position { offset, ..end };
-    let sent = match call.header("last-event-id").or(call.option("after")) {
-        None | Some("" | "now") => end,
-        Some("0" | "oldest") => at(oldest),
+    // Replacements of EventSource that cannot set a header send the option `lastEventId`.
+    let given = [call.header("last-event-id"), call.option("lastEventId"), call.option("after")];
+    let given = given.into_iter().flatten().find(|text| !text.is_empty());
+    let sent = match given {
+        None | Some("now") => end,
+        Some("0" | "oldest") => at(skip_expired(&mut session, oldest, newest).await?),
         Some(text) => Position::parse(text).ok_or_else(|| {
             Problem::bad(
                 "BAD_REQUEST",
@@ -136,7 +178,11 @@ pub(super) async fn consume(call: Call) -> Answer {
             )
         })?,
     };
-    let is_kept = sent == at(sent.offset) && (oldest..=newest).contains(&sent.offset);
+    // A change may expire at any moment, so a position that was just chosen is not judged again.
+    let is_chosen = matches!(given, None | Some("now" | "0" | "oldest"));
+    let is_kept = sent == at(sent.offset)
+        && (oldest..=newest).contains(&sent.offset)
+        && (is_chosen || end_of_expired(&mut session, sent.offset).await?.is_none());
     let mut consumer = Consumer { call: call.clone(), sent, session };
     if !is_kept || consumer.read_next().await?.is_none() {
         member.metrics().changes_forgotten.inc();
@@ -148,9 +194,29 @@ pub(super) async fn consume(call: Call) -> Answer {
         *gone.status_mut() = StatusCode::GONE;
         return Ok(gone);
     }
-    let mut response = respond("text/event-stream", |out| consumer.send_all(out)).await?;
-    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
-    Ok(response)
+    respond(EVENTS, |out| consumer.send_all(out)).await
+}
+
+/// Returns the end of the change after `offset`, if that change has expired. Only writes remove
+/// changes, so a quiet database still has such changes.
+async fn end_of_expired(session: &mut Session, offset: i64) -> Result<Option<i64>, Problem> {
+    Ok(match read(session, EXPIRED, vec![offset.into()]).await?.concat()[..] {
+        [Value::Integer(end), Value::Integer(1)] => Some(end),
+        _ => None,
+    })
+}
+
+/// Returns the end of the expired changes from `low` to `high`, by a binary search.
+async fn skip_expired(session: &mut Session, mut low: i64, mut high: i64) -> Result<i64, Problem> {
+    let newest = high;
+    while low < high {
+        let middle = low.midpoint(high).min(high - 1);
+        match end_of_expired(session, middle).await? {
+            Some(end) => low = end,
+            None => high = middle,
+        }
+    }
+    Ok(low.min(newest))
 }
 
 fn not_recorded(name: &DatabaseName) -> Problem {
@@ -206,7 +272,7 @@ impl Consumer {
         tokio::select! {
             biased;
             () = call.stopped() => {}
-            _ = self.follow(&mut out) => {}
+            _ = call.unless_ended(self.follow(&mut out)) => {}
         }
         Ok(out)
     }
