@@ -15,6 +15,7 @@
 //! | [`repair`] | repair of a damaged copy from other members |
 //! | [`diagnosis`] | reasons why there is no leader |
 //! | `concerns` | lasting failures of background tasks |
+//! | `builds` | members that lack SQLite's preupdate hook |
 //! | `losses` | the record of acknowledged writes that the cluster lacks |
 //! | `options`, `failure` | settings; reasons why a request fails |
 //! | `entry` | admission of clients |
@@ -25,6 +26,7 @@
 //! *Invariant*: no answer, not even an error, depends on a version above applied. Only one task
 //! appends deltas to the log. A connection that has seen a dropped version is never used again.
 
+pub(crate) mod builds;
 mod catalog;
 mod concerns;
 pub(crate) mod database;
@@ -134,6 +136,7 @@ pub struct Member {
     repairs: repair::Repairs,
     diagnosis: diagnosis::Diagnosis,
     concerns: Concerns,
+    builds: builds::Builds,
     keeper: state::Keeper,
     entry: watch::Sender<state::Entry>,
     weight: AtomicU64,

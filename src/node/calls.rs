@@ -302,11 +302,13 @@ impl Hooks {
     async fn answer_inquiry(
         &self,
         member: &Member,
+        from: NodeId,
         inquiry: Inquiry,
         body: &[u8],
     ) -> Result<Bytes, PeerRefusal> {
         let stopping = || PeerRefusal::new("this node is stopping");
         match inquiry {
+            Inquiry::Build => Ok(member.answer_build(from, body)),
             Inquiry::Abstention => Ok(member.abstention().into()),
             // Such a node may have promised more than its log says.
             Inquiry::Progress if member.network().is_silent() || !self.has_history() => {
@@ -401,7 +403,7 @@ impl PeerHooks for Hooks {
                 return Err(PeerRefusal::new("this node is starting"));
             };
             if let Some((inquiry, hooks)) = Inquiry::numbered(kind).zip(own.upgrade()) {
-                return hooks.answer_inquiry(&member, inquiry, &body).await;
+                return hooks.answer_inquiry(&member, from, inquiry, &body).await;
             }
             let Some(question) = Question::numbered(kind) else {
                 return Err(PeerRefusal::new(format!(

@@ -415,6 +415,7 @@ impl Node {
             let _clients = clients.as_ref().map(Handle::enter);
             tasks.extend(gate.iter().flat_map(NodeGate::spawn));
             tasks.push(tokio::spawn(schedule::keep(member.clone())));
+            tasks.push(tokio::spawn(crate::member::builds::keep(member.clone())));
             let may_have_founded = founding::founds_alone(&config);
             let of = member.clone();
             let watch =

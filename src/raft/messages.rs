@@ -208,11 +208,13 @@ pub(crate) enum Inquiry {
     Abstention = 49,
     /// Reports that the receiver has committed entries which the cluster lacks. The receiver stops.
     Stop = 50,
+    /// Reports whether the sender has SQLite's preupdate hook. The answer is the receiver's report.
+    Build = 56,
 }
 
 impl Inquiry {
     pub(crate) fn numbered(number: u8) -> Option<Inquiry> {
-        let all = [Inquiry::Progress, Inquiry::Abstention, Inquiry::Stop];
+        let all = [Inquiry::Progress, Inquiry::Abstention, Inquiry::Stop, Inquiry::Build];
         all.into_iter().find(|inquiry| *inquiry as u8 == number)
     }
 }

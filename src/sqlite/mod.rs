@@ -4,8 +4,8 @@
 //! [`Store`](quire_store::pages::Store). `member` decides which session may commit, and when an
 //! answer may leave the node.
 //!
-//! *Invariant*: only `vfs`, `heap`, `query`, `preupdate` and `functions` have unsafe code. A
-//! client's SQL cannot open a file by name, for example with ATTACH.
+//! *Invariant*: only `vfs`, `heap`, `query`, `preupdate`, `functions` and `changes::undo` have
+//! unsafe code. A client's SQL cannot open a file by name, for example with ATTACH.
 
 pub mod connection;
 pub(crate) mod functions;

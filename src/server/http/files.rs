@@ -20,9 +20,9 @@ use crate::backup::job::{header_of, pieces};
 use crate::backup::sqlite_file::{FileHeader, HEADER_BYTES, SQLITE_MAGIC, prepare_first_page};
 use crate::backup::stream::{BackupDecoder, BackupEncoder, Collected};
 use crate::backup::{self, Header};
-use crate::member::{Failure, Member};
+use crate::member::Failure;
 use quire_base::memory::Held;
-use quire_base::{DatabaseName, Freshness, Permission, limits};
+use quire_base::{DatabaseName, Permission, limits};
 use quire_client::{Client, DriverError, Import, ImportTarget, Options};
 
 use super::call::Call;
@@ -34,9 +34,6 @@ const TRANSFER_BYTES: u64 = 16 << 20;
 
 /// Time limit of each step of an upload, including the search for a leader.
 const STEP_MAX: Duration = Duration::from_secs(30);
-
-/// Pause between two attempts to catch up with a leader.
-const LEADER_PAUSE: Duration = Duration::from_millis(25);
 
 type Pieces = Pin<Box<dyn Stream<Item = anyhow::Result<Bytes>> + Send>>;
 
@@ -55,30 +52,12 @@ pub(super) async fn get_backup(call: Call) -> Answer {
     download(call, true).await
 }
 
-/// Waits until this member has all acknowledged writes. Waits a few seconds for a leader.
-async fn catch_up(member: &Member) -> Result<(), Failure> {
-    let deadline = tokio::time::Instant::now() + limits::HTTP_LEADER_WAIT_MAX;
-    loop {
-        let (mut leadership, asked) = (member.watch_leadership(), member.leadership().leader);
-        let checked = tokio::select! {
-            biased;
-            checked = member.check_level(Freshness::default()) => checked,
-            // A leader that hangs would use up the whole time.
-            _ = leadership.wait_for(|now| now.leader != asked) => Err(Failure::NotLeader),
-        };
-        if !matches!(checked, Err(Failure::NotLeader)) || tokio::time::Instant::now() >= deadline {
-            return checked;
-        }
-        tokio::time::sleep(LEADER_PAUSE).await;
-    }
-}
-
 async fn download(call: Call, as_backup: bool) -> Answer {
     let name = call.require_on_database(Permission::Admin).await?;
     let (held, member) = (reserve(&call, TRANSFER_BYTES)?, call.member().clone());
     call.check_serves()?;
     if !call.is_local() {
-        catch_up(&member).await?;
+        call.catch_up().await?;
     }
     let store = member.catalog().by_name(&name).ok_or(Failure::NoDatabase(name.clone()))?;
     call.audit(format_args!("copy the database {name}"));
@@ -94,7 +73,8 @@ async fn download(call: Call, as_backup: bool) -> Answer {
     headers.extend((!as_backup).then(|| (CONTENT_LENGTH.as_str(), header.bytes().to_string())));
     let send = |out| async move {
         let _held = held;
-        send_pages(&call, &header, Box::pin(pieces(snapshot)), as_backup, out).await
+        let pages = Box::pin(pieces(snapshot));
+        call.unless_ended(send_pages(&call, &header, pages, as_backup, out)).await?
     };
     let mut response = respond(content_type, send).await?;
     for (name, value) in headers {
@@ -204,9 +184,10 @@ async fn admit_upload(call: &Call, act: &str) -> Result<(DatabaseName, Held), Pr
 }
 
 fn body_pieces(call: &Call) -> Pieces {
-    Box::pin(futures::stream::try_unfold(call.take_body(), |mut body| async move {
-        let piece = body.next().await.map_err(|problem| anyhow!(problem.message))?;
-        Ok(piece.map(|piece| (piece, body)))
+    let start = (call.clone(), call.take_body());
+    Box::pin(futures::stream::try_unfold(start, |(call, mut body)| async move {
+        let piece = call.unless_ended(body.next()).await.and_then(|piece| piece);
+        Ok(piece.map_err(|problem| anyhow!(problem.message))?.map(|piece| (piece, (call, body))))
     }))
 }
 

@@ -5,6 +5,7 @@
 //! | `routes` | the table of routes |
 //! | `call` | one request: its caller, its body, and the way to the leader |
 //! | `flag` | options of a URL that mean yes or no |
+//! | `misplaced` | options of a URL that must not be ignored |
 //! | `forward` | a follower passes a request on to the leader |
 //! | `problem` | errors as answers |
 //! | `output` | an answer that is sent while it is made |
@@ -28,6 +29,7 @@ mod flag;
 mod forward;
 mod hrana;
 mod losses;
+mod misplaced;
 mod once;
 mod output;
 mod problem;

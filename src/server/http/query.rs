@@ -107,6 +107,7 @@ fn check_line_ends(sql: &str) -> Result<(), Problem> {
 
 impl Query {
     async fn read(call: &Call) -> Result<Query, Problem> {
+        call.take_place()?;
         let (key, body) = (Key::of(call)?, call.read_body().await?);
         let QueryBody { sql, args } = if body.trim_ascii_start().starts_with(b"{") {
             call.parse(body).await?

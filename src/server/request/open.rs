@@ -85,9 +85,10 @@ impl Client {
         Ok(Response::Db { id: 0 })
     }
 
-    /// Counts this connection against the limits on clients. Members are not counted.
+    /// Counts this connection against the limits on clients. Members and the control socket are not
+    /// counted.
     fn take_place(&mut self) -> Result<(), Refusal> {
-        if self.origin == Origin::Member {
+        if self.origin != Origin::Client {
             return Ok(());
         }
         self.place.take_client().map_err(|why| {

@@ -1,5 +1,8 @@
 //! Recorded changes: exactly the committed rows, in order, and an honest 410.
 
+mod operating;
+mod random;
+
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
@@ -95,6 +98,56 @@ async fn no_change_is_silent() -> Result<()> {
     assert_eq!(events.next().await?, Some(json!({ "kind": "virtual", "table": "my_words" })));
     let refused = raw.run("VACUUM").await.err().context("VACUUM has run")?;
     ensure!(format!("{refused:#}").contains("renumber the rows of t,"), "{refused:#}");
+    Ok(())
+}
+
+/// Each statement is followed by exactly these events.
+#[tokio::test(flavor = "multi_thread")]
+async fn buffered_writes_null_keys_and_versions_have_events() -> Result<()> {
+    let schema = "CREATE VIRTUAL TABLE five USING fts5(b, content='', columnsize=0); \
+        CREATE VIRTUAL TABLE four USING fts4(b, content='', matchinfo=fts3); \
+        CREATE TABLE t(k TEXT PRIMARY KEY); CREATE TABLE odd(rowid TEXT PRIMARY KEY); \
+        CREATE TABLE my_parent(id INTEGER PRIMARY KEY); CREATE TABLE child(id REFERENCES my_parent); \
+        INSERT INTO my_parent VALUES(1); CREATE TABLE guarded(n); \
+        CREATE TRIGGER guard BEFORE INSERT ON guarded \
+        BEGIN INSERT INTO five(rowid, b) VALUES(9, 'refused'); SELECT RAISE(FAIL, 'no'); END";
+    let (cluster, mut http) = database("buffered", schema).await?;
+    http.ok("PUT /db/buffered/changes", "").await?;
+    let mut events = Events::open(&mut http, "buffered", "now").await?;
+    let mut raw = cluster.raw("buffered").await?;
+    let (five, schema) = (json!(["virtual", "five", null]), json!(["schema", null, null]));
+    let null_key = |kind: &str, rowid: i64| json!([kind, "t", { "k": null, "rowid": rowid }]);
+    for (sql, expected) in [
+        ("INSERT INTO five(rowid, b) VALUES(1, 'tea')", vec![five.clone()]),
+        ("BEGIN; INSERT INTO five(rowid, b) VALUES(2, 'salt'); COMMIT", vec![five.clone()]),
+        ("BEGIN; INSERT INTO five(rowid, b) VALUES(3, 'rice'); ROLLBACK", vec![]),
+        ("INSERT INTO guarded VALUES(1)", vec![five]),
+        ("INSERT INTO four(docid, b) VALUES(1, 'tea')", vec![json!(["virtual", "four", null])]),
+        ("INSERT INTO t VALUES(NULL), (NULL)", vec![null_key("insert", 1), null_key("insert", 2)]),
+        ("UPDATE t SET k = 'a' WHERE rowid = 2", vec![null_key("update", 2)]),
+        (
+            "UPDATE t SET k = NULL WHERE k = 'a'",
+            vec![json!(["delete", "t", { "k": "a" }]), null_key("insert", 2)],
+        ),
+        (
+            "INSERT INTO odd VALUES(NULL)",
+            vec![json!(["insert", "odd", { "rowid": null, "_rowid_": 1 }])],
+        ),
+        ("PRAGMA user_version = 5", vec![schema.clone()]),
+        ("PRAGMA user_version = 5; PRAGMA temp.user_version = 6", vec![]),
+        ("BEGIN; PRAGMA user_version = 7; ROLLBACK", vec![]),
+        ("pragma main.\"Application_ID\"(8)", vec![schema.clone()]),
+        ("DROP TABLE my_parent", vec![schema]),
+        ("DELETE FROM t WHERE rowid = 1", vec![null_key("delete", 1)]),
+    ] {
+        let failure = raw.exec(sql).await?.failure();
+        assert_eq!(failure.is_some(), sql.contains("guarded"), "{sql}: {failure:?}");
+        for expected in expected {
+            let event = events.next().await?.context("an event")?;
+            assert_eq!(json!([event["kind"], event["table"], event["key"]]), expected, "{sql}");
+        }
+    }
+    assert_eq!(raw.integer("SELECT count(*) FROM five('refused')").await?, 1);
     Ok(())
 }
 

@@ -47,6 +47,7 @@ const CLOSED: &str =
 
 pub(super) async fn pipeline(State(streams): State<Arc<Streams>>, call: Call) -> Answer {
     call.require_on_database(Permission::Read).await?;
+    call.take_place()?;
     let pipeline: Arc<Pipeline> = Arc::new(call.read_json().await?);
     let baton = pipeline.baton.as_deref().map(Baton::parse).transpose()?;
     let closes = pipeline.requests.iter().any(|request| request.kind == RequestKind::Close);
@@ -90,6 +91,7 @@ fn fail_each(call: &Call, pipeline: &Pipeline, baton: &Baton, problem: &Problem)
 
 pub(super) async fn cursor(State(streams): State<Arc<Streams>>, call: Call) -> Answer {
     call.require_on_database(Permission::Read).await?;
+    call.take_place()?;
     let cursor: Arc<Cursor> = Arc::new(call.read_json().await?);
     let baton = cursor.baton.as_deref().map(Baton::parse).transpose()?;
     let wanted = Wanted { baton: baton.as_ref(), only_closes: false, closes: false };
