@@ -5,6 +5,8 @@
 //! This crate is the node. It uses the crates `quire-base`, `quire-disk`, `quire-store` (log and
 //! pages), [`client`] and [`schema`]. None of them depends on this crate.
 //!
+//! `driver` and `cluster` are the names of [`client`] and [`schema`] in version 0.1.
+//!
 //! A module uses only modules above it in this list:
 //!
 //! | module | content |
@@ -33,5 +35,36 @@ pub mod server;
 pub mod sqlite;
 pub mod tls;
 
+pub use quire_base::codec;
 pub use quire_client as client;
+pub use quire_client as driver;
+pub use quire_client::{params, wire};
+pub use quire_schema as cluster;
 pub use quire_schema as schema;
+
+/// The crate `quire-base`, with the paths of version 0.1.
+pub mod base {
+    pub use quire_base::{self as exec, self as ids, *};
+
+    pub mod quorum {
+        pub use quire_base::quorum::{Reachability as Voice, *};
+    }
+}
+
+/// The crate `quire-disk`, with the paths of version 0.1.
+pub mod disk {
+    pub use quire_disk::{self as real, *};
+}
+
+/// The log of the crate `quire-store`, with the names of version 0.1.
+pub mod log {
+    pub use quire_store::log::{ReadOnlyLog as Look, *};
+}
+
+/// The pages of the crate `quire-store`, with the paths of version 0.1.
+pub mod pages {
+    pub use quire_store::pages::{
+        self as catalog, self as delta, self as encoded, self as incoming, self as page,
+        self as store, self as view, *,
+    };
+}

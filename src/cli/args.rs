@@ -2,14 +2,16 @@
 //!
 //! *Invariant*: an argument of this file has the same meaning in every command that uses it.
 
-use std::path::PathBuf;
+use std::fmt::Display;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
 use std::sync::Once;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
-use crate::node::Config;
 use crate::node::config::{LogFormat, Override};
+use crate::node::{Config, StoredIdentity};
 use quire_client::{Client, DriverError, Options};
 
 use super::credentials;
@@ -270,12 +272,15 @@ pub(crate) struct ServerArgs {
 impl ServerArgs {
     pub(crate) fn addresses(&self) -> Vec<String> {
         if self.server.is_empty() {
-            let through_control = credentials::finds_control();
-            return vec![if through_control {
-                credentials::THIS_NODE.into()
-            } else {
-                this_machines_node()
-            }];
+            if !credentials::finds_control() {
+                let address = this_machines_node();
+                name_choice(&address, "the environment");
+                return vec![address];
+            }
+            if let Some(dir) = credentials::found_dir() {
+                name_choice(&stored_address(dir).unwrap_or_else(|| "?".to_owned()), dir.display());
+            }
+            return vec![credentials::THIS_NODE.into()];
         }
         let given = self.server.iter().map(|server| server.trim().to_owned());
         given.filter(|server| !server.is_empty()).collect()
@@ -300,6 +305,24 @@ impl ServerArgs {
     }
 }
 
+/// Tells the user which node a command without `--server` has chosen, unless it is the default
+/// one. The node may belong to another cluster than the user expects.
+fn name_choice(address: &str, source: impl Display) {
+    static NAMED: Once = Once::new();
+    if address != DEFAULT_SERVER {
+        NAMED.call_once(|| {
+            // A closed stderr must not stop the command.
+            let _ = writeln!(std::io::stderr(), "using the node at {address} (from {source})");
+        });
+    }
+}
+
+/// Returns the address of the node with the data directory `dir`.
+fn stored_address(dir: &Path) -> Option<String> {
+    let text = std::fs::read_to_string(dir.join("node.toml")).ok()?;
+    Some(toml::from_str::<StoredIdentity>(&text).ok()?.address)
+}
+
 fn this_machines_node() -> String {
     let listed = || {
         let cluster = std::env::var("QUIRE_CLUSTER").ok()?;
@@ -318,6 +341,16 @@ pub(crate) fn parse_timeout(text: &str) -> Result<Duration, String> {
     limit.ok_or_else(|| "write a time above 0 and up to a year, such as 30s or 2m".to_owned())
 }
 
+/// Reads the value of `--timeout`. Unlike [`parse_timeout`], it takes any length: 0 means one
+/// second, and more than a year means a year.
+pub(crate) fn parse_wait(text: &str) -> Result<Duration, String> {
+    match text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text)) {
+        Ok(Duration::ZERO) => Ok(Duration::from_secs(1)),
+        Ok(limit) => Ok(limit.min(TIMEOUT_MAX)),
+        Err(_) => Err("write a time such as 30s or 2m".to_owned()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use clap::Parser;
@@ -328,6 +361,16 @@ mod tests {
     struct Line {
         #[command(flatten)]
         node: NodeArgs,
+    }
+
+    #[test]
+    fn a_timeout_may_have_any_length() {
+        let year = super::TIMEOUT_MAX.as_millis();
+        let cases = [("0", 1000), ("0s", 1000), ("5ms", 5), ("7", 7000), ("9years", year)];
+        for (text, ms) in cases.into_iter().chain([("18446744073709551615", year)]) {
+            assert_eq!(super::parse_wait(text).unwrap().as_millis(), ms, "{text}");
+        }
+        assert!(super::parse_wait("-1").is_err());
     }
 
     /// Applications in other languages choose node ids of 62 bits and more.

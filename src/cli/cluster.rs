@@ -20,7 +20,7 @@ use quire_client::wire::response::UNKNOWN;
 use quire_client::{self, Client, DriverError, Options};
 
 use super::api::Api;
-use super::args::{LogArgs, ServerArgs, parse_timeout};
+use super::args::{LogArgs, ServerArgs, parse_wait};
 use super::process::{CommandError, runtime, say};
 use super::{logging, recover, schema};
 
@@ -100,7 +100,7 @@ pub(crate) struct Asked {
     #[arg(long)]
     json: bool,
     /// Time limit
-    #[arg(long, value_name = "TIME", value_parser = parse_timeout, default_value = "60s")]
+    #[arg(long, value_name = "TIME", value_parser = parse_wait, default_value = "60s")]
     timeout: Duration,
 }
 

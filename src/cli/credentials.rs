@@ -50,8 +50,8 @@ struct Credentials {
 
 static GIVEN: OnceLock<Credentials> = OnceLock::new();
 
-/// The control socket that the command has found by itself.
-static FOUND: OnceLock<Option<Arc<dyn Dial>>> = OnceLock::new();
+/// The control socket that the command has found by itself, and its directory.
+static FOUND: OnceLock<Option<(Arc<dyn Dial>, PathBuf)>> = OnceLock::new();
 
 impl CredentialArgs {
     /// Reads the files, for all clients of this process.
@@ -87,16 +87,21 @@ pub(crate) fn finds_control() -> bool {
             ["QUIRE_ADDRESS", "QUIRE_CLUSTER"].iter().any(|name| std::env::var_os(name).is_some());
         let usual = USUAL_DIRS.map(PathBuf::from).into_iter().filter(|_| !has_address);
         let mut dirs = named.into_iter().chain(usual);
-        dirs.find_map(|dir| ControlDial::at(&dir).ok())
+        dirs.find_map(|dir| Some((ControlDial::at(&dir).ok()?, dir)))
     };
     given.has_control
         || given.token.is_none() && given.dial.is_none() && FOUND.get_or_init(find).is_some()
 }
 
+/// Returns the data directory in which [`finds_control`] has found a control socket.
+pub(crate) fn found_dir() -> Option<&'static Path> {
+    Some(&FOUND.get()?.as_ref()?.1)
+}
+
 /// Adds the credentials to a client's options.
 pub(crate) fn apply(options: Options) -> Options {
     let given = GIVEN.get_or_init(Credentials::default);
-    let dial = given.dial.as_ref().or(FOUND.get().and_then(Option::as_ref));
+    let dial = given.dial.as_ref().or(FOUND.get().and_then(|found| Some(&found.as_ref()?.0)));
     Options { token: given.token.clone(), dial: dial.cloned().unwrap_or(options.dial), ..options }
 }
 

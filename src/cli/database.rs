@@ -13,7 +13,7 @@ use quire_client::wire::code;
 use quire_client::{Client, DriverError, Options, Value};
 
 use super::api::Api;
-use super::args::{LogArgs, ServerArgs, parse_timeout};
+use super::args::{LogArgs, ServerArgs, parse_wait};
 use super::logging;
 use super::process::{CommandError, runtime};
 use super::table::{Mode, Output};
@@ -31,7 +31,7 @@ pub(crate) struct ClusterArgs {
     server: ServerArgs,
     /// Time limit of each request
     #[arg(long, global = true, value_name = "TIME", default_value = "30s")]
-    #[arg(value_parser = parse_timeout)]
+    #[arg(value_parser = parse_wait)]
     pub(crate) timeout: Duration,
 }
 

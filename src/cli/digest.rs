@@ -17,7 +17,7 @@ use serde::Serialize;
 use quire_client::wire::response::DIGEST_HEALTHY;
 use quire_client::{Client, Digest, Options};
 
-use super::args::{LogArgs, ServerArgs, parse_timeout};
+use super::args::{LogArgs, ServerArgs, parse_wait};
 use super::logging;
 use super::process::{CommandError, runtime, say};
 
@@ -40,7 +40,7 @@ pub(crate) struct DigestArgs {
     #[arg(long)]
     json: bool,
     /// Time limit for answers and for reaching the leader's version
-    #[arg(long, value_name = "TIME", value_parser = parse_timeout, default_value = "30s")]
+    #[arg(long, value_name = "TIME", value_parser = parse_wait, default_value = "30s")]
     timeout: Duration,
 }
 

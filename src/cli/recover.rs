@@ -25,7 +25,7 @@ use crate::node::offline::Offline;
 use quire_base::address::for_members;
 use quire_base::{Env, NodeId};
 
-use super::args::{LogArgs, parse_timeout};
+use super::args::{LogArgs, parse_wait};
 use super::logging;
 use super::process::{CommandError, runtime, say};
 use crate::raft::connection::NodeDial;
@@ -43,7 +43,7 @@ pub(crate) struct RecoverArgs {
     #[arg(long)]
     json: bool,
     /// Time limit for connecting to a member; after it the member counts as lost
-    #[arg(long, value_name = "TIME", value_parser = parse_timeout, default_value = "2s")]
+    #[arg(long, value_name = "TIME", value_parser = parse_wait, default_value = "2s")]
     timeout: Duration,
 }
 

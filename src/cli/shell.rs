@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use reedline::Signal;
 
-use super::args::{ServerArgs, parse_timeout};
+use super::args::{ServerArgs, parse_wait};
 use super::database::{self, DatabaseCommand};
 use super::process::progress_bar;
 use super::table::{Mode, Output};
@@ -50,7 +50,7 @@ pub(crate) struct SqlArgs {
     pub read: ReadLevel,
 
     /// Time limit of a statement
-    #[arg(long, value_name = "TIME", value_parser = parse_timeout, default_value = "30s")]
+    #[arg(long, value_name = "TIME", value_parser = parse_wait, default_value = "30s")]
     pub timeout: Duration,
 
     /// Run the statements of this file (- for standard input)

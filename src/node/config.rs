@@ -117,6 +117,9 @@ pub struct MemberSettings {
     pub wait_for_voters: bool,
 }
 
+/// Name of [`MemberSettings`] in version 0.1.
+pub use MemberSettings as Member;
+
 /// Wanted numbers of members in each role. Only the leader's settings apply, so give all nodes the
 /// same values.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -191,9 +194,13 @@ pub struct Timeouts {
     #[serde(with = "text::duration")]
     pub idle_writer: Duration,
     /// Total time that a transaction may keep other writers waiting, even if it is not idle, before
-    /// the node rolls it back. Default 30 s.
+    /// the node rolls it back. Default 30 s, or `idle_writer` if that is longer.
     #[serde(with = "text::duration")]
     pub transaction: Duration,
+    /// Time that any transaction may be idle, even if it keeps no writer waiting, before the node
+    /// rolls it back. Zero, or `none` in text, means no limit. Default none.
+    #[serde(with = "text::duration_or_none")]
+    pub idle_transaction: Duration,
     /// Time without progress after which the leader removes an unfinished import. Default 10 min.
     #[serde(with = "text::duration")]
     pub import: Duration,
@@ -316,6 +323,17 @@ impl Config {
     }
 }
 
+impl Timeouts {
+    /// Returns the value of `transaction` that is in effect. The default gives way to a longer
+    /// `idle_writer`, because a program can set that field alone.
+    pub(crate) fn transaction_max(&self) -> Duration {
+        if self.transaction == limits::TRANSACTION_MAX {
+            return self.transaction.max(self.idle_writer);
+        }
+        self.transaction
+    }
+}
+
 impl Default for Config {
     fn default() -> Config {
         Config {
@@ -377,6 +395,7 @@ impl Default for Timeouts {
             idle_writer: limits::IDLE_WRITER_MAX,
             import: limits::IMPORT_IDLE_MAX,
             transaction: limits::TRANSACTION_MAX,
+            idle_transaction: Duration::ZERO,
             statement: None,
             bootstrap: None,
             frame: limits::FRAME_TIMEOUT,
@@ -446,6 +465,17 @@ mod tests {
         config.validate().unwrap();
         assert_eq!(config.cluster.len(), 3);
         assert_eq!(Config { cluster: vec![], ..config }, Config::default());
+    }
+
+    #[test]
+    fn the_files_of_three_nodes_name_one_cluster() {
+        let shared: Config = toml::from_str(&example("cluster.toml")).unwrap();
+        for (id, address) in (1..).zip(&shared.cluster) {
+            let config: Config = toml::from_str(&example(&format!("cluster/{id}.toml"))).unwrap();
+            config.validate().unwrap();
+            let (data_dir, address) = (format!("quire-data/{id}").into(), address.clone());
+            assert_eq!(config, Config { id: Some(id), data_dir, address, ..shared.clone() });
+        }
     }
 
     #[test]

@@ -106,6 +106,11 @@ impl Row {
         &self.columns
     }
 
+    /// Borrows the values.
+    pub fn values(&self) -> &[Value] {
+        &self.values
+    }
+
     /// Returns the values without conversion.
     pub fn into_values(self) -> Vec<Value> {
         self.values

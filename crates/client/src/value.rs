@@ -18,6 +18,16 @@ impl Text {
         &self.0
     }
 
+    /// Text as owned bytes.
+    pub fn into_bytes(self) -> Vec<u8> {
+        self.0.into()
+    }
+
+    /// Returns true if the text contains a NUL.
+    pub fn has_nul(&self) -> bool {
+        self.0.contains(&0)
+    }
+
     /// Text as a string; `None` when it is not UTF-8.
     pub fn as_str(&self) -> Option<&str> {
         str::from_utf8(&self.0).ok()

@@ -16,6 +16,9 @@ const FRAME_BYTES_MIN: u64 = FRAME_BYTES_BEFORE_OPEN_MAX as u64;
 
 const SEGMENT_BYTES_MIN: u64 = 64 << 10;
 
+pub(super) const IDLE_WRITER_TOO_LONG: &str =
+    "timeouts.idle_writer: it must not be more than timeouts.transaction";
+
 type Check = Result<(), ConfigError>;
 
 fn wrong(text: impl Into<String>) -> Check {
@@ -157,8 +160,8 @@ impl Config {
                  makes all waiting writers fail",
             );
         }
-        if t.idle_writer > t.transaction {
-            return wrong("timeouts.idle_writer: it must not be more than timeouts.transaction");
+        if t.idle_writer > t.transaction_max() {
+            return wrong(IDLE_WRITER_TOO_LONG);
         }
         Ok(())
     }

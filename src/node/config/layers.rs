@@ -2,15 +2,15 @@
 //! and values, and the lists are applied in order. Each value keeps the name of its file, variable
 //! or flag (`place`), so an error can say where the value came from.
 //!
-//! *Invariant*: a key that [`Config::default`] does not have is an error in every source. The
-//! exceptions: an obsolete key in the file only causes a warning, and reserved variables are
-//! ignored.
+//! *Invariant*: a key that [`Config::default`] does not have is an error in every source. Only
+//! reserved variables are ignored.
 
 use std::path::Path;
 
 use serde::Deserialize;
 use toml::{Table, Value};
 
+use super::check::IDLE_WRITER_TOO_LONG;
 use super::{Config, ConfigError};
 use quire_base::planted;
 
@@ -31,9 +31,6 @@ const RESERVED: [&str; 7] = [
 /// Prefixes of other variables that are not configuration keys. If a Kubernetes service is named
 /// `quire`, Kubernetes sets variables with the last two prefixes.
 const RESERVED_PREFIXES: [&str; 4] = ["QUIRE_TEST_", "QUIRE_LONG", "QUIRE_PORT", "QUIRE_SERVICE_"];
-
-/// Keys of earlier versions, which have no effect now.
-const OBSOLETE: [&str; 1] = ["timeouts.idle_transaction"];
 
 /// Value for one configuration key. Callers make it from a flag, and it then overrides the
 /// environment and the file.
@@ -112,11 +109,8 @@ fn defaults() -> Table {
 
 fn merge(values: Vec<Override>) -> Result<Config, ConfigError> {
     let mut table = defaults();
+    let has_transaction = values.iter().any(|value| value.key == "timeouts.transaction");
     for Override { key, value, place } in values {
-        if OBSOLETE.contains(&key.as_str()) {
-            tracing::warn!(%place, "this setting has no effect any more: remove it");
-            continue;
-        }
         let known = known_value(&table, &key, &place)?;
         if std::mem::discriminant(&known) != std::mem::discriminant(&value) {
             return Err(ConfigError(format!("{place}: it must be {}", kind(&known))));
@@ -128,7 +122,14 @@ fn merge(values: Vec<Override>) -> Result<Config, ConfigError> {
             return Err(ConfigError(format!("{place}: {why}")));
         }
     }
-    Config::deserialize(table).map_err(|error| ConfigError(error.message().to_owned()))
+    let mut config =
+        Config::deserialize(table).map_err(|error| ConfigError(error.message().to_owned()))?;
+    let in_effect = config.timeouts.transaction_max();
+    if has_transaction && in_effect != config.timeouts.transaction {
+        return Err(ConfigError(IDLE_WRITER_TOO_LONG.to_owned()));
+    }
+    config.timeouts.transaction = in_effect;
+    Ok(config)
 }
 
 fn from_file(path: &Path) -> Result<Vec<Override>, ConfigError> {
@@ -343,6 +344,23 @@ mod tests {
         assert_eq!(config.id, Some(1));
         assert_eq!(config.join, ["127.0.0.1:8", "127.0.0.1:9"]);
         assert_eq!(config.log.format, super::super::LogFormat::Json);
+    }
+
+    #[test]
+    fn the_default_of_transaction_gives_way_to_idle_writer() {
+        let text =
+            "[timeouts]\nbusy = \"60s\"\nidle_writer = \"40s\"\nidle_transaction = \"60s\"\n";
+        let config = Config::from_file(&file(text).1).unwrap();
+        assert_eq!(config.timeouts.transaction, Duration::from_secs(40));
+        for given in ["30s", "35s"] {
+            let line = file_error(&format!("{text}transaction = \"{given}\"\n"));
+            assert!(line.ends_with("must not be more than timeouts.transaction"), "{line}");
+        }
+        // A program sets the same fields, and leaves the default of `transaction`.
+        let mut built = config;
+        built.timeouts.transaction = Config::default().timeouts.transaction;
+        built.validate().unwrap();
+        assert_eq!(built.timeouts.transaction_max(), Duration::from_secs(40));
     }
 
     #[test]

@@ -61,6 +61,12 @@ as_text!(
     |text| if text == NONE { Ok(None) } else { parse_duration(text).map(Some) },
     |value| value.map_or(NONE.to_owned(), write_duration)
 );
+as_text!(
+    /// A duration; zero means none.
+    duration_or_none, Duration,
+    |text| if text == NONE { Ok(Duration::ZERO) } else { parse_duration(text) },
+    |value| if value.is_zero() { NONE.to_owned() } else { write_duration(*value) }
+);
 as_text!(size, u64, parse_size, |value| write_size(*value));
 as_text!(
     optional_size,

@@ -52,7 +52,7 @@ pub use databases::{
 pub use error::{Answer, WireError};
 pub use files::{FilesDecoder, FilesPiece};
 pub use frame::{Frame, FrameDecoder, Header};
-pub use request::{BatchItem, Request};
+pub use request::{BatchItem, ReadLevel, Request};
 pub use response::{Dialect, File, NodeInfo, Response, Status, StatusMember};
 pub use rows::{Batch, End, RowsDecoder, RowsEncoder, Step};
 pub use schema::{SchemaNode, SchemaStatus};

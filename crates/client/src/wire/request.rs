@@ -18,7 +18,7 @@ use super::frame::{self, Frame};
 use super::value::Params;
 use crate::value::Text;
 
-pub use quire_base::Role;
+pub use quire_base::{ReadLevel, Role};
 
 /// Request types.
 pub mod kind {
@@ -270,7 +270,7 @@ pub enum Request {
     },
     /// Sets the read level for the connection's later reads. Answered by Empty.
     ReadLevel {
-        /// Number of a [`ReadLevel`](quire_base::ReadLevel).
+        /// Number of a [`ReadLevel`].
         level: u64,
         /// Maximum age in milliseconds of the data that a local read may return; 0 for no limit.
         max_staleness_ms: u64,

@@ -70,6 +70,11 @@ impl RowsEncoder {
     /// Default size in bytes at which a message is full.
     pub const BATCH_BYTES: usize = 64 << 10;
 
+    /// Returns a server's answer to a query with a row that is too long.
+    pub fn too_long() -> super::Answer {
+        super::Answer::Failure { code: super::code::TOOBIG, text: super::code::TOO_BIG_TEXT }
+    }
+
     /// Creates an encoder for a result with these columns.
     pub fn new<'a>(names: impl IntoIterator<Item = &'a [u8]>) -> RowsEncoder {
         let mut head = BytesMut::with_capacity(8 * WORD);
@@ -188,6 +193,11 @@ pub struct RowsDecoder<'a> {
 }
 
 impl<'a> RowsDecoder<'a> {
+    /// Returns the number of bytes of the message that were not read yet.
+    pub fn rest_bytes(&self) -> usize {
+        self.reader.rest().len()
+    }
+
     /// Reads the column names from a message's body.
     pub fn new(body: &'a [u8]) -> Result<RowsDecoder<'a>, WireError> {
         let mut reader = Fields::new(body);
