@@ -108,7 +108,10 @@ RUNNING = [
 
 def quire(*words: str) -> subprocess.CompletedProcess[str]:
     env = {"QUIRE_SERVER": SERVERS} | ({"QUIRE_TOKEN_FILE": "token"} if token() else {})
-    return subprocess.run([PROGRAM, *words], env=env, capture_output=True, text=True, check=False)
+    # Not `text=True`, which would change the line ends of CSV.
+    done = subprocess.run([PROGRAM, *words], env=env, capture_output=True, check=False)
+    texts = done.stdout.decode(), done.stderr.decode()
+    return subprocess.CompletedProcess(done.args, done.returncode, *texts)
 
 
 def token() -> str:
