@@ -794,7 +794,8 @@ fn find_program() -> Result<PathBuf> {
     }
     let built = cargo
         .args(["build", "--quiet", "--workspace", "--all-features", "--bin", "quire"])
-        .args(["--profile", profile])
+        // The package `quire` has the same program, and would write to the same file.
+        .args(["--exclude", "quire", "--profile", profile])
         .arg("--target-dir")
         .arg(target)
         .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))

@@ -16,6 +16,9 @@ pub struct ListedMember {
     pub address: String,
 }
 
+/// Name of [`ListedMember`] in version 0.1.
+pub use ListedMember as Member;
+
 /// Returns the leader that the node at `address` knows, if any.
 ///
 /// # Errors

@@ -11,7 +11,7 @@ use anyhow::{bail, ensure};
 use clap::Args;
 use futures::future::join_all;
 
-use super::args::{LogArgs, ServerArgs, parse_timeout};
+use super::args::{LogArgs, ServerArgs, parse_wait};
 use super::process::{CommandError, runtime, say};
 use super::{ask, logging};
 
@@ -23,7 +23,7 @@ pub(crate) struct HealthArgs {
     #[arg(long)]
     live: bool,
     /// Time limit for each node's answer
-    #[arg(long, value_name = "TIME", value_parser = parse_timeout, default_value = "1s")]
+    #[arg(long, value_name = "TIME", value_parser = parse_wait, default_value = "3s")]
     timeout: Duration,
 }
 

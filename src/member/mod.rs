@@ -101,6 +101,8 @@ pub struct Member {
     network: Network,
     catalog: Arc<Catalog>,
     options: MemberOptions,
+    /// Longest idle time of any transaction, if there is such a limit.
+    pub(crate) idle_transaction_max: std::sync::OnceLock<std::time::Duration>,
     metrics: Metrics,
     space: Arc<TempSpace>,
     memory: Arc<Memory>,

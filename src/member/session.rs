@@ -23,6 +23,7 @@ mod believed;
 mod debts;
 mod departure;
 mod describe;
+mod idle;
 mod keys;
 mod once;
 mod reader;

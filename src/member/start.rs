@@ -60,6 +60,7 @@ impl Member {
             network,
             catalog,
             options,
+            idle_transaction_max: std::sync::OnceLock::new(),
             metrics,
             space,
             idle: memory.open_account(),

@@ -298,6 +298,7 @@ impl Node {
             lease: lease.clone(),
             clients: clients.clone().unwrap_or_else(Handle::current),
         });
+        member.idle_transaction_max.get_or_init(|| config.timeouts.idle_transaction);
         let running = Running { member: Some(member.clone()), threads: None };
         let parts = |program| Parts {
             config: &config,
@@ -573,7 +574,7 @@ fn member_options(config: &Config, timeouts: &RaftTimeouts) -> MemberOptions {
     MemberOptions {
         busy_timeout: config.timeouts.busy,
         idle_writer_max: config.timeouts.idle_writer,
-        transaction_max: config.timeouts.transaction,
+        transaction_max: config.timeouts.transaction_max(),
         statement_max: config.timeouts.statement,
         import_idle_max: config.timeouts.import,
         databases_max: usize::try_from(config.limits.databases).unwrap_or(usize::MAX),

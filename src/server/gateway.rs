@@ -404,7 +404,7 @@ async fn answer_requests(
                 read = socket.read_more() => read?,
                 () = stopped_and_quiet(&mut stop) => return Ok(ConnectionEnd::Stopping),
                 () = record.asked_to_end() => {}
-                () = client.in_the_way() => client.expire(),
+                () = client.expire_when_idle() => {}
                 () = place.closed(), if may_close => return Ok(ConnectionEnd::ClosedForAnother),
             }
             continue;

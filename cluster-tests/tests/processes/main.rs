@@ -32,6 +32,7 @@ mod python;
 mod real_input;
 mod recover;
 mod relay;
+mod releases;
 mod requests;
 mod snapshots;
 mod sql;

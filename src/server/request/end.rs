@@ -19,6 +19,13 @@ impl Client {
         }
     }
 
+    /// Waits until the open transaction has been idle for too long, and rolls it back.
+    pub(crate) async fn expire_when_idle(&mut self) {
+        let Some(open) = &mut self.open else { return std::future::pending().await };
+        open.session.expire_when_idle(open.waited).await;
+        self.record.finish(false);
+    }
+
     pub(crate) fn is_overdue(&self) -> bool {
         self.open.as_ref().is_some_and(|open| open.session.is_overdue())
     }

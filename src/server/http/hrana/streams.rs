@@ -17,7 +17,6 @@ use subtle::ConstantTimeEq as _;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::member::Member;
-use crate::member::session::WAITED_TOO_LONG;
 use crate::metrics::{Counter, Gauge, Series, series};
 use crate::tls::random_text;
 use quire_base::memory::Held;
@@ -294,8 +293,7 @@ impl Stream {
                 biased;
                 // If the request has gone meanwhile, the stream ends here.
                 Some(give) = ticket.asked.recv() => return drop(give.send(self)),
-                () = session.session.blocks_others_too_long(session.waited) => {
-                    session.session.expire(WAITED_TOO_LONG);
+                () = session.session.expire_when_idle(session.waited) => {
                     session.record.finish(false);
                 }
                 () = session.record.asked_to_end() => break StreamEnd::ByOperator,
