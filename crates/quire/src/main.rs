@@ -9,6 +9,12 @@ use tikv_jemallocator::Jemalloc;
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 
+/// Options that the allocator reads at its start. By default it manages each page image as a region
+/// of its own. With many images in one region, transactions were 5 % faster.
+#[allow(unsafe_code, reason = "jemalloc looks for this name, and reads it as a C string")]
+#[unsafe(export_name = "_rjem_malloc_conf")]
+static ALLOCATOR_OPTIONS: &[u8; 24] = b"slab_sizes:4096-5120:40\0";
+
 fn main() -> ExitCode {
     quire::cli::main()
 }

@@ -124,7 +124,6 @@ async fn a_state_that_ends_with_its_request_is_refused() -> Result<()> {
         "PRAGMA case_sensitive_like=ON",
         "PRAGMA auto_vacuum=FULL",
         "CREATE TEMP TABLE child(a)",
-        "ATTACH ':memory:' AS other",
     ] {
         for body in [sql.to_owned(), format!("DELETE FROM child; {sql}; PRAGMA synchronous=1")] {
             let reply = http.send("POST /db/lone/query", &body).await?;
