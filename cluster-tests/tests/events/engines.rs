@@ -23,6 +23,9 @@ pub enum Engine {
     /// One node in this process.
     Embedded(Box<Node>, TempDir),
     Postgres(Box<Server>),
+    /// PgBouncer in transaction mode, and its PostgreSQL.
+    PgBouncer(Box<[Server; 2]>),
+    /// MariaDB or MySQL.
     MariaDb(Box<Server>),
 }
 
@@ -33,6 +36,8 @@ pub struct TestDb {
     pub db: Arc<dyn Database>,
     /// URL for another process. An embedded node has none.
     pub url: Option<String>,
+    /// True if a pooler is between the handles and the server.
+    pub has_pooler: bool,
     connect: Arc<dyn Fn(PoolOptions) -> Arc<dyn Database> + Send + Sync>,
 }
 
@@ -58,7 +63,7 @@ impl TestDb {
     }
 }
 
-async fn execute(db: &dyn Database, sql: &str) -> Result<(), db::DbError> {
+pub async fn execute(db: &dyn Database, sql: &str) -> Result<(), db::DbError> {
     let mut tx = db.begin(Access::Write).await?;
     tx.run(Statement::new(sql.to_owned())).await?;
     tx.commit(Vec::new()).await
@@ -78,6 +83,11 @@ impl Engine {
             }
             "postgres" => Server::postgres().await?.map(|it| Engine::Postgres(it.into())),
             "mariadb" => Server::mariadb().await?.map(|it| Engine::MariaDb(it.into())),
+            "mysql" => Some(Engine::MariaDb(Server::mysql(&[], "").await?.into())),
+            "pgbouncer" => {
+                let postgres = Server::postgres().await?.context("PostgreSQL is not installed")?;
+                Some(Engine::PgBouncer([Server::pgbouncer(&postgres).await?, postgres].into()))
+            }
             _ => return Err(anyhow!("there is no engine {name}")),
         })
     }
@@ -95,28 +105,38 @@ impl Engine {
             Engine::Cluster(cluster) => format!("quire://{}/{name}", cluster.servers()),
             Engine::Embedded(node, _) => {
                 let database = node.client(quire_client::Options::default()).database(&name);
-                return Engine::ready(None, move |_| Arc::new(db::Cluster::new(database.clone())))
+                return self
+                    .ready(None, move |_| Arc::new(db::Cluster::new(database.clone())))
                     .await;
             }
             Engine::Postgres(server) => {
                 create(server).await?;
                 format!("{}?options=-csearch_path%3D{name}", server.url)
             }
+            Engine::PgBouncer(servers) => {
+                // PgBouncer refuses `search_path` in a URL. A user's own schema needs none.
+                let db = db::connect(&servers[1].url, PoolOptions::default())?;
+                execute(&*db, &format!("CREATE USER {name}")).await?;
+                execute(&*db, &format!("CREATE SCHEMA AUTHORIZATION {name}")).await?;
+                servers[0].url.replace("test@", &format!("{name}@"))
+            }
             Engine::MariaDb(server) => {
                 create(server).await?;
                 format!("{}{name}", server.url.trim_end_matches("mysql"))
             }
         };
-        Engine::ready(Some(url.clone()), move |options| db::connect(&url, options).unwrap()).await
+        self.ready(Some(url.clone()), move |options| db::connect(&url, options).unwrap()).await
     }
 
     async fn ready(
+        &self,
         url: Option<String>,
         connect: impl Fn(PoolOptions) -> Arc<dyn Database> + Send + Sync + 'static,
     ) -> Result<TestDb> {
         let db = connect(PoolOptions::default());
         create_schema(&*db).await?;
-        Ok(TestDb { db, url, connect: Arc::new(connect) })
+        let has_pooler = matches!(self, Engine::PgBouncer(_));
+        Ok(TestDb { db, url, has_pooler, connect: Arc::new(connect) })
     }
 
     /// Kills the leader or the server, and starts it again.
@@ -129,6 +149,7 @@ impl Engine {
                 cluster.restart(leader)
             }
             Engine::Postgres(server) | Engine::MariaDb(server) => server.restart().await,
+            Engine::PgBouncer(servers) => servers[1].restart().await,
             Engine::Sqlite(_) | Engine::Embedded(..) => Ok(()),
         }
     }
@@ -156,7 +177,8 @@ pub async fn run(engine: &str, cases: &[Case]) -> Result<()> {
     Ok(())
 }
 
-/// Makes a test for each engine before the colon, with the cases after it.
+/// Makes a test for each engine before the colon, with the cases after it. Adds tests for MySQL and
+/// PgBouncer, which run only on request.
 macro_rules! on_engines {
     ($($engine:ident),*: $($case:ident),* $(,)?) => {
         const CASES: &[$crate::engines::Case] =
@@ -167,6 +189,18 @@ macro_rules! on_engines {
                 $crate::engines::run(stringify!($engine), CASES).await
             }
         )*
+
+        #[tokio::test(flavor = "multi_thread")]
+        #[ignore = "needs MySQL"]
+        async fn outside_mysql() -> anyhow::Result<()> {
+            $crate::engines::run("mysql", CASES).await
+        }
+
+        #[tokio::test(flavor = "multi_thread")]
+        #[ignore = "needs PgBouncer"]
+        async fn outside_pgbouncer() -> anyhow::Result<()> {
+            $crate::engines::run("pgbouncer", CASES).await
+        }
     };
 }
 

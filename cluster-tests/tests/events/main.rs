@@ -1,5 +1,5 @@
 //! Tests of `quire-events` on all its engines: an SQLite file, a cluster of processes, an embedded
-//! node, and real servers of PostgreSQL and MariaDB.
+//! node, and real servers of PostgreSQL, PgBouncer, MariaDB and MySQL.
 
 mod base;
 mod commands;
@@ -8,8 +8,11 @@ mod conductor;
 mod crashes;
 mod engines;
 mod gate;
+mod hosted;
 mod paused;
 mod projectors;
 mod providers;
+mod released;
 mod servers;
 mod streams;
+mod tls;

@@ -1,7 +1,8 @@
-//! Real servers of PostgreSQL and MariaDB, on loopback and in a temporary directory. If the tests
-//! run as root, each server runs as the system user of its package.
+//! Real servers of PostgreSQL, PgBouncer, MariaDB and MySQL, on loopback and in a temporary
+//! directory. If the tests run as root, each server runs as the system user of its package.
 
 use std::fs::{self, File};
+use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -52,6 +53,17 @@ impl Home {
         Ok(command)
     }
 
+    /// Writes files that only the server's user can read.
+    fn write(&self, files: &[(&str, &str)]) -> Result<()> {
+        for (name, content) in files {
+            let path = self.0.path().join(name);
+            fs::write(&path, content)?;
+            fs::set_permissions(&path, fs::Permissions::from_mode(0o600))?;
+            std::os::unix::fs::chown(&path, self.1.map(|it| it.0), self.1.map(|it| it.1))?;
+        }
+        Ok(())
+    }
+
     fn run(&self, program: &Path, arguments: &str) -> Result<()> {
         let status = self.command(program, arguments)?.status()?;
         ensure!(
@@ -78,11 +90,17 @@ fn find(program: &str) -> Option<PathBuf> {
 impl Server {
     /// Starts PostgreSQL. Returns `None` if it is not installed.
     pub async fn postgres() -> Result<Option<Server>> {
+        Server::postgres_with(&[], "").await
+    }
+
+    /// Starts PostgreSQL with more arguments, and with `files` in the directory `DIR`.
+    pub async fn postgres_with(files: &[(&str, &str)], more: &str) -> Result<Option<Server>> {
         let Some(initdb) = find("initdb") else { return Ok(None) };
         let (home, port) = (Home::of("postgres")?, free_ports(1)?[0]);
         home.run(&initdb, "-D DIR/data -U test -A trust -E UTF8 --no-locale --no-sync")?;
+        home.write(files)?;
         // Without fsync, a commit still survives a crash of the server's processes.
-        let arguments = format!("-D DIR/data -h 127.0.0.1 -p {port} -k DIR -N 300 -F");
+        let arguments = format!("-D DIR/data -h 127.0.0.1 -p {port} -k DIR -N 300 -F {more}");
         let command = home.command(&initdb.with_file_name("postgres"), &arguments)?;
         let url = format!("postgres://test@127.0.0.1:{port}/postgres");
         Server { url, command, child: None, crash: Signal::QUIT, dir: home.0 }.started().await
@@ -101,6 +119,54 @@ impl Server {
         let command = home.command(&server, &format!("{FILES} {network} --port={port}"))?;
         let url = format!("mysql://root@127.0.0.1:{port}/mysql");
         Server { url, command, child: None, crash: Signal::KILL, dir: home.0 }.started().await
+    }
+
+    /// Starts PgBouncer before `postgres`. Each transaction gets the next session of the server.
+    /// The users are `test`, and `db0`, `db1` and so on.
+    pub async fn pgbouncer(postgres: &Server) -> Result<Server> {
+        let program = find("pgbouncer").context("PgBouncer is not installed")?;
+        let (home, port) = (Home::of("postgres")?, free_ports(1)?[0]);
+        let settings = format!(
+            "[databases]\npostgres = host=127.0.0.1 port={}\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
+             listen_port = {port}\nunix_socket_dir =\nauth_type = trust\nauth_file = users\n\
+             pool_mode = transaction\nserver_round_robin = 1\nmax_client_conn = 500\n\
+             max_db_connections = 100\n",
+            postgres.port()
+        );
+        let users = (0..10_000).map(|number| format!("db{number}")).chain(["test".to_owned()]);
+        let users = Vec::from_iter(users.map(|user| format!("\"{user}\" \"\"\n"))).concat();
+        home.write(&[("settings", &settings), ("users", &users)])?;
+        let command = home.command(&program, "settings")?;
+        let url = format!("postgres://test@127.0.0.1:{port}/postgres");
+        let mut server = Server { url, command, child: None, crash: Signal::KILL, dir: home.0 };
+        server.restart().await?;
+        Ok(server)
+    }
+
+    /// Starts the `mysqld` that `QUIRE_TEST_MYSQL` names, with more arguments, and with `files` in
+    /// the directory `DIR`. Its binary log is on, as by default.
+    pub async fn mysql(files: &[(&str, &str)], more: &str) -> Result<Server> {
+        const FILES: &str = "--no-defaults --datadir=DIR/data --innodb-redo-log-capacity=16M \
+                             --innodb-flush-method=nosync --innodb-doublewrite=OFF \
+                             --innodb-flush-log-at-trx-commit=2 --sync-binlog=0 \
+                             --performance-schema=OFF --user=root";
+        let program =
+            std::env::var_os("QUIRE_TEST_MYSQL").context("QUIRE_TEST_MYSQL is not set")?;
+        // It runs as the user of the tests, because another user may not reach its files.
+        let (home, port) = (Home(tempfile::tempdir()?, None), free_ports(1)?[0]);
+        home.run(program.as_ref(), &format!("{FILES} --initialize-insecure"))?;
+        home.write(files)?;
+        let network = "--bind-address=127.0.0.1 --socket=DIR/socket --max-connections=300";
+        let arguments = format!("{FILES} {network} --mysqlx=OFF --port={port} {more}");
+        let command = home.command(program.as_ref(), &arguments)?;
+        let url = format!("mysql://root@127.0.0.1:{port}/mysql");
+        let mut server = Server { url, command, child: None, crash: Signal::KILL, dir: home.0 };
+        server.restart().await?;
+        Ok(server)
+    }
+
+    pub fn port(&self) -> &str {
+        self.url.rsplit([':', '/']).nth(1).unwrap_or_default()
     }
 
     async fn started(mut self) -> Result<Option<Server>> {

@@ -4,6 +4,8 @@
 //! Updates are numbered, and only add. The last statement of each notes its number in `ev_schema`,
 //! with the oldest version of the crate's schema that can still use the tables.
 //!
+//! A released update never changes, because a database that has its number does not run it again.
+//!
 //! *Invariant*: an update can be repeated after any of its statements, because MariaDB commits each
 //! statement that changes a table's definition.
 
@@ -52,6 +54,9 @@ pub fn module() -> quire_schema::Module {
 }
 
 /// Creates the tables, or updates them. Any number of processes may call this at the same time.
+///
+/// With its binary log on, MySQL lets only an administrator create triggers. For another user, this
+/// logs a warning and leaves out the triggers that refuse UPDATE and DELETE of events.
 pub async fn create_schema(db: &dyn Database) -> Result<(), DbError> {
     let updates = updates(db.dialect());
     let missing = updates.iter().skip(usize::try_from(version(db).await?).unwrap_or(usize::MAX));

@@ -1,6 +1,6 @@
 //! Cases of `Database` and of the schema.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
@@ -274,13 +274,14 @@ pub async fn values(test: TestDb) -> Result<()> {
 }
 
 /// A commit comes between a consumer's read and its wait. The wait ends, and needs polling only for
-/// another handle of SQLite or MariaDB.
+/// another handle of SQLite or MariaDB, or behind a pooler.
 pub async fn watch_wakes(test: TestDb) -> Result<()> {
     test.execute(TABLE).await?;
-    let is_told = is_cluster(&test) || test.db.dialect() == Dialect::Postgres;
+    let is_told = is_cluster(&test) || (test.db.dialect() == Dialect::Postgres && !test.has_pooler);
     let own = test.another_with(polling(HOUR));
     let other = test.another_with(polling(if is_told { HOUR } else { Duration::from_millis(5) }));
     let watches = [own.watch("é t"), other.watch("é t")];
+    let begun = Instant::now();
     for n in 0..10 {
         let seen = watches.each_ref().map(|watch| watch.version());
         let batch = Batch { statements: vec![insert(n)], topics: vec!["é t".to_owned()] };
@@ -294,6 +295,8 @@ pub async fn watch_wakes(test: TestDb) -> Result<()> {
         watches[0].changed(seen[0]).await;
         watches[1].changed(seen[1]).await;
     }
+    // The slow poll alone would take 45 s.
+    assert!(begun.elapsed() < Duration::from_secs(30));
     Ok(())
 }
 

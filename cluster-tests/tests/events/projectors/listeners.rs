@@ -68,7 +68,8 @@ pub async fn a_listener_starts_during_an_outage(test: TestDb) -> Result<()> {
 /// On the engines that report commits, idle projectors make no call for a whole second. They still
 /// hear of the next event from another process.
 pub async fn idle_projectors_do_not_poll(test: TestDb) -> Result<()> {
-    if !test.url.as_ref().is_some_and(|it| it.starts_with("quire") || it.starts_with("postgres")) {
+    let reports = |url: &String| url.starts_with("quire") || url.starts_with("postgres");
+    if test.has_pooler || !test.url.as_ref().is_some_and(reports) {
         return Ok(());
     }
     let mut all = Vec::new();

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | Quire, also an embedded node | `Cluster::new` | the leader reports each commit |
 //! | SQLite file | `sqlite` | at once within a handle; polls for other processes |
-//! | PostgreSQL | `postgres` | LISTEN and NOTIFY |
+//! | PostgreSQL | `postgres` | LISTEN and NOTIFY; polls behind a pooler |
 //! | MariaDB, MySQL | `mysql` | at once within a handle; polls for other processes |
 //!
 //! [`connect`] chooses by a URL. On all engines, SQL names its parameters `?1`, `?2` and so on.
@@ -25,10 +25,14 @@ mod pool;
 mod pooled;
 #[cfg(feature = "postgres")]
 mod postgres;
+#[cfg(feature = "postgres-tls")]
+mod postgres_tls;
 mod retry;
 #[cfg(feature = "sqlite")]
 mod sqlite;
 mod statement;
+#[cfg(any(feature = "mysql-tls", feature = "postgres-tls"))]
+mod tls;
 pub(crate) mod transaction;
 mod tx;
 mod url;

@@ -6,29 +6,98 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use mysql_async::prelude::Queryable as _;
-use mysql_async::{Conn, Opts, OptsBuilder, Params, Value as MyValue};
+use mysql_async::{
+    Conn, DriverError, Error, IoError, Opts, OptsBuilder, Params, SslOpts, Value as MyValue,
+};
 use quire_base::sql::Verb;
 
 use super::database::Database;
 use super::dialect::{Dialect, replace_parameters};
 use super::error::DbError;
 use super::options::PoolOptions;
-use super::pool::{Connection, Connector, judge};
+use super::pool::{Connection, Connector, is_bad_certificate, judge};
 use super::pooled::Pooled;
 use super::statement::{Done, Statement};
+use super::tx::Access;
+use super::url::take_options;
 use super::value::{Row, Value};
 
 /// The last setting exists only in MariaDB. It keeps a paused process from holding its locks.
 const SETTINGS: &str = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED;
     SET autocommit = 1 /*M!100300 , idle_write_transaction_timeout = 10 */";
 
-/// Makes a handle on a MariaDB or MySQL database. The first call connects.
+/// MySQL's replacement for that setting. It also closes idle connections of the pool, so it is set
+/// only during a write.
+const LIMIT_PAUSES: &str = "SET SESSION wait_timeout = 10";
+
+/// Error of CREATE TRIGGER for a user without SUPER, while the binary log is on.
+const TRIGGER_NEEDS_SUPER: u16 = 1419;
+
+/// Makes a handle on a MariaDB or MySQL database. The first call connects. TLS needs the feature
+/// `mysql-tls`, or a TLS feature of `mysql_async`.
 pub fn mysql(server: Opts, options: PoolOptions) -> Arc<dyn Database> {
     let server = OptsBuilder::from_opts(server).client_found_rows(true).prefer_socket(false);
     Pooled::open(Server(server.into()), options)
 }
 
+/// Makes a handle from a URL.
+pub(super) fn connect(url: &str, options: PoolOptions) -> Result<Arc<dyn Database>, DbError> {
+    let (url, [authority]) = take_options(url, ["ssl-ca"]);
+    let server = Opts::from_url(&url).map_err(Error::from)?;
+    if server.ssl_opts().is_none() && authority.is_none() {
+        return Ok(mysql(server, options));
+    }
+    check_driver_has_tls()?;
+    let tls = with_roots(server.ssl_opts().cloned().unwrap_or_default(), authority)?;
+    Ok(mysql(OptsBuilder::from_opts(server).ssl_opts(tls).into(), options))
+}
+
+/// Trusts only the certificates in the file `authority`. Without it, adds those of the system.
+#[cfg(feature = "mysql-tls")]
+fn with_roots(tls: SslOpts, authority: Option<String>) -> Result<SslOpts, DbError> {
+    let (roots, tls) = match authority {
+        Some(path) => {
+            (super::tls::read_certificates("ssl-ca", &path)?, tls.with_disable_built_in_roots(true))
+        }
+        None if tls.disable_built_in_roots() => return Ok(tls),
+        None => (super::tls::system_roots(), tls),
+    };
+    Ok(tls.with_root_certs(roots.iter().map(|root| root.to_vec().into()).collect()))
+}
+
+#[cfg(not(feature = "mysql-tls"))]
+fn with_roots(tls: SslOpts, authority: Option<String>) -> Result<SslOpts, DbError> {
+    if authority.is_some() { Err(no_tls()) } else { Ok(tls) }
+}
+
+fn no_tls() -> DbError {
+    DbError::Refused("TLS needs the feature mysql-tls of quire-events".to_owned())
+}
+
+/// Fails if the driver was built without TLS. It would panic in the handshake.
+///
+/// The application may have turned on the driver's TLS itself, which no `cfg` of this crate shows.
+/// Only then has `SslOpts` its own `client_identity`, which hides the method of the trait.
+fn check_driver_has_tls() -> Result<(), DbError> {
+    #[allow(dead_code, reason = "unused if the driver has TLS")]
+    trait WithoutTls {
+        fn client_identity(&self) -> Option<()> {
+            Some(())
+        }
+    }
+    impl WithoutTls for SslOpts {}
+    if SslOpts::default().client_identity().is_none() { Ok(()) } else { Err(no_tls()) }
+}
+
 struct Server(Opts);
+
+struct Open {
+    connection: Conn,
+    /// The session's `wait_timeout` outside of writes. MariaDB has `None`, and keeps its value.
+    usual_wait: Option<u64>,
+    /// True during a write with [`LIMIT_PAUSES`].
+    limits_pauses: bool,
+}
 
 #[async_trait]
 impl Connector for Server {
@@ -37,10 +106,35 @@ impl Connector for Server {
     }
 
     async fn connect(&self) -> Result<Box<dyn Connection>, DbError> {
-        let mut connection = Conn::new(self.0.clone()).await?;
+        if self.0.ssl_opts().is_some() {
+            check_driver_has_tls()?;
+            // The driver uses the default provider. rustls panics if it has two and no default.
+            #[cfg(feature = "mysql-tls")]
+            let _ = rustls::crypto::ring::default_provider().install_default();
+        }
+        let mut connection = Conn::new(self.0.clone()).await.map_err(connect_error)?;
         connection.query_drop(SETTINGS).await?;
-        Ok(Box::new(connection))
+        let wait = "SELECT @@session.wait_timeout FROM DUAL WHERE VERSION() NOT LIKE '%MariaDB%'";
+        let usual_wait = connection.query_first(wait).await?;
+        Ok(Box::new(Open { connection, usual_wait, limits_pauses: false }))
     }
+}
+
+/// Converts the error of a new connection. Wrong settings of TLS are not retried.
+fn connect_error(error: Error) -> DbError {
+    let is_lasting = match &error {
+        Error::Io(IoError::Io(cause)) => is_bad_certificate(cause),
+        Error::Driver(cause) => matches!(cause, DriverError::NoClientSslFlagFromServer),
+        #[cfg(feature = "mysql-tls")]
+        Error::Io(IoError::Tls(_)) => true,
+        _ => false,
+    };
+    if is_lasting { DbError::Refused(error.to_string()) } else { error.into() }
+}
+
+/// Returns true for a trigger of the crate's schema. Those only guard against accidents.
+fn is_guard(sql: &str) -> bool {
+    sql.starts_with("CREATE TRIGGER IF NOT EXISTS ev_") && sql.contains("'events are append-only'")
 }
 
 /// Runs a statement, and calls `each` with its rows. Returns the number of changed rows.
@@ -51,8 +145,20 @@ async fn execute(
 ) -> Result<u64, DbError> {
     if statement.params.is_empty() && Verb::of(&statement.sql) == Verb::Create {
         // MySQL cannot prepare CREATE TRIGGER.
-        connection.query_drop(&*statement.sql).await?;
-        return Ok(connection.affected_rows());
+        return match connection.query_drop(&*statement.sql).await {
+            Ok(()) => Ok(connection.affected_rows()),
+            Err(Error::Server(it))
+                if it.code == TRIGGER_NEEDS_SUPER && is_guard(&statement.sql) =>
+            {
+                tracing::warn!(
+                    sql = &*statement.sql,
+                    "a trigger that keeps events unchanged is left out, because it needs SUPER \
+                     while the binary log is on: an administrator can create it"
+                );
+                Ok(0)
+            }
+            Err(error) => Err(error.into()),
+        };
     }
     // The server's parameters have no numbers, so each use gets its own copy of the value.
     let mut values = Vec::new();
@@ -72,9 +178,25 @@ async fn execute(
 }
 
 #[async_trait]
-impl Connection for Conn {
+impl Connection for Open {
     async fn command(&mut self, sql: &'static str) -> Result<(), DbError> {
-        Ok(self.query_drop(sql).await?)
+        Ok(self.connection.query_drop(sql).await?)
+    }
+
+    async fn begin(&mut self, sql: &'static str, access: Access) -> Result<(), DbError> {
+        self.limits_pauses = access == Access::Write && self.usual_wait.is_some();
+        if !self.limits_pauses {
+            return self.command(sql).await;
+        }
+        Ok(self.connection.query_drop(format!("{LIMIT_PAUSES}; {sql}")).await?)
+    }
+
+    async fn end(&mut self, sql: &'static str) -> Result<(), DbError> {
+        let Some(wait) = self.usual_wait.filter(|_| self.limits_pauses) else {
+            return self.command(sql).await;
+        };
+        // The setting is first, so that its error cannot hide a commit.
+        Ok(self.connection.query_drop(format!("SET SESSION wait_timeout = {wait}; {sql}")).await?)
     }
 
     async fn run(&mut self, statements: Vec<Statement>) -> Result<Vec<Done>, DbError> {
@@ -87,7 +209,7 @@ impl Connection for Conn {
                 }
                 done.rows += 1;
             };
-            let changed = execute(self, statement, count).await;
+            let changed = execute(&mut self.connection, statement, count).await;
             let result = changed.map(|changed| Done { rows: done.rows.max(changed), ..done });
             all.push(judge(all.len(), statement.expect, result)?);
         }
@@ -102,7 +224,7 @@ impl Connection for Conn {
                 all.push(row);
             }
         };
-        execute(self, &query, keep).await?;
+        execute(&mut self.connection, &query, keep).await?;
         Ok(all)
     }
 }
@@ -131,9 +253,8 @@ fn from_server(value: MyValue) -> Value {
     }
 }
 
-impl From<mysql_async::Error> for DbError {
-    fn from(error: mysql_async::Error) -> DbError {
-        use mysql_async::{DriverError, Error};
+impl From<Error> for DbError {
+    fn from(error: Error) -> DbError {
         let text = error.to_string();
         match error {
             Error::Server(answer) => match answer.code {

@@ -15,6 +15,7 @@ use super::dialect::Dialect;
 use super::error::DbError;
 use super::options::PoolOptions;
 use super::statement::{Done, Statement};
+use super::tx::Access;
 use super::value::Row;
 use super::watch::Signals;
 
@@ -38,8 +39,18 @@ pub(super) trait Connector: Send + Sync + 'static {
 
 #[async_trait]
 pub(super) trait Connection: Send {
-    /// Runs statements without parameters or rows, such as COMMIT.
+    /// Runs statements without parameters or rows.
     async fn command(&mut self, sql: &'static str) -> Result<(), DbError>;
+
+    /// Runs the command that begins a transaction.
+    async fn begin(&mut self, sql: &'static str, _access: Access) -> Result<(), DbError> {
+        self.command(sql).await
+    }
+
+    /// Runs COMMIT or ROLLBACK.
+    async fn end(&mut self, sql: &'static str) -> Result<(), DbError> {
+        self.command(sql).await
+    }
 
     /// Runs statements, and returns the error of the first one that fails or is unmet.
     async fn run(&mut self, statements: Vec<Statement>) -> Result<Vec<Done>, DbError>;
@@ -60,6 +71,14 @@ pub(super) fn judge(
         Err(DbError::Duplicate { .. }) => Err(DbError::Duplicate { statement: index }),
         other => other,
     }
+}
+
+/// Returns true if rustls has refused a certificate. A retry would get the same certificate.
+#[cfg(any(feature = "mysql", feature = "postgres"))]
+pub(super) fn is_bad_certificate(error: &std::io::Error) -> bool {
+    // The application may bring its own rustls, so the type of the inner error is unknown.
+    error.kind() == std::io::ErrorKind::InvalidData
+        && error.to_string().contains("invalid peer certificate")
 }
 
 pub(super) struct Pool {

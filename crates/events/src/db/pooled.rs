@@ -124,7 +124,7 @@ impl Pooled {
             _ => None,
         };
         let mut lent = self.pool.lend().await?;
-        lent.connection.command(begin).await?;
+        lent.connection.begin(begin, access).await?;
         let database = self.clone();
         Ok(Box::new(PooledTx { lent, database, id: None, topics: Vec::new(), _turn: turn }))
     }
@@ -315,7 +315,7 @@ impl EngineTx for PooledTx {
             last.extend(topics.iter().map(notify));
         }
         database.timed(lent.connection.run(last)).await?;
-        let committed = database.timed(lent.connection.command("COMMIT")).await;
+        let committed = database.timed(lent.connection.end("COMMIT")).await;
         topics.iter().for_each(|topic| database.signals.notify(topic));
         committed.map_err(|error| match error {
             DbError::Lost(cause) => DbError::OutcomeUnknown(cause),
@@ -330,7 +330,7 @@ impl EngineTx for PooledTx {
 
     async fn rollback(mut self: Box<Self>) {
         // After a timeout, the server may still run a statement. Closing the connection is safe.
-        let rollback = self.lent.connection.command("ROLLBACK");
+        let rollback = self.lent.connection.end("ROLLBACK");
         if let Ok(Ok(())) = tokio::time::timeout(Duration::from_secs(1), rollback).await {
             self.lent.give_back();
         }

@@ -67,7 +67,8 @@ fn json_term(dialect: Dialect, constraint: &Constraint, query: &mut Statement) -
         }
         Dialect::MariaDb => {
             let found = extract(field, query);
-            let kinds = by_kind("'INTEGER', 'DOUBLE'", "'STRING'", "'BOOLEAN'");
+            // MySQL calls an integer unsigned from 2^32 on.
+            let kinds = by_kind("'INTEGER', 'UNSIGNED INTEGER', 'DOUBLE'", "'STRING'", "'BOOLEAN'");
             let holds = compare(&found, format!("CAST(JSON_UNQUOTE({found}) AS BINARY)"));
             format!("CASE WHEN JSON_TYPE({found}) IN ({kinds}) THEN {holds} END")
         }
