@@ -72,6 +72,33 @@ groups:
         annotations:
           summary: "Writers fail with `database is locked` on {{ $labels.instance }}. Run `quire sessions`."
 
+      - alert: QuireWritesLost
+        expr: max by (job) (quire_concerns{kind="lost_writes"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster lacks acknowledged writes. Empty no data directory, and run `quire health`."
+
+      - alert: QuireCheckpointsFail
+        expr: quire_concerns{kind="checkpoints"} == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Checkpoints fail or are blocked on {{ $labels.instance }}, so its log grows. Run `quire health`."
+
+      - alert: QuireBuildIncomplete
+        expr: quire_concerns{kind="build"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports a member with a SQLite that lacks an option. Run `quire health`."
+
+      - alert: QuireBackupFails
+        expr: max by (job) (quire_concerns{kind="backups"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A backup schedule fails. Run `quire backup schedule list`."
+
       - alert: QuireBackupOld
         expr: time() - max by (job, database) (quire_backup_last_success_timestamp_seconds) > 26 * 3600
         for: 30m
@@ -87,7 +114,8 @@ groups:
           summary: "The certificate of {{ $labels.instance }} for {{ $labels.use }} ends within 14 days."
 
       - alert: QuireCertificateWrong
-        expr: increase(quire_tls_reload_failures_total[1h]) > 0
+        expr: quire_concerns{kind="certificates"} == 1
+        for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has refused changed TLS files. Its log has the reason."
+          summary: "{{ $labels.instance }} refuses changed TLS files, or uses a certificate that is not valid. Run `quire health`."

@@ -48,17 +48,30 @@ impl Concern {
     }
 }
 
+#[derive(Debug)]
+struct Report {
+    text: String,
+    is_unhealthy: bool,
+}
+
 #[derive(Debug, Default)]
-pub(crate) struct Concerns(Mutex<BTreeMap<Concern, String>>);
+pub(crate) struct Concerns(Mutex<BTreeMap<Concern, Report>>);
 
 impl Concerns {
     /// Sets the text of a concern: what failed, why, and what to do. `None` withdraws it.
     pub(crate) fn report(&self, concern: Concern, text: Option<String>) {
         let mut all = self.0.lock();
         match text {
-            Some(text) => all.insert(concern, text),
+            Some(text) => {
+                all.insert(concern, Report { text, is_unhealthy: concern.is_unhealthy() })
+            }
             None => all.remove(&concern),
         };
+    }
+
+    /// Like [`Concerns::report`], but the node passes its probes for any kind of concern.
+    pub(crate) fn warn(&self, concern: Concern, text: String) {
+        self.0.lock().insert(concern, Report { text, is_unhealthy: false });
     }
 
     pub(crate) fn has(&self, concern: Concern) -> bool {
@@ -67,13 +80,10 @@ impl Concerns {
 
     /// Returns the gravest concern that makes the node unhealthy.
     pub(crate) fn failure(&self) -> Option<String> {
-        let all = self.0.lock();
-        all.iter().find(|(concern, _)| concern.is_unhealthy()).map(|(_, text)| text.clone())
+        self.0.lock().values().find(|it| it.is_unhealthy).map(|it| it.text.clone())
     }
 
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let all = self.0.lock();
-        let warnings = all.iter().filter(|(concern, _)| !concern.is_unhealthy());
-        warnings.map(|(_, text)| text.clone()).collect()
+        self.0.lock().values().filter(|it| !it.is_unhealthy).map(|it| it.text.clone()).collect()
     }
 }

@@ -182,12 +182,13 @@ impl Member {
         removed
             .or_else(silent)
             .or_else(|| promises.trust().waits_for())
-            .or_else(|| self.concerns.failure())
             .or_else(|| {
                 self.refusal_reason().map(|why| format!("it accepts no clients yet: {why}"))
             })
             .or_else(|| self.what_is_damaged())
             .or_else(|| self.what_is_full())
+            // A full disk also makes checkpoints fail, and is the more useful reason.
+            .or_else(|| self.concerns.failure())
             .or_else(|| self.what_is_missing())
     }
 

@@ -1,14 +1,14 @@
 //! Decides when the node makes a checkpoint, purges the log, and frees unused memory.
 //!
 //! *Invariant*: a failed checkpoint is retried. Of several failures in a row, only the first is
-//! logged as an error.
+//! logged as an error. A lasting failure is a concern until a checkpoint succeeds.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::member::Member;
+use crate::member::{Concern, Failure, Member};
 use crate::raft::holds::PurgeHolds;
 use crate::sqlite::give_back_memory;
 use quire_base::limits;
@@ -22,6 +22,65 @@ const LOOK: Duration = Duration::from_millis(500);
 /// Time without writes after which a checkpoint is due.
 const IDLE: Duration = Duration::from_secs(3);
 
+/// Time after which failed or blocked checkpoints are a concern.
+const LASTING: Duration = Duration::from_secs(5);
+
+/// Longest pause before a failed or blocked checkpoint is tried again.
+const RETRY_MAX: Duration = Duration::from_secs(3);
+
+/// Checkpoints in a row that failed, or that another program blocked.
+#[derive(Default)]
+struct Setbacks {
+    /// Times of the first and of the last one. `None` after a complete checkpoint.
+    times: Option<(Duration, Duration)>,
+    has_logged: bool,
+}
+
+impl Setbacks {
+    /// Notes the result of a checkpoint that began at `now`.
+    fn note(&mut self, member: &Member, error: Option<&Failure>, now: Duration) {
+        let mut changed = member.catalog().changed().into_iter();
+        let blocked = changed.find(|store| store.is_checkpoint_blocked());
+        if error.is_none() && blocked.is_none() {
+            return self.end(member);
+        }
+        let first = self.times.map_or(now, |(first, _)| first);
+        self.times = Some((first, now));
+        match (error, std::mem::replace(&mut self.has_logged, error.is_some())) {
+            (Some(error), false) => tracing::error!(%error, "a checkpoint failed; retrying"),
+            (Some(error), true) => tracing::debug!(%error, "a checkpoint failed again"),
+            (None, _) => {}
+        }
+        if now.saturating_sub(first) < LASTING {
+            return;
+        }
+        if let Some(error) = error {
+            let text = format!("its checkpoints fail, so its log grows: {error}");
+            member.concerns().report(Concern::Checkpoints, Some(text));
+        } else if let Some(store) = blocked {
+            // The node itself is sound, and the same program may run on every member's machine.
+            let text = format!(
+                "another program reads the file of the database {} and blocks its checkpoints, so \
+                 the log grows: close that program",
+                store.name()
+            );
+            member.concerns().warn(Concern::Checkpoints, text);
+        }
+    }
+
+    /// Notes that no database waits for a failed or blocked checkpoint.
+    fn end(&mut self, member: &Member) {
+        if std::mem::take(self).times.is_some() && member.concerns().has(Concern::Checkpoints) {
+            member.concerns().report(Concern::Checkpoints, None);
+            tracing::info!("checkpoints succeed again");
+        }
+    }
+
+    fn is_retry_due(&self, now: Duration) -> bool {
+        self.times.is_some_and(|(_, last)| now.saturating_sub(last) > RETRY_MAX)
+    }
+}
+
 /// Makes checkpoints and purges the log. A checkpoint is due after many writes, after a pause in
 /// the writes, long after the last checkpoint, or on a nearly full disk. The log keeps entries that
 /// followers may need.
@@ -33,7 +92,7 @@ pub(crate) async fn keep(
     mut stopping: watch::Receiver<bool>,
 ) {
     let mut seen = (None, Duration::ZERO);
-    let (mut failed, mut rested) = (false, true);
+    let (mut setbacks, mut rested) = (Setbacks::default(), true);
     // Log id of the entry that was applied last before the latest successful checkpoint.
     let mut tried = None;
     let mut clients_peak_bytes = 0;
@@ -70,6 +129,7 @@ pub(crate) async fn keep(
         let short = member.catalog().room().is_short();
         if applied == member.catalog().recorded().last && !short {
             checkpointed = now;
+            setbacks.end(&member);
             // No checkpoint is needed, but the log may still be purged: followers may need fewer
             // entries now, or no purge has followed the last checkpoint yet.
             if let Some(recorded) = member.catalog().recorded().last {
@@ -83,29 +143,21 @@ pub(crate) async fn keep(
             continue;
         }
         let old = now.saturating_sub(checkpointed) > limits::CHECKPOINT_EVERY;
-        if !idle && !short && !due && !old {
+        if !idle && !short && !due && !old && !setbacks.is_retry_due(now) {
             continue;
         }
         let done = member.checkpoint().await;
+        setbacks.note(&member, done.as_ref().err(), now);
         if done.is_ok() {
             tried = applied;
         }
-        match done {
-            Ok(Some(index)) => {
-                failed = false;
-                let keep_bytes = if short { limits::LOG_SEGMENT_BYTES } else { u64::MAX };
-                let keep_bytes = limits.log_keep_bytes.min(keep_bytes);
-                let held_bytes = if short { 0 } else { limits::LOG_HELD_BYTES_MAX };
-                purge(&member, &log, &holds, index, keep_bytes, held_bytes).await;
-                member.env().executor.blocking(give_back_memory).await;
-                checkpointed = now;
-            }
-            Ok(None) => {}
-            Err(error) if failed => tracing::debug!(%error, "a checkpoint failed again"),
-            Err(error) => {
-                tracing::error!(%error, "a checkpoint failed; retrying");
-                failed = true;
-            }
+        if let Ok(Some(index)) = done {
+            let keep_bytes = if short { limits::LOG_SEGMENT_BYTES } else { u64::MAX };
+            let keep_bytes = limits.log_keep_bytes.min(keep_bytes);
+            let held_bytes = if short { 0 } else { limits::LOG_HELD_BYTES_MAX };
+            purge(&member, &log, &holds, index, keep_bytes, held_bytes).await;
+            member.env().executor.blocking(give_back_memory).await;
+            checkpointed = now;
         }
     }
 }

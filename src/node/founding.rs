@@ -19,7 +19,8 @@
 //! after all nodes of the list have answered.
 
 use std::collections::BTreeMap;
-use std::net::{TcpListener, ToSocketAddrs as _};
+use std::io::{self, ErrorKind};
+use std::net::{SocketAddr, TcpListener, ToSocketAddrs as _};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,11 +28,12 @@ use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::join_all;
 
 use crate::raft::Core;
-use crate::raft::calls::CallClient;
-use crate::raft::connection::Identity;
+use crate::raft::calls::{CallClient, CallError};
+use crate::raft::connection::{ConnectError, Identity};
 use crate::raft::messages::{PeerRequest, Question};
 use crate::raft::network::Network;
 use crate::raft::peers::PeerHooks as _;
+use quire_base::address::has_host_name;
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{Env, NodeId, limits};
 
@@ -136,11 +138,14 @@ impl Founding {
             async move {
                 let call =
                     self.network.call_address(0, &address, Question::Found, body, ANSWER_MAX);
-                let reply = call.await.ok().and_then(|answer| NodeStatus::decode(&answer).ok());
-                (address, reply)
+                let answer = call.await;
+                let obstacle = answer.as_ref().err().and_then(obstacle);
+                let reply = answer.ok().and_then(|answer| NodeStatus::decode(&answer).ok());
+                ((address, reply), obstacle)
             }
         };
-        let answers = join_all(others.map(ask)).await;
+        let (answers, obstacles): (Vec<_>, Vec<_>) =
+            join_all(others.map(ask)).await.into_iter().unzip();
         let reply = || answers.iter().filter_map(|(_, reply)| reply.as_ref());
         if reply().any(|reply| reply.standing == FoundingState::Belongs) {
             return Ok(());
@@ -157,9 +162,12 @@ impl Founding {
         let silent = answers.iter().filter(|(_, reply)| reply.is_none());
         let silent: Vec<&str> = silent.map(|(address, _)| address.as_str()).collect();
         if !silent.is_empty() {
+            let obstacle = obstacles.into_iter().flatten().next();
             return Err(format!(
-                "the new cluster begins when all of its nodes have answered; no answer yet from {}",
-                silent.join(", ")
+                "the new cluster begins when all of its nodes have answered; no answer yet from \
+                 {}{}",
+                silent.join(", "),
+                obstacle.map(|why| format!("; {why}")).unwrap_or_default()
             ));
         }
         if numbered(&self.list).get(&self.id) != Some(&self.address) {
@@ -204,6 +212,14 @@ impl Founding {
         }
         Ok(())
     }
+}
+
+/// Returns the reason of a failed call, unless the other node may simply not run yet.
+fn obstacle(error: &CallError) -> Option<String> {
+    let CallError::Unreachable(error) = error else { return None };
+    let is_absent = matches!(&**error, ConnectError::Unreachable { error, .. }
+        if matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::TimedOut));
+    (!is_absent).then(|| error.to_string())
 }
 
 /// Asks the other nodes for this node's id. `None` if no answering node has a cluster. `Some(None)`
@@ -277,11 +293,23 @@ pub(crate) fn number_of(config: &Config) -> Option<NodeId> {
 
 /// Returns the addresses that belong to this machine. May block, because it looks up names.
 pub fn on_this_machine(addresses: &[String]) -> Vec<String> {
-    let is_here = |address: &&String| {
-        let found = address.to_socket_addrs().ok().into_iter().flatten();
-        found.into_iter().any(|at| TcpListener::bind((at.ip(), 0)).is_ok())
-    };
+    let is_here = |address: &&String| look_up_here(address).is_ok_and(|here| !here.is_empty());
     addresses.iter().filter(is_here).cloned().collect()
+}
+
+/// Resolves `address`, and returns the results that belong to this machine. May block.
+fn look_up_here(address: &str) -> io::Result<Vec<SocketAddr>> {
+    Ok(address.to_socket_addrs()?.filter(|at| TcpListener::bind((at.ip(), 0)).is_ok()).collect())
+}
+
+/// True if a failed lookup says nothing about the name, as when the name server is down.
+pub(super) fn may_resolve_later(error: &io::Error) -> bool {
+    // The standard library passes on only the text of `getaddrinfo`. These are the texts of glibc
+    // and of musl for a name without an address.
+    const UNKNOWN: [&str; 4] =
+        ["not known", "No address associated", "does not resolve", "no usable address"];
+    let text = error.to_string();
+    !UNKNOWN.iter().any(|words| text.contains(words))
 }
 
 /// Returns this node's address. If `address` has its default value, chooses an address from the
@@ -295,9 +323,24 @@ pub(crate) fn own_address(config: &Config, before: Option<String>) -> Result<Str
     if let Some(before) = before.filter(|before| config.cluster.contains(before)) {
         return Ok(before);
     }
-    let here = on_this_machine(&config.cluster);
-    let free = here.iter().find(|address| TcpListener::bind(address.as_str()).is_ok());
-    free.or(here.first()).cloned().ok_or_else(|| {
+    let (mut taken, mut unresolved) = (None, None);
+    for address in &config.cluster {
+        match look_up_here(address) {
+            Ok(here) if TcpListener::bind(&*here).is_ok() => return Ok(address.clone()),
+            Ok(here) if !here.is_empty() => taken = taken.or(Some(address)),
+            Err(error) if has_host_name(address) && may_resolve_later(&error) => {
+                unresolved = unresolved.or(Some((address, error)));
+            }
+            _ => {}
+        }
+    }
+    if let Some((address, error)) = unresolved {
+        return Err(NodeError::Failed(format!(
+            "cluster: {address} may be this node's address, but it cannot be resolved now \
+             ({error}): check the name server, and start the node again"
+        )));
+    }
+    taken.cloned().ok_or_else(|| {
         NodeError::Configuration(format!(
             "cluster: none of {} is an address of this machine: set --address to this node's entry \
              in the list, and --listen to the address where it listens",

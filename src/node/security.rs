@@ -14,7 +14,7 @@ use rustix::fs::{Mode, OFlags};
 use tokio::net::{UnixListener, UnixStream};
 
 use crate::access::{Access, PEERS_UNCHECKED};
-use crate::member::Member;
+use crate::member::{Concern, Member};
 use crate::raft::connection::NodeDial;
 use crate::tls::join::{self, JoinReply, JoinRequest};
 use crate::tls::{Files, Secret, Tls, random_text};
@@ -159,13 +159,14 @@ pub(super) fn reload(tls: &Tls, member: &Member) {
             tracing::error!("{why}; the old certificates stay in use");
         }
     }
+    member.concerns().report(Concern::Certificates, tls.concern());
 }
 
 pub(super) async fn keep_reloading(tls: Arc<Tls>, member: Arc<Member>) {
     loop {
-        tokio::time::sleep(RELOAD_EVERY).await;
         let (tls, of) = (tls.clone(), member.clone());
         member.env().executor.blocking(move || reload(&tls, &of)).await;
+        tokio::time::sleep(RELOAD_EVERY).await;
     }
 }
 

@@ -3,6 +3,8 @@
 //!
 //! *Invariant*: each refusal says what the operator can do.
 
+use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +15,7 @@ use crate::raft::connection::{ConnectError, Identity, connect};
 use crate::raft::frames::Channel;
 use crate::raft::machine::purge as purge_log;
 use crate::server::Listener;
-use quire_base::address::for_members;
+use quire_base::address::{for_members, has_host_name, is_local};
 use quire_base::{Env, limits, threads};
 use quire_client::Dial;
 use quire_disk::{Disk, RealDisk};
@@ -42,19 +44,91 @@ pub(super) async fn claim(config: &Config) -> Result<(Listener, Arc<dyn Disk>), 
         };
         match claimed {
             Err(_) if wait => tokio::time::sleep(RELEASE_LOOK).await,
-            claimed => return claimed,
+            Err(error) => return Err(error),
+            Ok((listener, disk)) => {
+                if let Listener::Tcp(tcp) = &listener
+                    && let Ok(bound) = tcp.local_addr()
+                {
+                    log_bound_address(config, bound).await;
+                }
+                return Ok((listener, disk));
+            }
         }
     }
 }
 
+/// Binds the address. An error that may pass is no error of the configuration, so a service manager
+/// starts the node again.
 async fn bind(config: &Config) -> Result<Listener, NodeError> {
-    Listener::bind(config.listens_at()).await.map_err(|error| {
-        let key = if config.listen.is_some() { "listen" } else { "address" };
-        NodeError::Configuration(format!(
-            "{key} {}: {error}: choose another with --{key}",
-            config.listens_at()
+    let (key, at) =
+        (if config.listen.is_some() { "listen" } else { "address" }, config.listens_at());
+    let passing = |error| {
+        NodeError::Failed(format!(
+            "{key} {at}: {error}: check the network and the name server, and start the node again"
         ))
-    })
+    };
+    let lasting = |error| {
+        NodeError::Configuration(format!("{key} {at}: {error}: choose another with --{key}"))
+    };
+    // After a power cut, a name or an interface that worked before may come later than the node.
+    let has_worked = || StoredIdentity::last_address(&config.data_dir).is_some_and(|it| it == at);
+    let candidates = match has_host_name(at) {
+        false => vec![at.to_owned()],
+        true => match tokio::net::lookup_host(at).await {
+            Ok(found) => found.map(|it| it.to_string()).collect(),
+            Err(error) if founding::may_resolve_later(&error) || has_worked() => {
+                return Err(passing(error));
+            }
+            Err(error) => return Err(lasting(error)),
+        },
+    };
+    let mut error = io::Error::from(io::ErrorKind::AddrNotAvailable);
+    for candidate in candidates {
+        match Listener::bind(&candidate).await {
+            Ok(listener) => return Ok(listener),
+            // A name may also have addresses of other machines. Their errors say less.
+            Err(_) if error.kind() == io::ErrorKind::AddrInUse => {}
+            Err(last) => error = last,
+        }
+    }
+    let may_pass = error.kind() == io::ErrorKind::AddrNotAvailable && has_worked();
+    Err(if may_pass { passing(error) } else { lasting(error) })
+}
+
+/// Logs where the node listens, if its address does not show that. Warns if other members cannot
+/// connect there. The node does not choose a wider address, because the operator may rely on
+/// loopback.
+async fn log_bound_address(config: &Config, bound: SocketAddr) {
+    let at = config.listens_at();
+    if has_host_name(at) || config.listen.is_some() {
+        tracing::info!(%bound, "listening");
+    }
+    // An operator who has chosen loopback with `listen` has a proxy in front of the node.
+    if !bound.ip().is_loopback() || config.listen.is_some() && is_local(at) {
+        return;
+    }
+    let mut others = config.known_addresses();
+    // A founder knows no members yet. Only its name shows that it expects other machines.
+    let expects_others = others.is_empty() && !is_local(at);
+    others.retain(|address| !is_local(address));
+    if expects_others || !are_on_this_machine(others).await {
+        let port = bound.port();
+        tracing::warn!(
+            "{at} is the loopback address {} here, so other machines cannot reach this node: \
+             correct --address or /etc/hosts, or add --listen 0.0.0.0:{port}",
+            bound.ip()
+        );
+    }
+}
+
+/// Returns false also if the name server is too slow to tell.
+async fn are_on_this_machine(addresses: Vec<String>) -> bool {
+    if addresses.is_empty() {
+        return true;
+    }
+    let look = move || founding::on_this_machine(&addresses).len() == addresses.len();
+    let looked = tokio::time::timeout(limits::JOIN_CHECK_MAX, tokio::task::spawn_blocking(look));
+    matches!(looked.await, Ok(Ok(true)))
 }
 
 pub(super) const NO_IDENTITY: &str = "the data directory has a log, but no node.toml, the file with \

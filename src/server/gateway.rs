@@ -14,7 +14,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Buf as _, BytesMut};
 use futures::future::poll_immediate;
 use futures::stream::{FuturesUnordered, Stream, StreamExt};
 use tokio::io::AsyncWriteExt;
@@ -26,7 +26,7 @@ use quire_base::limits;
 use quire_base::memory::{Exhausted, Held};
 use quire_base::threads::note_blocking;
 use quire_client::wire::{
-    Frame, FrameDecoder, Handshake, Header, Request, Response, code, request,
+    Frame, FrameDecoder, Handshake, Header, Request, Response, WireError, code, request,
 };
 
 use super::context::ConnectionContext;
@@ -43,6 +43,11 @@ struct Socket {
     decoder: FrameDecoder,
     peek: Peek,
     ahead: VecDeque<Frame>,
+    /// Frame after those in `ahead`, if it is above the size limit. The node does not read on
+    /// until that frame has its answer.
+    too_long: Option<TooLong>,
+    /// Bytes of a refused frame that the node must still discard.
+    skip_bytes: usize,
     ended: bool,
     /// Size limit of a frame after the client's Open request. Before Open, the limit is smaller.
     frame_bytes_max: usize,
@@ -58,6 +63,12 @@ struct Socket {
     frame_timeout: Duration,
     progress: Option<Progress>,
     place: Arc<SocketState>,
+}
+
+#[derive(Clone, Copy)]
+struct TooLong {
+    bytes: u64,
+    bytes_max: u64,
 }
 
 /// Start of the timeout of an incomplete frame, and the bytes that had arrived by then.
@@ -105,6 +116,8 @@ enum ConnectionEnd {
     Refused,
     /// An operator ended the session.
     ByOperator,
+    /// The client has been told that its request is too long, and the node does not skip it.
+    TooLong(TooLong),
 }
 
 impl Socket {
@@ -186,6 +199,12 @@ impl Socket {
     }
 
     fn take_frames(&mut self) -> io::Result<()> {
+        self.too_long = None;
+        if self.skip_bytes > 0 {
+            let here = self.skip_bytes.min(self.decoder.buffered_bytes());
+            self.decoder.space().advance(here);
+            (self.skip_bytes, self.progress) = (self.skip_bytes - here, None);
+        }
         while self.ahead.len() < limits::REQUESTS_AHEAD_MAX {
             if let Some(bytes_max) = self.wanted_bytes_max.take_if(|_| self.is_known) {
                 self.decoder.set_frame_bytes_max(bytes_max);
@@ -205,6 +224,10 @@ impl Socket {
                     self.ahead.push_back(frame);
                 }
                 Ok(None) => break,
+                Err(WireError::TooLong { bytes, bytes_max }) => {
+                    self.too_long = Some(TooLong { bytes, bytes_max });
+                    break;
+                }
                 Err(error) => return Err(io::Error::new(io::ErrorKind::InvalidData, error)),
             }
         }
@@ -241,6 +264,8 @@ pub(super) async fn serve(
         decoder: FrameDecoder::new(limits::FRAME_BYTES_BEFORE_OPEN_MAX),
         peek: Peek::default(),
         ahead: VecDeque::new(),
+        too_long: None,
+        skip_bytes: 0,
         ended: false,
         frame_bytes_max: context.frame_bytes_max,
         wanted_bytes_max: None,
@@ -291,6 +316,12 @@ async fn part(
         Ok(ConnectionEnd::Stopping | ConnectionEnd::ByOperator) => answer_ahead(&mut socket).await,
         Ok(ConnectionEnd::ClosedForAnother) => context.closings.note(CLOSED_FOR_ANOTHER),
         Ok(ConnectionEnd::Refused) => {
+            client.close();
+            let_read(socket).await;
+        }
+        Ok(ConnectionEnd::TooLong(TooLong { bytes, bytes_max })) => {
+            let error = WireError::TooLong { bytes, bytes_max };
+            context.closings.note(format!("a client broke the protocol: {error}"));
             client.close();
             let_read(socket).await;
         }
@@ -385,6 +416,12 @@ async fn answer_requests(
         // Only a socket without an open database may be closed to make room for another socket.
         let may_close = !client.has_database();
         let Some(frame) = socket.ahead.pop_front() else {
+            if let Some(too_long) = socket.too_long {
+                match Box::pin(answer_too_long(socket, client, record, too_long)).await? {
+                    true => continue,
+                    false => return Ok(ConnectionEnd::TooLong(too_long)),
+                }
+            }
             if socket.ended {
                 return Ok(ConnectionEnd::ByClient);
             }
@@ -423,6 +460,26 @@ async fn answer_requests(
         }
         place.keep(client.has_database());
     }
+}
+
+/// Answers a request that is above the size limit. Returns true if the connection goes on: the node
+/// then skips the request. So an open transaction continues, as after any other failed statement.
+async fn answer_too_long(
+    socket: &mut Socket,
+    client: &mut Client,
+    record: &SessionRecord,
+    TooLong { bytes, bytes_max }: TooLong,
+) -> io::Result<bool> {
+    socket.peek.is_wanted = false;
+    socket.peek.take(&socket.stream)?;
+    let (is_raised, mut out) = (bytes_max >= socket.frame_bytes_max as u64, BytesMut::new());
+    let refusal = client.refuse_too_long(bytes, bytes_max, is_raised);
+    refusal.encode(&mut out).map_err(io::Error::other)?;
+    send_part(socket, client, record, &Cancel::default(), &out).await?;
+    let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+    let skips = client.has_database() && bytes <= limits::FRAME_BYTES_MAX;
+    socket.skip_bytes = if skips { bytes } else { 0 };
+    Ok(skips)
 }
 
 /// Waits until the node stops and the client has been idle for a moment. After the stop signal,
@@ -518,7 +575,7 @@ async fn run_while_reading<T>(
         if socket.interrupted() || socket.ended {
             cancel.cancel();
         }
-        let has_room = socket.ahead.len() < limits::REQUESTS_AHEAD_MAX;
+        let has_room = socket.ahead.len() < limits::REQUESTS_AHEAD_MAX && socket.too_long.is_none();
         let reads = !socket.ended && has_room && socket.take_memory().is_ok();
         if !reads {
             // The node does not read now, so an incomplete frame must not time out. Its timeout

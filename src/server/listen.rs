@@ -19,13 +19,13 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use rustix::process::{Resource, getrlimit};
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt as _};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::{mpsc, watch};
 
 use crate::access::Caller;
 use crate::raft::connection::{Identity, prepare_tcp};
-use crate::raft::frames::PREAMBLE;
+use crate::raft::frames::{Admission, PREAMBLE};
 use crate::raft::messages::PeerRefusal;
 use crate::raft::peers;
 use crate::tls::{Tls, Visitor};
@@ -193,6 +193,17 @@ async fn accept_peer(stream: Box<dyn Stream>, tls: Option<&Tls>) -> Option<Box<d
     let (mut stream, Visitor::Peer { .. }) = tls?.accept(stream).await.ok()? else { return None };
     stream.read_exact(&mut word).await.ok()?;
     (word == PREAMBLE).then_some(Box::new(stream))
+}
+
+/// Tells a peer without a certificate what it lacks. Discards all that the peer sends.
+pub(super) async fn refuse_plain_peer(stream: &mut WatchedStream) {
+    let why = "its cluster demands TLS, and this node has shown no certificate: start this node \
+               with the cluster's --secret-file, with an --invite-file, or with a --peer-cert-file";
+    let refusal = Admission::Refused(why.to_owned().into()).encode().to_bytes();
+    let sent = tokio::time::timeout(limits::REFUSAL_READ_MAX, stream.write_all(&refusal)).await;
+    if let Ok(Ok(())) = sent {
+        stream.let_read().await;
+    }
 }
 
 /// All sources of a node's connections.

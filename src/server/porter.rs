@@ -89,13 +89,15 @@ impl Porter {
     }
 
     /// Serves a connection that has shown no certificate of a peer.
-    async fn serve_unproven(self: Arc<Porter>, visit: Visit, word: Word) -> Option<()> {
+    async fn serve_unproven(self: Arc<Porter>, mut visit: Visit, word: Word) -> Option<()> {
         if word != PREAMBLE {
             return self.serve_client(visit, word).await;
         }
         if self.context.tls.as_ref().is_some_and(|tls| tls.demands_peers()) {
             let why = "a peer came without a certificate: give it the cluster's secret_file";
-            return self.refuse("peer", "no_certificate", why);
+            self.refuse("peer", "no_certificate", why);
+            let refusal = super::listen::refuse_plain_peer(&mut visit.stream);
+            return self.unless_closed(visit.place.state(), refusal).await;
         }
         self.serve_peer(visit, None).await
     }

@@ -1,6 +1,6 @@
 //! Temporary files of SQLite: sorters, temp tables, statement journals, and the copy that VACUUM
 //! makes. Small files stay in memory. Larger ones move to an unlinked file in the data directory.
-//! The total size on a node is bounded.
+//! The total size on a node is bounded, and the files leave the disk's reserve free.
 //!
 //! One process can run several nodes, and SQLite opens these files without a name that could
 //! identify the node. So a thread-local variable says which node owns a new file. A connection sets
@@ -15,6 +15,7 @@ use std::ffi::c_int;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use rusqlite::ffi;
 
 use quire_disk::{Disk, DiskFile, Room};
@@ -29,6 +30,14 @@ pub struct TempSpace {
     used_bytes: AtomicU64,
     bytes_max: u64,
     room: Arc<Room>,
+    measured: Mutex<Measured>,
+}
+
+/// Last seen measurement of the free space, and the size of all temporary files at that time.
+#[derive(Default)]
+struct Measured {
+    free_bytes: u64,
+    used_bytes: u64,
 }
 
 impl TempSpace {
@@ -38,7 +47,8 @@ impl TempSpace {
 
     /// Creates a space that also refuses to write files while `room` reports low disk space.
     pub fn with_room(disk: Arc<dyn Disk>, bytes_max: u64, room: Arc<Room>) -> Arc<TempSpace> {
-        Arc::new(TempSpace { disk, used_bytes: AtomicU64::new(0), bytes_max, room })
+        let (used_bytes, measured) = (AtomicU64::new(0), Mutex::default());
+        Arc::new(TempSpace { disk, used_bytes, bytes_max, room, measured })
     }
 
     /// Assigns the temporary files that SQLite opens on this thread to this node, from now on.
@@ -61,8 +71,20 @@ impl TempSpace {
         Ok(())
     }
 
+    /// True when only the disk's reserve is free. Counts the growth since the last measurement:
+    /// until the next one, a fast statement could use up the space that the log needs.
+    fn is_disk_full(&self) -> bool {
+        let mut measured = self.measured.lock();
+        let (free_bytes, used_bytes) =
+            (self.room.beyond_bytes(), self.used_bytes.load(Ordering::Relaxed));
+        if measured.free_bytes != free_bytes {
+            *measured = Measured { free_bytes, used_bytes };
+        }
+        used_bytes.saturating_sub(measured.used_bytes) >= free_bytes
+    }
+
     fn file(&self) -> Result<Arc<dyn DiskFile>, c_int> {
-        if self.room.is_short() {
+        if self.is_disk_full() {
             return Err(ffi::SQLITE_FULL);
         }
         self.disk.temp().map_err(|error| code_of(&error))
@@ -116,6 +138,10 @@ impl TempFile {
         let end = offset + data.len() as u64;
         if end > self.size {
             match &self.space {
+                // Only growth is refused. A rollback must be able to write, because it frees space.
+                Some(space) if matches!(self.content, Content::File(_)) && space.is_disk_full() => {
+                    return Err(ffi::SQLITE_FULL);
+                }
                 Some(space) => space.take(end - self.size)?,
                 None if end > self.heap_bytes_max => return Err(ffi::SQLITE_FULL),
                 None => {}
@@ -136,9 +162,6 @@ impl TempFile {
                 }
                 bytes[start..end].copy_from_slice(data);
                 Ok(())
-            }
-            Content::File(_) if self.space.as_ref().is_some_and(|space| space.room.is_short()) => {
-                Err(ffi::SQLITE_FULL)
             }
             Content::File(file) => file.write_at(data, offset).map_err(|error| code_of(&error)),
         }
@@ -190,5 +213,25 @@ fn code_of(error: &std::io::Error) -> c_int {
 impl Drop for TempFile {
     fn drop(&mut self) {
         self.give_back(self.size);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_leaves_the_reserve_free_between_two_measurements() {
+        let (dir, room) = (tempfile::tempdir().unwrap(), Arc::new(Room::default()));
+        let disk = quire_disk::RealDisk::open(dir.path()).unwrap();
+        let space = TempSpace::with_room(disk, u64::MAX, room.clone());
+        space.enter();
+        room.set(110_000, 100_000, 0);
+        let mut file = TempFile::new(0);
+        let refused = (0..100).find(|page| file.write(page * 1000, &[1; 1000]).is_err());
+        assert_eq!(refused, Some(11));
+        assert_eq!(file.write(0, &[2; 1000]), Ok(()));
+        drop(file);
+        assert_eq!(TempFile::new(0).write(0, &[1; 1000]), Ok(()));
     }
 }

@@ -34,12 +34,12 @@ pub struct Files {
 
 /// Contents of the [`Files`], in their order.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) struct Contents([Option<Content>; 7]);
+pub(super) struct Contents(pub [Option<Content>; 7]);
 
 #[derive(Clone, PartialEq, Eq)]
-struct Content {
+pub(super) struct Content {
     /// Name of the file in errors.
-    name: String,
+    pub name: String,
     text: String,
 }
 
@@ -64,17 +64,17 @@ impl Contents {
 }
 
 impl Content {
-    fn wrong(&self, why: impl std::fmt::Display) -> String {
+    pub(super) fn wrong(&self, why: impl std::fmt::Display) -> String {
         format!("{}: {why}", self.name)
     }
 
-    fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, String> {
+    pub(super) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, String> {
         let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(self.text.as_bytes()).collect();
         let all = all.ok().filter(|all| !all.is_empty());
         all.ok_or_else(|| self.wrong("it has no certificate in PEM form"))
     }
 
-    fn add_to(&self, roots: &mut RootCertStore) -> Result<(), String> {
+    pub(super) fn add_to(&self, roots: &mut RootCertStore) -> Result<(), String> {
         let mut all = self.certificates()?.into_iter();
         all.try_for_each(|certificate| roots.add(certificate)).map_err(|error| self.wrong(error))
     }

@@ -8,7 +8,8 @@
 //! |---|---|
 //! | `secret` | the cluster's CA, derived from one secret, and the certificates that it issues |
 //! | `configs` | the configurations of rustls, made from the files |
-//! | `names` | names and expiry of a certificate |
+//! | `flaws` | reasons why the other side would refuse a certificate of the files |
+//! | `names` | names and dates of a certificate |
 //! | `join` | the call with which an invited node gets the secret |
 //!
 //! This module does not know users or members. It only reports the names in a certificate.
@@ -16,6 +17,7 @@
 //! *Invariant*: wrong files never replace working ones. A user's certificate is never a peer's.
 
 mod configs;
+mod flaws;
 pub(crate) mod join;
 mod names;
 mod secret;
@@ -41,6 +43,8 @@ pub use secret::{Issued, Secret, random_text};
 /// Age at which a node issues a new certificate to itself.
 const RENEW_AFTER: Duration = Duration::from_secs(10 * 24 * 3600);
 
+const IN_USE: &str = "this node uses it, so TLS connections may fail: replace the file";
+
 pub struct Tls {
     files: Files,
     /// Host names and addresses for a certificate that the node issues to itself.
@@ -50,6 +54,8 @@ pub struct Tls {
     configs: RwLock<Arc<Configs>>,
     /// Last error of [`Tls::reload`], so that it is reported once.
     last_error: RwLock<String>,
+    /// Gravest flaw of the certificates in use at the last [`Tls::reload`].
+    last_flaw: RwLock<Option<String>>,
 }
 
 /// The other side of a connection, as its handshake shows it.
@@ -63,21 +69,24 @@ pub(crate) enum Visitor {
 }
 
 impl Tls {
-    /// Reads the files. The error names the file that is wrong.
+    /// Reads the files. The error names the file that is wrong. An expired certificate is no error
+    /// here: the node has no better one, and the clock may be wrong.
     pub fn load(files: Files, names: Vec<String>, demands_peers: bool) -> Result<Tls, String> {
         let configs = RwLock::new(Arc::new(Configs::new(Contents::read(&files)?, &names)?));
-        Ok(Tls { files, names, demands_peers, configs, last_error: RwLock::default() })
+        let (last_error, last_flaw) = (RwLock::default(), RwLock::default());
+        Ok(Tls { files, names, demands_peers, configs, last_error, last_flaw })
     }
 
     /// Reads the files again, and renews the node's own certificate in time. Returns true if new
     /// connections get other certificates now. Returns each error only once. Blocks.
     pub(crate) fn reload(&self) -> Result<bool, String> {
-        let present = self.configs();
-        let is_old =
-            SystemTime::now().duration_since(present.made).map_or(true, |age| age > RENEW_AFTER);
+        let (present, now) = (self.configs(), SystemTime::now());
+        let is_old = now.duration_since(present.made).map_or(true, |age| age > RENEW_AFTER);
         let loaded = Contents::read(&self.files).and_then(|contents| {
             let is_due = is_old || contents != present.contents;
-            is_due.then(|| Configs::new(contents, &self.names)).transpose()
+            let new = is_due.then(|| Configs::new(contents, &self.names)).transpose()?;
+            new.iter().try_for_each(|new| flaws::check(&new.contents, &present.contents, now))?;
+            Ok(new)
         });
         // Files that stay wrong must not let the node's own certificate expire.
         let renewed = || Configs::new(present.contents.clone(), &self.names).ok();
@@ -86,8 +95,21 @@ impl Tls {
             Err(error) => (is_old.then(renewed).flatten(), error),
         };
         let is_replaced = configs.map(|new| *self.configs.write() = Arc::new(new)).is_some();
+        let flaw = flaws::gravest(&self.configs().contents, now);
+        if std::mem::replace(&mut *self.last_flaw.write(), flaw.clone()) != flaw {
+            flaw.inspect(|flaw| tracing::warn!("{flaw}; {IN_USE}"));
+        }
         let before = std::mem::replace(&mut *self.last_error.write(), error.clone());
         if error.is_empty() || error == before { Ok(is_replaced) } else { Err(error) }
+    }
+
+    /// Returns what an operator must fix, as of the last [`Tls::reload`].
+    pub(crate) fn concern(&self) -> Option<String> {
+        let in_use = self.last_flaw.read().as_ref().map(|flaw| format!("{flaw}; {IN_USE}"));
+        let error = self.last_error.read();
+        let refused =
+            (!error.is_empty()).then(|| format!("changed TLS files are refused: {error}"));
+        in_use.into_iter().chain(refused).reduce(|first, second| format!("{first}; {second}"))
     }
 
     fn configs(&self) -> Arc<Configs> {

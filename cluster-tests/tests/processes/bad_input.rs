@@ -70,8 +70,8 @@ async fn a_wrong_handshake_is_closed_and_logged_once() -> Result<()> {
     Ok(())
 }
 
-/// After a malformed frame, the node closes the connection without an answer. The node logs each
-/// reason only once.
+/// After a malformed frame, the node closes the connection. Only a frame that is too long gets an
+/// answer first. The node logs each reason only once.
 #[tokio::test]
 async fn a_frame_that_is_malformed_closes_its_connection_and_is_logged_once() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -98,6 +98,9 @@ async fn a_frame_that_is_malformed_closes_its_connection_and_is_logged_once() ->
         let log = LogFrom::now(&cluster, leader);
         let mut raw = Raw::connect(cluster.address(leader)).await?;
         raw.send_bytes(&bytes).await?;
+        if name.starts_with("longer") {
+            is_too_long(&raw.answer().await?, "has opened a database")?;
+        }
         ensure!(raw.is_closed().await?, "{name}");
         if reasons.insert(why) {
             log.has(&["WARN", "broke the protocol", why], 1).await.context(name)?;
@@ -106,8 +109,72 @@ async fn a_frame_that_is_malformed_closes_its_connection_and_is_logged_once() ->
     assert_eq!(bystander.integer("SELECT 1").await?, 1);
     let log = LogFrom::now(&cluster, leader);
     bystander.send_bytes(&frame((64 << 17) + 1, 8, 0, &[])).await?;
+    is_too_long(&bystander.answer().await?, "limits.frame_bytes")?;
     ensure!(bystander.is_closed().await?);
     log.has(&["WARN", "a frame of 671088", "more than the 67108864 allowed"], 1).await
+}
+
+fn is_too_long(said: &Said, words: &str) -> Result<()> {
+    let is_right = said.failure().is_some_and(|(code, text)| code == 18 && text.contains(words));
+    ensure!(is_right, "expected 18 and `{words}`: {said:?}");
+    Ok(())
+}
+
+fn with_small_frames() -> Options {
+    Options::new(1).set("limits.frame_bytes", "64KiB")
+}
+
+/// Past bug: the node closed the connection, so the client could not know that nothing had run.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_above_the_setting_fails_in_its_turn_and_its_transaction_goes_on() -> Result<()> {
+    let cluster = Cluster::start_with(with_small_frames()).await?;
+    let mut raw = cluster.raw("d").await?;
+    raw.run("CREATE TABLE t(a)").await?;
+    let insert = |bytes: usize| format!("INSERT INTO t VALUES('{}')", "x".repeat(bytes));
+    for bytes in [64 << 10, 8 << 20] {
+        let [small, large] = [1, bytes].map(|bytes| exec_sql(&insert(bytes)));
+        raw.send(&[exec_sql("BEGIN"), small.clone(), large, small, exec_sql("COMMIT")]).await?;
+        for turn in 0..5 {
+            match raw.answer().await? {
+                said if turn == 2 => is_too_long(&said, "limits.frame_bytes")?,
+                said => assert_eq!(said.failure(), None),
+            }
+        }
+    }
+    // The refused statement uses up its id. Else the second statement would count as a repetition.
+    let id = Request::RequestId { database: 0, id: [7; 16], age_ms: 0 };
+    for first in [insert(1), insert(1 << 20)] {
+        raw.ask(&id).await?;
+        raw.exec(&first).await?;
+    }
+    raw.run(&insert(1)).await?;
+    assert_eq!(raw.integer("SELECT sum(length(a)) FROM t").await?, 6);
+    crate::import::refused(&cluster.quire(&["sql", "d", &insert(100 << 10)])?, "limits.frame_bytes")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python3"]
+async fn outside_python_gets_a_data_error_for_a_request_above_the_setting() -> Result<()> {
+    const SCRIPT: &str = "
+import quire, sqlite3, sys
+db = quire.connect(sys.argv[1])
+db.execute('CREATE TABLE t(a)')
+for db.isolation_level in (None, 'DEFERRED'):
+    db.execute('INSERT INTO t VALUES(1)')
+    for sql in ('INSERT INTO t VALUES(?)', 'INSERT INTO t VALUES(?) RETURNING 1', 'SELECT ?'):
+        try:
+            db.execute(sql, [bytes(8 << 20)])
+        except sqlite3.DataError as error:
+            print(error.sqlite_errorcode, 'limits.frame_bytes' in str(error))
+    db.commit()
+";
+    let cluster = Cluster::start_with(with_small_frames()).await?;
+    let mut python = std::process::Command::new("python3");
+    python.args(["-B", "-c", SCRIPT, &format!("quire://{}/d", cluster.address(1))]);
+    let output = python.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../clients/python"));
+    assert_eq!(crate::real_input::printed(&output.output()?)?, "18 True\n".repeat(6));
+    assert_eq!(cluster.raw("d").await?.integer("SELECT count(*) FROM t").await?, 2);
+    Ok(())
 }
 
 /// Until a client has opened a database with Open, its requests are limited to 64 KiB. The client

@@ -27,6 +27,7 @@ mod log_damage;
 mod membership;
 mod nemeses;
 mod once;
+mod operating;
 mod own_clients;
 mod planted;
 mod python;

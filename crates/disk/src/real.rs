@@ -8,8 +8,8 @@
 //! locks of other programs that use SQLite. Unlike POSIX locks, they are not released when this
 //! process closes another descriptor of the same file.
 //!
-//! The setting `limits.disk_budget` limits the bytes in the directory. A call that would exceed the
-//! budget fails with `StorageFull`, as on a full disk.
+//! The setting `limits.disk_budget` limits the bytes in the directory and in temporary files. A call
+//! that would exceed the budget fails with `StorageFull`, as on a full disk.
 //!
 //! *Invariant*: no path leaves the root (`..` and absolute paths are refused).
 
@@ -17,8 +17,8 @@ use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt, OpenOptionsExt as _};
 use std::path::{Component, Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, UNIX_EPOCH};
 
 use nix::fcntl::{FcntlArg, fcntl};
@@ -101,6 +101,7 @@ impl RealDisk {
                 root: root.to_owned(),
                 bytes_max: AtomicU64::new(UNLIMITED),
                 growing: Mutex::new(()),
+                nameless: Mutex::default(),
             }),
             temp_count: AtomicU64::new(0),
         }
@@ -154,7 +155,11 @@ impl Disk for RealDisk {
         let path = dir.join(format!("{}", self.temp_count.fetch_add(1, Ordering::Relaxed)));
         let file = new_file().open(&path)?;
         std::fs::remove_file(&path)?;
-        Ok(self.file(file, TEMP_CACHED_BYTES))
+        let file = self.file(file, TEMP_CACHED_BYTES);
+        let mut nameless = self.budget.nameless.lock();
+        nameless.retain(|file| file.strong_count() > 0);
+        nameless.push(Arc::downgrade(&file));
+        Ok(file)
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -357,6 +362,8 @@ struct Budget {
     root: PathBuf,
     bytes_max: AtomicU64,
     growing: Mutex<()>,
+    /// Temporary files. No listing of the directory shows them.
+    nameless: Mutex<Vec<Weak<dyn DiskFile>>>,
 }
 
 impl Budget {
@@ -373,7 +380,7 @@ impl Budget {
         }
         let _growing = self.growing.lock();
         let growth = len.saturating_sub(file.metadata()?.len());
-        if growth > 0 && tree_bytes(&self.root)?.saturating_add(growth) > bytes_max {
+        if growth > 0 && self.used_bytes()?.saturating_add(growth) > bytes_max {
             let what = "limits.disk_budget is used up";
             return Err(io::Error::new(io::ErrorKind::StorageFull, what));
         }
@@ -383,8 +390,13 @@ impl Budget {
     fn available_bytes(&self) -> io::Result<u64> {
         match self.bytes_max.load(Ordering::SeqCst) {
             UNLIMITED => Ok(UNLIMITED),
-            bytes_max => Ok(bytes_max.saturating_sub(tree_bytes(&self.root)?)),
+            bytes_max => Ok(bytes_max.saturating_sub(self.used_bytes()?)),
         }
+    }
+
+    fn used_bytes(&self) -> io::Result<u64> {
+        let nameless: Vec<_> = self.nameless.lock().iter().filter_map(Weak::upgrade).collect();
+        nameless.iter().try_fold(tree_bytes(&self.root)?, |sum, file| Ok(sum + file.len()?))
     }
 }
 

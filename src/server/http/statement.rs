@@ -111,6 +111,9 @@ impl HttpSession {
                 found.ok_or_else(|| Failure::NoDatabase(name.clone()))?
             }
             Some(_) if name.as_str() == MAIN && may_create().is_ok() => {
+                if member.catalog().by_name(name).is_none() {
+                    call.audit(format_args!("create the database {name}"));
+                }
                 member.open_database(name).await?
             }
             Some(_) => member.open_existing(name).await?,

@@ -1,4 +1,5 @@
-//! The request Open: which database a client gets, and with which permission.
+//! The request Open: which database a client gets, and with which permission. Open also raises the
+//! size limit of the client's requests.
 //!
 //! dqlite's clients cannot log in. So the name of the database may carry a token: `shop?token=..`.
 //!
@@ -53,6 +54,9 @@ impl Client {
         self.take_place()?;
         let (member, creates) =
             (self.member.clone(), self.creates && permission >= Permission::Schema);
+        if creates && term.is_some() && member.catalog().by_name(&name).is_none() {
+            self.access.audit(&self.caller, format_args!("create the database {name}"));
+        }
         let on_leader = async {
             if creates {
                 member.open_database(&name).await
@@ -83,6 +87,25 @@ impl Client {
         let (statements, waited) = (Statements::new(&self.account), Duration::ZERO);
         self.open = Some(Box::new(Open { session, statements, term, waited, rules: None }));
         Ok(Response::Db { id: 0 })
+    }
+
+    /// Answers a request of `bytes` that the node does not read. `is_raised` is false if
+    /// `bytes_max` is the limit before Open.
+    pub(crate) fn refuse_too_long(
+        &mut self,
+        bytes: u64,
+        bytes_max: u64,
+        is_raised: bool,
+    ) -> Response {
+        // A statement uses up its request id, even if it is refused.
+        self.request = None;
+        let advice = match is_raised {
+            true => "by limits.frame_bytes: send less at a time, or raise it on every node",
+            false => "until a permitted client has opened a database",
+        };
+        let text =
+            format!("the request has {bytes} bytes, but only {bytes_max} are allowed {advice}");
+        Response::failure(code::TOOBIG, &text)
     }
 
     /// Counts this connection against the limits on clients. Members and the control socket are not

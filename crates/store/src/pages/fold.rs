@@ -57,7 +57,14 @@ impl Target {
     /// Carries out the fold up to and including step 4. Returns true if the base has reached the
     /// target.
     pub(super) fn fold(&self) -> Result<bool, PagesError> {
-        let base = self.store.fold(self)?;
+        let base = self.store.fold(self).map_err(|error| match error {
+            PagesError::Io(error) => {
+                let (name, stem) = (self.store.name(), self.store.stem());
+                let what = format!("database {name} (databases/{stem}.*): {error}");
+                PagesError::Io(io::Error::new(error.kind(), what))
+            }
+            other => other,
+        })?;
         self.store.blocked_checkpoints.store(0, Ordering::Relaxed);
         Ok(base >= self.folded.point.version)
     }
