@@ -110,7 +110,7 @@ impl Connector for Server {
             check_driver_has_tls()?;
             // The driver uses the default provider. rustls panics if it has two and no default.
             #[cfg(feature = "mysql-tls")]
-            let _ = rustls::crypto::ring::default_provider().install_default();
+            let _ = super::tls::provider().install_default();
         }
         let mut connection = Conn::new(self.0.clone()).await.map_err(connect_error)?;
         connection.query_drop(SETTINGS).await?;

@@ -1,10 +1,16 @@
-//! Certificates for the connections to PostgreSQL and MySQL.
+//! Cryptography and certificates for the connections to PostgreSQL and MySQL.
 
 use rustls::RootCertStore;
+use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
 use super::error::DbError;
+
+#[allow(deprecated, reason = "the other provider takes minutes to build")]
+pub(super) fn provider() -> CryptoProvider {
+    ring::default_provider()
+}
 
 /// Reads the PEM file that the URL's option `option` names.
 pub(super) fn read_certificates(

@@ -69,7 +69,9 @@ fn json_term(dialect: Dialect, constraint: &Constraint, query: &mut Statement) -
             let found = extract(field, query);
             // MySQL calls an integer unsigned from 2^32 on.
             let kinds = by_kind("'INTEGER', 'UNSIGNED INTEGER', 'DOUBLE'", "'STRING'", "'BOOLEAN'");
-            let holds = compare(&found, format!("CAST(JSON_UNQUOTE({found}) AS BINARY)"));
+            // A number is cast from its text. MySQL's cast from JSON is negative from 2^63 on.
+            let text = format!("JSON_UNQUOTE({found})");
+            let holds = compare(&text, format!("CAST({text} AS BINARY)"));
             format!("CASE WHEN JSON_TYPE({found}) IN ({kinds}) THEN {holds} END")
         }
     }
