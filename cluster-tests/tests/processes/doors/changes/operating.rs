@@ -79,7 +79,8 @@ async fn an_option_that_would_be_ignored_is_refused_unless_harmless() -> Result<
     http.ok(&format!("POST /db/options/query?{harmless}"), "INSERT INTO t VALUES(1)").await?;
     let mut events = Events::open(&mut http, "options", &format!("oldest&{harmless}")).await?;
     assert_eq!(events.next().await?.context("an event")?["after"]["n"], 1);
-    let resumed = Events::open(&mut http, "options", &format!("0&lastEventId={}", events.id));
+    let after = format!("0&lastEventId={}", events.id);
+    let resumed = Events::open(&mut http, "options", &after);
     assert_eq!(resumed.await?.id, events.id);
     Ok(())
 }
