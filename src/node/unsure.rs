@@ -123,7 +123,11 @@ impl Verification {
                 return;
             }
             // A stop ends the pause, so that the last changes get a stamp too.
-            let _ = timeout(RENEW_EVERY, stopping.wait_for(|stopping| *stopping)).await;
+            let stop = timeout(RENEW_EVERY, stopping.wait_for(|stopping| *stopping)).await;
+            if stop.is_ok_and(|stop| stop.is_err()) {
+                // The node was dropped without a stop.
+                return;
+            }
         }
     }
 
