@@ -11,9 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
-use tokio::sync::Notify;
 
+use super::reports::Reports;
 use super::{Concern, Failure, Member, Session};
 use crate::raft::messages::Inquiry;
 use crate::sqlite::{AllRows, Cancel, preupdate};
@@ -30,17 +29,6 @@ const ANSWER_MAX: Duration = Duration::from_secs(1);
 const LACKS_HOOK: u8 = 1;
 
 const ADVICE: &str = "build such a node with the hook, as docs/http.md describes";
-
-#[derive(Default)]
-pub(super) struct Builds {
-    reports: Mutex<Reports>,
-    /// Wakes [`keep`] when a report arrives.
-    reported: Notify,
-}
-
-/// Reports of the members without the hook, each with its time on the monotonic clock.
-#[derive(Default)]
-struct Reports(BTreeMap<NodeId, (Option<DatabaseName>, Duration)>);
 
 /// Encodes the report of a member without the hook. `recorded` is a database that records.
 fn encode(recorded: Option<&DatabaseName>) -> Bytes {

@@ -43,6 +43,7 @@ mod places;
 mod propose;
 mod read;
 pub(crate) mod repair;
+mod reports;
 pub(crate) mod roles;
 mod room;
 mod rounds;
@@ -138,7 +139,7 @@ pub struct Member {
     repairs: repair::Repairs,
     diagnosis: diagnosis::Diagnosis,
     concerns: Concerns,
-    builds: builds::Builds,
+    builds: reports::Builds,
     keeper: state::Keeper,
     entry: watch::Sender<state::Entry>,
     weight: AtomicU64,

@@ -81,7 +81,7 @@ impl Member {
             repairs: repair::Repairs::default(),
             diagnosis: diagnosis::Diagnosis::default(),
             concerns: super::Concerns::default(),
-            builds: super::builds::Builds::default(),
+            builds: super::reports::Builds::default(),
             keeper: Keeper::default(),
             entry: watch::Sender::new(Entry::Open),
             weight,

@@ -601,6 +601,7 @@ async fn answers_from_before_a_reversion_do_not_count() {
     let mut network = Network::new(Pipes::to(&handler), identity, lease, Executor::Threads);
     let option = || RPCOption::new(Duration::from_secs(60));
     let empty = || AppendRequest { entries: Vec::new(), ..append_of(6, 0) };
+    #[allow(clippy::async_yields_async, reason = "the test awaits the answer later")]
     let mut append = async |request: AppendRequest| {
         let mut client = network.new_client(2, &peer).await;
         let before = door.handed.lock().len();

@@ -16,7 +16,7 @@ const SEEDS: [u64; 2] = [1, 2];
 
 fn ask_sqlite(sqlite: &Connection, sql: &str) -> rusqlite::Result<Table> {
     let mut statement = sqlite.prepare(sql)?;
-    let columns: Vec<String> = statement.column_names().into_iter().map(str::to_owned).collect();
+    let columns: Vec<String> = statement.column_names().map(str::to_owned).collect();
     let value = |value: ValueRef<'_>| match value {
         ValueRef::Null => Value::Null,
         ValueRef::Integer(integer) => Value::Integer(integer),
