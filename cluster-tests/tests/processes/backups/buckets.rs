@@ -45,14 +45,19 @@ async fn a_schedule_succeeds_only_with_a_backup_that_was_read_back() -> Result<(
     ensure!(wait_for_error(&cluster, "old backups cannot be removed").await?.succeeded_ms > 0);
     refused(&cluster.quire(&["backup", "schedule", "list"])?, "removal of old backups")?;
     ensure!(logs().contains("old scheduled backups pile up"));
-    let output = quire(&store, &cluster, "backup shop s3://b/q --keep 1")?;
-    refused(&output, "old backups cannot be removed")?;
 
     store.bucket().refuses_deletes = false;
     wait_for_success(&cluster).await?;
     wait_for_concern(&cluster, false).await?;
     schedule(&cluster, "shop", PLACE, "1h", "1")?;
-    wait_for("one backup to be left", async || Ok((store.keys().len() == 1).then_some(()))).await
+    wait_for("one backup to be left", async || Ok((store.keys().len() == 1).then_some(()))).await?;
+
+    // Another prefix, because this store mixes two uploads that have one name.
+    store.bucket().refuses_deletes = true;
+    printed(&quire(&store, &cluster, "backup shop s3://b/q/own")?)?;
+    let output = quire(&store, &cluster, "backup shop s3://b/q/own --keep 1")?;
+    refused(&output, "old backups cannot be removed")?;
+    Ok(())
 }
 
 /// The key may use only the prefix, and the store knows only the plainest requests.
