@@ -179,7 +179,7 @@ async fn outside_three_containers_form_a_cluster_and_keep_their_rows() -> Result
             node.wait_until_healthy().await?;
             node.sql("CREATE TABLE IF NOT EXISTS t(n); INSERT INTO t VALUES(1)")?;
         }
-        assert_eq!(nodes[0].sql("SELECT count(*) n FROM t")?, format!("n\n{}\n", 3 * round));
+        assert_eq!(nodes[0].sql("SELECT count(*) n FROM t")?, format!("n\r\n{}\r\n", 3 * round));
         for node in &mut nodes {
             node.stop().await?;
         }
