@@ -274,11 +274,6 @@ impl Node {
         let machine = Machine::new(of, log.clone(), holds.clone(), env.executor, notify);
         let machine = machine.map_err(failed("the apply thread"))?;
         let core = build(&stored, &timeouts, &network, &log, &machine, &env).await?;
-        let others = core.view().members.into_iter().filter(|member| member.id != stored.id);
-        let mut unasked: Vec<String> = others.map(|member| member.address).collect();
-        unasked.retain(|address| !config.known_addresses().contains(address));
-        ended::ask(&unasked, &identity, &dialer).await;
-        check_not_ended(&*disk, &stored, &identity)?;
         machine.open_views();
         let room = catalog.room().clone();
         let space = TempSpace::with_room(disk.clone(), limits::TEMP_BYTES_MAX, room);
@@ -300,6 +295,12 @@ impl Node {
         });
         member.idle_transaction_max.get_or_init(|| config.timeouts.idle_transaction);
         let running = Running { member: Some(member.clone()), threads: None };
+        // Only after `running` exists: it stops the threads if this start is cancelled or fails.
+        let others = core.view().members.into_iter().filter(|member| member.id != stored.id);
+        let mut unasked: Vec<String> = others.map(|member| member.address).collect();
+        unasked.retain(|address| !config.known_addresses().contains(address));
+        ended::ask(&unasked, &identity, &dialer).await;
+        check_not_ended(&*disk, &stored, &identity)?;
         let parts = |program| Parts {
             config: &config,
             program,
