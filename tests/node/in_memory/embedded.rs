@@ -279,7 +279,9 @@ async fn a_member_comes_and_goes() {
         let so_far = written.load(Ordering::Relaxed);
         until("a write", || written.load(Ordering::Relaxed) > so_far).await;
         // Allows 3 more threads and descriptors, because nodes 1 and 2 start temporary threads.
-        released(before, 3).await;
+        // They also renew their stamps each second, so each keeps up to 3 more threads for files.
+        // A thread that node 3 leaves in each round of one kind still exceeds that.
+        released((before.0 + 2 * 3, before.1), 3).await;
     }
 
     writing.abort();
