@@ -21,7 +21,10 @@ pub mod raw;
 pub mod sim;
 pub mod soak;
 pub mod storage;
+#[path = "../../tests/common/tier.rs"]
+pub mod tier;
 pub mod timeline;
+pub mod tools;
 
 use std::fs::{File, OpenOptions};
 use std::net::TcpListener;

@@ -1,4 +1,3 @@
 import js from "@eslint/js";
 
-// clients.mjs is older than this check.
-export default [{ ignores: ["clients.mjs", "generated", "scratch-*"] }, js.configs.recommended];
+export default [js.configs.recommended];

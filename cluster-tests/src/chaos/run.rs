@@ -171,7 +171,7 @@ struct Run<'a, W: Workload> {
     client: Client,
     stop: Arc<AtomicBool>,
     workers: JoinSet<()>,
-    others: JoinSet<Result<bool>>,
+    others: JoinSet<Result<()>>,
     watch: Arc<Watch>,
     watching: tokio::task::JoinHandle<()>,
     report: Report,

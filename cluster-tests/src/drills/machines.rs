@@ -186,10 +186,7 @@ pub async fn clock_wrong() -> Result<()> {
 
 /// Past bug: after its machine had slept, a leader still trusted its lease, and served stale reads.
 pub async fn machine_slept() -> Result<()> {
-    if !cfg!(target_arch = "x86_64") {
-        println!("skipped: this drill can change the clock only on x86-64");
-        return Ok(());
-    }
+    ensure!(cfg!(target_arch = "x86_64"), "this drill can change the clock only on x86-64");
     let environment = [("QUIRE_TEST_VDSO".to_owned(), "1".to_owned())].into();
     let (mut drill, faults) =
         Faults::start_with(Options { environment, ..Options::new(3) }).await?;

@@ -1,5 +1,5 @@
-//! Turns on known bugs, one at a time, to check that the tests find them. A *rung* is a kind of
-//! test. docs/reliability.md numbers the rungs, and this file is rung R9.
+//! Turns on known bugs, one at a time, to check that the tests find them. A `Rung` is a kind of
+//! test.
 //!
 //! `FOUND` lists the bugs that this file turns on, each with the rung that must find it.
 //! docs/reliability.md lists the other known bugs. Each attempt runs in its own process.
@@ -39,22 +39,22 @@ const FOUND: &[(&str, Rung, u64, u64)] = &[
 const SEEDS: u64 = 6;
 const SEEDS_OF_SIMULATION: u64 = 180;
 
-fn portion(bug: &str, rung: Rung, seed: u64, count: u64) -> Result<(bool, String)> {
+fn portion(bug: Option<&str>, rung: Rung, seed: u64, count: u64) -> Result<(bool, String)> {
     let mut command = Command::new(Path::new(env!("CARGO_BIN_EXE_cluster-tests")));
     command.args(Portion { rung, seed, count }.words());
-    command.args(["--bug", bug]);
+    command.args(bug.iter().flat_map(|bug| ["--bug", bug]));
     let output = command.stdin(Stdio::null()).env("RUST_BACKTRACE", "0").output()?;
     let streams = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     Ok((output.status.success(), streams.concat()))
 }
 
 /// Runs `rung` with `bug` turned on, one seed after another, until a run fails. Returns an error if
-/// no run fails, or if the output of the failed run names neither a rung nor a seed.
+/// no run fails, or if the failure has another cause than the bug.
 fn find(bug: &str, rung: Rung, seed: u64, count: u64) -> Result<()> {
     let mut found = None;
     let seeds = if rung == Rung::Simulation { SEEDS_OF_SIMULATION } else { SEEDS };
     for seed in seed..seed + seeds {
-        let (good, said) = portion(bug, rung, seed, count)?;
+        let (good, said) = portion(Some(bug), rung, seed, count)?;
         if !good {
             found = Some((seed, said));
             break;
@@ -63,8 +63,14 @@ fn find(bug: &str, rung: Rung, seed: u64, count: u64) -> Result<()> {
     let (seed, said) = found.with_context(|| {
         format!("{bug} was not found by {rung:?}, {seeds} seeds from {seed}, count {count}")
     })?;
-    let repeats = ["R3 ", "R4 ", "R5 ", "seed "].iter().any(|rung| said.contains(rung));
-    ensure!(repeats, "{bug}: {said}");
+    let is_caused_by_bug = match rung {
+        Rung::Cuts | Rung::Receptions => said.contains("R3 "),
+        Rung::Damage => said.contains("R4 "),
+        Rung::Calls => said.contains("R5 "),
+        // Every failure of a simulation names its seed. So the seed must pass without the bug.
+        _ => !said.contains("exit status: 124") && portion(None, rung, seed, count)?.0,
+    };
+    ensure!(is_caused_by_bug, "{bug}: {said}");
     let mut lines = said.lines().filter(|line| !line.trim().is_empty());
     let line = lines.nth(usize::from(rung == Rung::Simulation)).unwrap_or_default();
     println!("{bug}: found by {rung:?}, seed {seed}: {line}");
@@ -72,6 +78,13 @@ fn find(bug: &str, rung: Rung, seed: u64, count: u64) -> Result<()> {
 }
 
 #[test]
+fn the_first_planted_bug_is_found() -> Result<()> {
+    let (bug, rung, seed, count) = FOUND[0];
+    find(bug, rung, seed, count)
+}
+
+#[test]
+#[ignore = "long"]
 fn each_planted_bug_is_found() -> Result<()> {
     let next = AtomicUsize::new(0);
     let work = || {

@@ -1,20 +1,10 @@
-//! Runs as many seeds of the simulation (`cluster_tests::sim`) as CI has time for.
+//! Runs seeds of the simulation (`cluster_tests::sim`).
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use cluster_tests::sim::many::Many;
-
-/// Numbers of seeds: by default, in CI, and with `QUIRE_LONG=1`. The first 17 seeds are enough to
-/// find each bug that `planted.rs` expects the simulation to find.
-const SEEDS: u64 = 17;
-const SEEDS_CI: u64 = 50;
-const SEEDS_LONG: u64 = 5_000;
-
-/// No further seed begins after this time, so a slow machine runs fewer seeds. With `QUIRE_LONG=1`
-/// there is no time limit.
-const TIME_MAX: Duration = Duration::from_secs(8 * 60);
+use cluster_tests::tier::size;
 
 fn many(bug: Option<&'static str>) -> Many<'static> {
     let program = Path::new(env!("CARGO_BIN_EXE_cluster-tests"));
@@ -23,12 +13,11 @@ fn many(bug: Option<&'static str>) -> Many<'static> {
 
 #[test]
 fn what_must_hold_holds_in_every_simulation() {
-    let long = std::env::var("QUIRE_LONG").is_ok();
-    let seeds = if long { SEEDS_LONG } else { crate::short_or_ci(SEEDS, SEEDS_CI) };
-    let began = Instant::now();
+    // Seeds 13, 16 and 17 cover the schema gate: their nodes restart one by one with a newer schema.
+    let seeds = size(12..=14, 1..=50, 1..=5_000);
     let (mut done, mut acknowledged, mut simulated) = (0, 0, 0.0);
     let (mut violations, mut traces) = (Vec::new(), BTreeMap::new());
-    many(None).run(1..=seeds, |ended| {
+    many(None).run(seeds.clone(), |ended| {
         match ended.report {
             Ok(report) => {
                 done += 1;
@@ -38,17 +27,15 @@ fn what_must_hold_holds_in_every_simulation() {
             }
             Err(what) => violations.push(what),
         }
-        violations.len() < 3 && (long || began.elapsed() < TIME_MAX)
+        violations.len() < 3
     });
-    println!(
-        "{done} of {seeds} seeds, {simulated:.0} simulated seconds, {acknowledged} acknowledged"
-    );
+    println!("{done} seeds, {simulated:.0} simulated seconds, {acknowledged} acknowledged");
     assert!(violations.is_empty(), "{}", violations.join("\n"));
+    assert!(traces.keys().copied().eq(seeds), "a seed did not run");
     // Checks that the clients got work done, because an idle cluster would pass all other checks.
     assert!(acknowledged > done * 100);
-    // A seed must give the same trace again, or a bug could not be reproduced. Seeds 13, 16 and 17
-    // also cover the schema gate: their nodes restart one by one with a newer schema.
-    for seed in [1, 13, 2, 16, 3, 17].into_iter().take(crate::short_or_ci(2, 6) as usize) {
+    // A seed must give the same trace again, or a bug could not be reproduced.
+    for seed in [13, 1, 2, 16, 3, 17].into_iter().take(size(1, 6, 6)) {
         assert_eq!(many(None).one(seed).report.map(|report| report.trace), Ok(traces[&seed]));
     }
 }

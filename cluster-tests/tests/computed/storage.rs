@@ -1,17 +1,9 @@
-//! Tests of whole nodes with power cuts, damaged bytes and failing disk calls. These are R3, R4 and
-//! R5 in docs/reliability.md. Their code is in `cluster_tests::storage`. CI runs fixed seeds in at
-//! most three minutes on two free cores. `QUIRE_LONG=1` runs many more cases.
+//! Tests of whole nodes with power cuts, damaged bytes and failing disk calls. Their code is in
+//! `cluster_tests::storage`.
 
 use anyhow::{Result, ensure};
 use cluster_tests::storage::{Counts, cuts, damage, fails};
-
-fn long() -> bool {
-    std::env::var("QUIRE_LONG").is_ok()
-}
-
-fn how_many(ci: u64, in_long: u64) -> u64 {
-    if long() { in_long } else { ci }
-}
+use cluster_tests::tier::size;
 
 fn tell(what: &str, counts: Result<Counts>) -> Result<Counts> {
     let counts = counts?;
@@ -25,24 +17,24 @@ fn count(counts: &Counts, what: &str) -> u64 {
 
 #[test]
 fn cuts_of_one_node() -> Result<()> {
-    let counts = tell("R3 one node", cuts::alone(3, how_many(380, 15_000)))?;
+    let counts = tell("R3 one node", cuts::alone(3, size(95, 380, 15_000)))?;
     ensure!(count(&counts, "acknowledged") > 300, "{counts:?}");
     Ok(())
 }
 
 #[test]
 fn cuts_of_three_nodes_at_one_moment() -> Result<()> {
-    tell("R3 three nodes", cuts::together(3, how_many(70, 3_000))).map(drop)
+    tell("R3 three nodes", cuts::together(3, size(17, 70, 3_000))).map(drop)
 }
 
 #[test]
 fn cuts_of_a_follower_that_receives_a_snapshot() -> Result<()> {
-    tell("R3 a reception", cuts::receiving(3, how_many(50, 2_000))).map(drop)
+    tell("R3 a reception", cuts::receiving(3, size(12, 50, 2_000))).map(drop)
 }
 
 #[test]
 fn damage_of_one_node() -> Result<()> {
-    let counts = tell("R4 one node", damage::alone(4, how_many(1_900, 97_000)))?;
+    let counts = tell("R4 one node", damage::alone(4, size(475, 1_900, 97_000)))?;
     for found in ["found by a read", "refused: log", "refused: node.toml", "repaired by proof"] {
         ensure!(count(&counts, found) > 0, "{found}: none of {counts:?}");
     }
@@ -51,14 +43,14 @@ fn damage_of_one_node() -> Result<()> {
 
 #[test]
 fn damage_of_one_of_three_nodes() -> Result<()> {
-    let counts = tell("R4 one of three", damage::one_of_three(4, how_many(100, 3_000)))?;
+    let counts = tell("R4 one of three", damage::one_of_three(4, size(25, 100, 3_000)))?;
     ensure!(count(&counts, "found by a read, repaired") > 0, "{counts:?}");
     Ok(())
 }
 
 #[test]
 fn damage_of_all_three_nodes() -> Result<()> {
-    let counts = tell("R4 all three", damage::all_three(7, how_many(60, 2_000)))?;
+    let counts = tell("R4 all three", damage::all_three(7, size(15, 60, 2_000)))?;
     for found in ["all refuse", "what is damaged is not served", "nodes wait for each other"] {
         ensure!(count(&counts, found) > 0, "{found}: none of {counts:?}");
     }
@@ -67,14 +59,14 @@ fn damage_of_all_three_nodes() -> Result<()> {
 
 #[test]
 fn damage_of_what_a_follower_receives() -> Result<()> {
-    let counts = tell("R4 a reception", damage::receiving(4, how_many(40, 2_000)))?;
+    let counts = tell("R4 a reception", damage::receiving(4, size(10, 40, 2_000)))?;
     ensure!(count(&counts, "refused: install record") > 0, "{counts:?}");
     Ok(())
 }
 
 #[test]
 fn calls_that_fail() -> Result<()> {
-    let counts = tell("R5", fails::calls(5, how_many(crate::short_or_ci(60, 200), 2_000)))?;
+    let counts = tell("R5", fails::calls(5, size(20, 200, 2_000)))?;
     for end in ["nodes that stopped", "nodes that continued"] {
         ensure!(count(&counts, end) > 0, "{end}: none of {counts:?}");
     }

@@ -15,7 +15,7 @@ use quire_events::log::NewEvent;
 use self::{db::*, lease::*, log::*, state::*};
 use crate::engines::{TestDb, on_engines};
 
-on_engines!(sqlite, cluster, postgres, mariadb:
+on_engines!(sqlite, cluster:
     repeated_write, failed_batch, batch_limits, begin_once, old_id, broken_transaction,
     one_connection, reads_do_not_write, stable_reads, batch_cannot_commit, values, watch_wakes,
     silent_connection, schema_again, schema_too_new,

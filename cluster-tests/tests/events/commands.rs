@@ -12,7 +12,7 @@ use crate::engines::Engine;
 /// projection. Each request that cannot work is refused in one line.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_finds_and_repairs_a_projection() -> Result<()> {
-    let engine = Engine::start("cluster").await?.context("no cluster")?;
+    let engine = Engine::start("cluster").await?;
     let (test, Engine::Cluster(cluster)) = (engine.database().await?, &engine) else {
         bail!("no cluster")
     };

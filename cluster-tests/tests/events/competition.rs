@@ -99,8 +99,9 @@ pub fn projectors(
 
 /// The other processes of the tests below. An error ends the process, and so fails the test.
 #[tokio::test(flavor = "multi_thread")]
-async fn worker() -> Result<()> {
-    let Ok(url) = std::env::var("WORKER_URL") else { return Ok(()) };
+#[ignore = "another test runs it"]
+async fn subprocess_worker() -> Result<()> {
+    let url = std::env::var("WORKER_URL")?;
     let options = PoolOptions { timeout: PATIENCE, ..PoolOptions::default() };
     let (store, stop) = (store_of(db::connect(&url, options)?)?, CancellationToken::new());
     let ((all, each), listener) = (projectors(&store)?, StreamListener::watching(store, "values")?);
@@ -113,7 +114,9 @@ struct Worker(Child);
 impl Worker {
     fn start(url: &str) -> Result<Worker> {
         let mut command = Command::new(std::env::current_exe()?);
-        command.args(["--exact", "competition::worker", "--nocapture"]).env("WORKER_URL", url);
+        command
+            .args(["--exact", "competition::subprocess_worker", "--ignored", "--nocapture"])
+            .env("WORKER_URL", url);
         Ok(Worker(command.stdin(Stdio::null()).stdout(Stdio::null()).spawn()?))
     }
 
@@ -210,6 +213,7 @@ async fn three_processes_on_a_cluster() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long, needs PostgreSQL"]
 async fn two_processes_on_postgres() -> Result<()> {
     under_crashes("postgres", |test, running| compete(test, running, 2)).await
 }
@@ -217,7 +221,7 @@ async fn two_processes_on_postgres() -> Result<()> {
 /// One aggregate among many has an event that its handler refuses. All others are up to date.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_poisoned_aggregate_stops_no_other() -> Result<()> {
-    let engine = Engine::start("cluster").await?.context("no cluster")?;
+    let engine = Engine::start("cluster").await?;
     let test = engine.database().await?;
     let (store, stop) = (prepare(&test).await?, CancellationToken::new());
     let ids: Vec<_> = (0..setting("AGGREGATES", 300)).map(|_| AggregateId::random()).collect();

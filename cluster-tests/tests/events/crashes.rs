@@ -45,7 +45,7 @@ pub async fn under_crashes<F>(engine: &str, work: impl FnOnce(TestDb, Running) -
 where
     F: Future<Output = Result<()>> + Send + 'static,
 {
-    let Some(mut engine) = Engine::start(engine).await? else { return Ok(()) };
+    let mut engine = Engine::start(engine).await?;
     let (mut test, running, mut crashes) = (engine.database().await?, Running::default(), 0);
     test.db = patient(&test);
     let mut work = tokio::spawn(work(test, running.clone()));
@@ -224,11 +224,13 @@ async fn no_follower_skips_an_event_on_a_cluster() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long, needs PostgreSQL"]
 async fn no_follower_skips_an_event_on_postgres() -> Result<()> {
     under_crashes("postgres", no_follower_skips_an_event).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long, needs MariaDB"]
 async fn no_follower_skips_an_event_on_mariadb() -> Result<()> {
     under_crashes("mariadb", no_follower_skips_an_event).await
 }

@@ -70,23 +70,23 @@ pub async fn execute(db: &dyn Database, sql: &str) -> Result<(), db::DbError> {
 }
 
 impl Engine {
-    /// Starts the engine with this name. Returns `None` if it is not installed.
-    pub async fn start(name: &str) -> Result<Option<Engine>> {
+    /// Starts the engine with this name.
+    pub async fn start(name: &str) -> Result<Engine> {
         Ok(match name {
-            "sqlite" => Some(Engine::Sqlite(tempfile::tempdir()?)),
-            "cluster" => Some(Engine::Cluster(Cluster::start(3).await?.into())),
+            "sqlite" => Engine::Sqlite(tempfile::tempdir()?),
+            "cluster" => Engine::Cluster(Cluster::start(3).await?.into()),
             "embedded" => {
                 let (dir, address) = (tempfile::tempdir()?, free_address()?);
                 let data_dir = dir.path().join("node");
                 let config = Config { data_dir, address, bootstrap: true, ..Config::default() };
-                Some(Engine::Embedded(Node::start(config).await?.into(), dir))
+                Engine::Embedded(Node::start(config).await?.into(), dir)
             }
-            "postgres" => Server::postgres().await?.map(|it| Engine::Postgres(it.into())),
-            "mariadb" => Server::mariadb().await?.map(|it| Engine::MariaDb(it.into())),
-            "mysql" => Some(Engine::MariaDb(Server::mysql(&[], "").await?.into())),
+            "postgres" => Engine::Postgres(Server::postgres().await?.into()),
+            "mariadb" => Engine::MariaDb(Server::mariadb().await?.into()),
+            "mysql" => Engine::MariaDb(Server::mysql(&[], "").await?.into()),
             "pgbouncer" => {
-                let postgres = Server::postgres().await?.context("PostgreSQL is not installed")?;
-                Some(Engine::PgBouncer([Server::pgbouncer(&postgres).await?, postgres].into()))
+                let postgres = Server::postgres().await?;
+                Engine::PgBouncer([Server::pgbouncer(&postgres).await?, postgres].into())
             }
             _ => return Err(anyhow!("there is no engine {name}")),
         })
@@ -165,8 +165,9 @@ pub type Case = (&'static str, fn(TestDb) -> BoxFuture<'static, Result<()>>);
 
 /// Runs all cases, also after one has failed.
 pub async fn run(engine: &str, cases: &[Case]) -> Result<()> {
-    let Some(engine) = Engine::start(engine).await? else { return Ok(()) };
+    let engine = Engine::start(engine).await?;
     let (word, mut failed) = (std::env::var("CASE").unwrap_or_default(), Vec::new());
+    ensure!(cases.iter().any(|(name, _)| name.contains(&word)), "no case has {word} in its name");
     for (name, case) in cases.iter().filter(|(name, _)| name.contains(&word)) {
         let limited = tokio::time::timeout(3 * PATIENCE, case(engine.database().await?));
         let result = async { tokio::spawn(limited).await?? }.await;
@@ -177,31 +178,27 @@ pub async fn run(engine: &str, cases: &[Case]) -> Result<()> {
     Ok(())
 }
 
-/// Makes a test for each engine before the colon, with the cases after it. Adds tests for MySQL and
-/// PgBouncer, which run only on request.
+/// Makes a test for each engine before the colon, with the cases after it. Adds a test of the long
+/// tier for each database server.
 macro_rules! on_engines {
     ($($engine:ident),*: $($case:ident),* $(,)?) => {
         const CASES: &[$crate::engines::Case] =
             &[$((stringify!($case), |test| Box::pin($case(test)))),*];
-        $(
-            #[tokio::test(flavor = "multi_thread")]
-            async fn $engine() -> anyhow::Result<()> {
-                $crate::engines::run(stringify!($engine), CASES).await
-            }
-        )*
-
-        #[tokio::test(flavor = "multi_thread")]
-        #[ignore = "needs MySQL"]
-        async fn outside_mysql() -> anyhow::Result<()> {
-            $crate::engines::run("mysql", CASES).await
-        }
-
-        #[tokio::test(flavor = "multi_thread")]
-        #[ignore = "needs PgBouncer"]
-        async fn outside_pgbouncer() -> anyhow::Result<()> {
-            $crate::engines::run("pgbouncer", CASES).await
+        on_engines! {
+            tests $($engine,)*
+            #[ignore = "long, needs PostgreSQL"] postgres,
+            #[ignore = "long, needs PgBouncer"] pgbouncer,
+            #[ignore = "long, needs MariaDB"] mariadb,
+            #[ignore = "long, needs MySQL"] mysql,
         }
     };
+    (tests $($(#[$tier:meta])? $engine:ident,)*) => {$(
+        #[tokio::test(flavor = "multi_thread")]
+        $(#[$tier])?
+        async fn $engine() -> anyhow::Result<()> {
+            $crate::engines::run(stringify!($engine), CASES).await
+        }
+    )*};
 }
 
 pub(crate) use on_engines;

@@ -20,8 +20,8 @@ async fn integer(db: &dyn Database, sql: &'static str) -> Result<i64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs MySQL"]
-async fn outside_mysql_serves_a_user_without_super() -> Result<()> {
+#[ignore = "long, needs MySQL"]
+async fn mysql_serves_a_user_without_super() -> Result<()> {
     let server = Server::mysql(&[], "").await?;
     let root = db::connect(&server.url, PoolOptions::default())?;
     execute(&*root, "CREATE DATABASE shop").await?;
@@ -66,11 +66,11 @@ async fn a_paused_write_loses_its_locks(url: &str) -> Result<()> {
 /// A follower waits behind PgBouncer, which passes no notification on. It gets each event. The
 /// shared sessions keep no statement and no LISTEN. A direct connection still prepares statements.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs PgBouncer"]
-async fn outside_a_pooler_is_noticed() -> Result<()> {
+#[ignore = "long, needs PgBouncer"]
+async fn a_pooler_is_noticed() -> Result<()> {
     const KEPT: &str = "SELECT (SELECT count(*) FROM pg_prepared_statements) + \
                         (SELECT count(*) FROM pg_listening_channels())";
-    let engine = Engine::start("pgbouncer").await?.context("no engine")?;
+    let engine = Engine::start("pgbouncer").await?;
     let test = engine.database().await?;
     let writer = Log::open(test.another(), "a").await?;
     let mut follower = Log::open(test.db.clone(), "a").await?.follow(0, Filter::default());
@@ -93,9 +93,9 @@ async fn outside_a_pooler_is_noticed() -> Result<()> {
 
 /// No notification arrives, although LISTEN works. The watch still wakes again and again.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs PostgreSQL"]
-async fn outside_a_watch_polls_slowly_without_notifications() -> Result<()> {
-    let server = Server::postgres().await?.context("PostgreSQL is not installed")?;
+#[ignore = "long, needs PostgreSQL"]
+async fn a_watch_polls_slowly_without_notifications() -> Result<()> {
+    let server = Server::postgres().await?;
     let db = db::connect(&server.url, PoolOptions::default())?;
     let watch = db.watch("a");
     // The first LISTEN raises the version to 1.

@@ -18,7 +18,7 @@ use tokio::task::block_in_place;
 
 use crate::engines::{TestDb, on_engines};
 
-on_engines!(sqlite, cluster, postgres, mariadb: a_paused_owner_never_commits);
+on_engines!(sqlite, cluster: a_paused_owner_never_commits);
 
 /// Makes an event of the application `app`.
 pub fn envelope(id: &str) -> Envelope {
@@ -45,8 +45,9 @@ async fn open_when_free(provider: &SqlProvider) -> Result<Arc<dyn DataStore>, Er
 
 /// The other process of the test below. It saves events until its first error, and prints that.
 #[tokio::test(flavor = "multi_thread")]
-async fn owner() -> Result<()> {
-    let Ok(url) = std::env::var("OWNER_URL") else { return Ok(()) };
+#[ignore = "another test runs it"]
+async fn subprocess_owner() -> Result<()> {
+    let url = std::env::var("OWNER_URL")?;
     let mut lock = LeaseOptions { ttl: Duration::from_secs(1), ..LeaseOptions::default() };
     if std::env::var("OWNER_CLOCK")? == "frozen" {
         lock.clock = Arc::new(ManualClock::new(SystemTime::now()));
@@ -78,7 +79,7 @@ struct Owner(Child, Lines<BufReader<ChildStdout>>);
 impl Owner {
     fn start(url: &str, clock: &str) -> Result<Owner> {
         let mut command = Command::new(std::env::current_exe()?);
-        command.args(["--exact", "paused::owner", "--nocapture"]);
+        command.args(["--exact", "paused::subprocess_owner", "--ignored", "--nocapture"]);
         command.env("OWNER_URL", url).env("OWNER_CLOCK", clock);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let lines = BufReader::new(child.stdout.take().context("no output")?).lines();

@@ -76,26 +76,25 @@ impl Home {
 }
 
 /// Looks for a program in the PATH, and where Debian installs servers.
-fn find(program: &str) -> Option<PathBuf> {
+fn find(program: &str) -> Result<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
     let debian = versions.map(|version| version.path().join("bin")).chain(["/usr/sbin".into()]);
     let found = std::env::split_paths(&path).chain(debian).map(|dir| dir.join(program));
-    found.into_iter().find(|path| path.is_file()).or_else(|| {
-        eprintln!("SKIPPED: the program {program} is not installed");
-        None
-    })
+    found
+        .into_iter()
+        .find(|path| path.is_file())
+        .with_context(|| format!("{program} is missing: run `.ci/tools full`"))
 }
 
 impl Server {
-    /// Starts PostgreSQL. Returns `None` if it is not installed.
-    pub async fn postgres() -> Result<Option<Server>> {
+    pub async fn postgres() -> Result<Server> {
         Server::postgres_with(&[], "").await
     }
 
     /// Starts PostgreSQL with more arguments, and with `files` in the directory `DIR`.
-    pub async fn postgres_with(files: &[(&str, &str)], more: &str) -> Result<Option<Server>> {
-        let Some(initdb) = find("initdb") else { return Ok(None) };
+    pub async fn postgres_with(files: &[(&str, &str)], more: &str) -> Result<Server> {
+        let initdb = find("initdb")?;
         let (home, port) = (Home::of("postgres")?, free_ports(1)?[0]);
         home.run(&initdb, "-D DIR/data -U test -A trust -E UTF8 --no-locale --no-sync")?;
         home.write(files)?;
@@ -106,13 +105,10 @@ impl Server {
         Server { url, command, child: None, crash: Signal::QUIT, dir: home.0 }.started().await
     }
 
-    /// Starts MariaDB. Returns `None` if it is not installed.
-    pub async fn mariadb() -> Result<Option<Server>> {
+    pub async fn mariadb() -> Result<Server> {
         const FILES: &str = "--no-defaults --datadir=DIR/data --innodb-log-file-size=16M \
                              --innodb-flush-method=nosync --debug-no-sync";
-        let Some((install, server)) = find("mariadb-install-db").zip(find("mariadbd")) else {
-            return Ok(None);
-        };
+        let (install, server) = (find("mariadb-install-db")?, find("mariadbd")?);
         let (home, port) = (Home::of("mysql")?, free_ports(1)?[0]);
         home.run(&install, &format!("{FILES} --auth-root-authentication-method=normal"))?;
         let network = "--bind-address=127.0.0.1 --socket=DIR/socket --max-connections=300";
@@ -124,7 +120,7 @@ impl Server {
     /// Starts PgBouncer before `postgres`. Each transaction gets the next session of the server.
     /// The users are `test`, and `db0`, `db1` and so on.
     pub async fn pgbouncer(postgres: &Server) -> Result<Server> {
-        let program = find("pgbouncer").context("PgBouncer is not installed")?;
+        let program = find("pgbouncer")?;
         let (home, port) = (Home::of("postgres")?, free_ports(1)?[0]);
         let settings = format!(
             "[databases]\npostgres = host=127.0.0.1 port={}\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
@@ -138,40 +134,35 @@ impl Server {
         home.write(&[("settings", &settings), ("users", &users)])?;
         let command = home.command(&program, "settings")?;
         let url = format!("postgres://test@127.0.0.1:{port}/postgres");
-        let mut server = Server { url, command, child: None, crash: Signal::KILL, dir: home.0 };
-        server.restart().await?;
-        Ok(server)
+        Server { url, command, child: None, crash: Signal::KILL, dir: home.0 }.started().await
     }
 
-    /// Starts the `mysqld` that `QUIRE_TEST_MYSQL` names, with more arguments, and with `files` in
-    /// the directory `DIR`. Its binary log is on, as by default.
+    /// Starts MySQL with more arguments, and with `files` in the directory `DIR`.
+    /// Its binary log is on, as by default.
     pub async fn mysql(files: &[(&str, &str)], more: &str) -> Result<Server> {
         const FILES: &str = "--no-defaults --datadir=DIR/data --innodb-redo-log-capacity=16M \
                              --innodb-flush-method=nosync --innodb-doublewrite=OFF \
                              --innodb-flush-log-at-trx-commit=2 --sync-binlog=0 \
                              --performance-schema=OFF --user=root";
-        let program =
-            std::env::var_os("QUIRE_TEST_MYSQL").context("QUIRE_TEST_MYSQL is not set")?;
+        let program = cluster_tests::tools::mysql()?;
         // It runs as the user of the tests, because another user may not reach its files.
         let (home, port) = (Home(tempfile::tempdir()?, None), free_ports(1)?[0]);
-        home.run(program.as_ref(), &format!("{FILES} --initialize-insecure"))?;
+        home.run(&program, &format!("{FILES} --initialize-insecure"))?;
         home.write(files)?;
         let network = "--bind-address=127.0.0.1 --socket=DIR/socket --max-connections=300";
         let arguments = format!("{FILES} {network} --mysqlx=OFF --port={port} {more}");
-        let command = home.command(program.as_ref(), &arguments)?;
+        let command = home.command(&program, &arguments)?;
         let url = format!("mysql://root@127.0.0.1:{port}/mysql");
-        let mut server = Server { url, command, child: None, crash: Signal::KILL, dir: home.0 };
-        server.restart().await?;
-        Ok(server)
+        Server { url, command, child: None, crash: Signal::KILL, dir: home.0 }.started().await
     }
 
     pub fn port(&self) -> &str {
         self.url.rsplit([':', '/']).nth(1).unwrap_or_default()
     }
 
-    async fn started(mut self) -> Result<Option<Server>> {
+    async fn started(mut self) -> Result<Server> {
         self.restart().await?;
-        Ok(Some(self))
+        Ok(self)
     }
 
     /// Crashes the server if it runs. Starts it, and waits until it answers.

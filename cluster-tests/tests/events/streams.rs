@@ -59,7 +59,7 @@ on_stores!(
     aggregates::a_failed_save_can_be_repeated,
 );
 
-on_engines!(sqlite, cluster, postgres, mariadb:
+on_engines!(sqlite, cluster:
     streams_have_exact_names,
     an_append_keeps_order_and_content,
     a_load_selects_by_number_count_and_metadata,

@@ -98,15 +98,15 @@ fn wrong_options_are_named() -> Result<()> {
 /// Each `sslmode` means what it means in libpq. The server demands TLS from the user `app`, forbids
 /// it for `plain`, and demands a certificate from `holder`.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs PostgreSQL"]
-async fn outside_postgres_has_tls_by_url() -> Result<()> {
+#[ignore = "long, needs PostgreSQL"]
+async fn postgres_has_tls_by_url() -> Result<()> {
     let files = Files::new()?;
     let rules = "host all test 127.0.0.1/32 trust\nhostssl all app 127.0.0.1/32 scram-sha-256\n\
                  hostnossl all plain 127.0.0.1/32 trust\nhostssl all holder 127.0.0.1/32 cert\n";
     let (cert, key, ca) = (files.read("cert")?, files.read("key")?, files.read("ca")?);
     let given = [("cert", &*cert), ("key", &key), ("ca", &ca), ("rules", rules)];
     let more = format!("{POSTGRES_TLS} -c ssl_ca_file=DIR/ca -c hba_file=DIR/rules");
-    let server = Server::postgres_with(&given, &more).await?.context("no PostgreSQL")?;
+    let server = Server::postgres_with(&given, &more).await?;
     let db = db::connect(&server.url, PoolOptions::default())?;
     for user in ["app PASSWORD 'secret?'", "plain", "holder"] {
         execute(&*db, &format!("CREATE USER {user}")).await?;
@@ -142,11 +142,11 @@ async fn outside_postgres_has_tls_by_url() -> Result<()> {
 /// `require` refuses a server without TLS. It accepts a certificate without extensions, as the
 /// manual of PostgreSQL makes it.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs PostgreSQL and openssl"]
-async fn outside_require_needs_tls_with_any_certificate() -> Result<()> {
+#[ignore = "long, needs PostgreSQL and openssl"]
+async fn require_needs_tls_with_any_certificate() -> Result<()> {
     let files = Files::new()?;
     let url = || "postgres://test@127.0.0.1:PORT/postgres?sslmode=require".to_owned();
-    let plain = Server::postgres().await?.context("no PostgreSQL")?;
+    let plain = Server::postgres().await?;
     files.check(plain.port(), &[(url(), Err("server does not support TLS"))]).await?;
     for arguments in [
         "req -new -nodes -newkey rsa:2048 -keyout key -subj /CN=db -out request",
@@ -158,13 +158,13 @@ async fn outside_require_needs_tls_with_any_certificate() -> Result<()> {
     }
     let (cert, key) = (files.read("cert")?, files.read("key")?);
     let server = Server::postgres_with(&[("cert", &cert), ("key", &key)], POSTGRES_TLS).await?;
-    files.check(server.context("no PostgreSQL")?.port(), &[(url(), ENCRYPTED)]).await
+    files.check(server.port(), &[(url(), ENCRYPTED)]).await
 }
 
 /// A URL asks MySQL for TLS. The certificate is checked unless the URL says otherwise.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs MySQL and MariaDB"]
-async fn outside_mysql_has_tls_by_url() -> Result<()> {
+#[ignore = "long, needs MySQL and MariaDB"]
+async fn mysql_has_tls_by_url() -> Result<()> {
     let files = Files::new()?;
     let (cert, key) = (files.read("cert")?, files.read("key")?);
     let more = "--ssl-cert=DIR/cert --ssl-key=DIR/key";
@@ -180,6 +180,6 @@ async fn outside_mysql_has_tls_by_url() -> Result<()> {
         (url("ssl-ca=DIR/ca").replace("127.0.0.1", "localhost"), Err("not valid for name")),
     ];
     files.check(server.port(), &cases).await?;
-    let plain = Server::mariadb().await?.context("no MariaDB")?;
+    let plain = Server::mariadb().await?;
     files.check(plain.port(), &[(url("ssl-ca=DIR/ca"), Err("does not have this capability"))]).await
 }

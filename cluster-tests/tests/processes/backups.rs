@@ -210,15 +210,13 @@ async fn a_new_backup_never_destroys_the_last_useful_one() -> Result<()> {
 }
 
 /// Members make scheduled backups to an S3 server, with credentials from their environment. Old
-/// backups are removed. An operator restores the newest one. `QUIRE_TEST_MINIO` names the server.
+/// backups are removed. An operator restores the newest one.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long, needs MinIO"]
 async fn a_schedule_writes_to_a_bucket_and_a_restore_reads_from_it() -> Result<()> {
     const TO: &str = "s3://bucket/nightly";
     const SECRET: &str = "top-secret";
-    let Some(minio) = std::env::var_os("QUIRE_TEST_MINIO") else {
-        eprintln!("SKIPPED: QUIRE_TEST_MINIO does not name the program minio");
-        return Ok(());
-    };
+    let minio = cluster_tests::tools::minio()?;
     let (dir, home, address) = (tempfile::tempdir()?, tempfile::tempdir()?, free_address()?);
     fs::create_dir(dir.path().join("bucket"))?;
     let mut server = tokio::process::Command::new(minio);

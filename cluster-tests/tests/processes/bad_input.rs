@@ -153,8 +153,8 @@ async fn a_request_above_the_setting_fails_in_its_turn_and_its_transaction_goes_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs python3"]
-async fn outside_python_gets_a_data_error_for_a_request_above_the_setting() -> Result<()> {
+#[cfg_attr(lacks = "python", ignore = "needs python")]
+async fn python_gets_a_data_error_for_a_request_above_the_setting() -> Result<()> {
     const SCRIPT: &str = "
 import quire, sqlite3, sys
 db = quire.connect(sys.argv[1])
@@ -169,7 +169,7 @@ for db.isolation_level in (None, 'DEFERRED'):
     db.commit()
 ";
     let cluster = Cluster::start_with(with_small_frames()).await?;
-    let mut python = std::process::Command::new("python3");
+    let mut python = std::process::Command::new(cluster_tests::tools::python()?);
     python.args(["-B", "-c", SCRIPT, &format!("quire://{}/d", cluster.address(1))]);
     let output = python.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../clients/python"));
     assert_eq!(crate::real_input::printed(&output.output()?)?, "18 True\n".repeat(6));

@@ -304,7 +304,10 @@ async fn a_refused_writer_blocks_no_other() -> Result<()> {
 /// pools do. So its transaction never counted as idle, and all other writes failed.
 #[tokio::test]
 async fn a_transaction_is_idle_whatever_its_client_asks_beside_statements() -> Result<()> {
-    let cluster = HASTY.get().await?;
+    // Only the idle limit can end the transaction.
+    let options = Options::new(1).set("timeouts.idle_writer", "300ms");
+    let options = options.set("timeouts.busy", "40s").set("timeouts.transaction", "10m");
+    let cluster = Cluster::start_with(options).await?;
     let (mut idle, mut other) = (cluster.raw("pinged").await?, cluster.raw("pinged").await?);
     idle.run("CREATE TABLE t(a)").await?;
     idle.run("BEGIN IMMEDIATE").await?;

@@ -75,6 +75,7 @@ fn open_files(cluster: &Cluster) -> Result<usize> {
 /// Past bug: a single slow reader, long statement or unfinished frame blocked the leader. This test
 /// has all three kinds of hostile client at once, and they must not affect other clients.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long"]
 async fn hostile_clients_do_not_harm_others() -> Result<()> {
     raise_file_limit()?;
     let plan = hostile::Plan {
@@ -82,7 +83,7 @@ async fn hostile_clients_do_not_harm_others() -> Result<()> {
         slow_readers: 520,
         long_steps: 12,
         unfinished_frames: 5,
-        lasting: Duration::from_secs(if std::env::var_os("CI").is_some() { 60 } else { 15 }),
+        lasting: Duration::from_secs(60),
         compare: false,
     };
     println!("{:?}", hostile::run(plan).await?);

@@ -63,6 +63,16 @@ async fn leaders_stay_under_full_load() -> Result<()> {
 /// leader refused new writes ("not leader") while it still led, and dropped pending versions.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn followers_that_stand_still_for_a_moment_cost_a_delay_and_no_error() -> Result<()> {
+    for _ in 0..5 {
+        if stall_followers_within_one_term().await? {
+            return Ok(());
+        }
+    }
+    anyhow::bail!("each stall led to an election")
+}
+
+/// Returns false if a busy machine has made a stall so long that an election was right.
+async fn stall_followers_within_one_term() -> Result<bool> {
     let mut cluster = Cluster::start(3).await?;
     let leader = cluster.wait_for_leader().await?;
     cluster.raw("shop").await?.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x)").await?;
@@ -92,12 +102,11 @@ async fn followers_that_stand_still_for_a_moment_cost_a_delay_and_no_error() -> 
     stop.store(true, Ordering::Release);
     let told: Vec<Result<i64>> = clients.join_all().await;
     if client.status().await?.term != term {
-        println!("not seen: this machine was so slow that they elected another leader");
-        return Ok(());
+        return Ok(false);
     }
     let written: i64 = told.into_iter().sum::<Result<i64>>()?;
     ensure!(cluster.raw("shop").await?.integer("SELECT count(*) FROM t").await? == written);
-    Ok(())
+    Ok(true)
 }
 
 /// Past bug: the leader handed its leadership to a voter that was far behind in the log. The

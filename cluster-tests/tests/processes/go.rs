@@ -1,12 +1,12 @@
 //! Runs the unmodified go-dqlite against a cluster: its `database/sql` driver and its
 //! administration client. The Go test program is in `cluster-tests/clients/go`, and is built
-//! without cgo. The tests are skipped if Go or Debian's package of go-dqlite is missing.
+//! without cgo.
 
 use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::chaos::clients::go_clients;
+use cluster_tests::tools::go_clients;
 use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
@@ -15,8 +15,7 @@ use tokio::time::timeout;
 /// Runs scenarios of the Go program. The program prints a line when it needs an action on the
 /// cluster, such as killing a node. This function performs the action and answers "done".
 async fn run(cluster: &mut Cluster, dir: &Path, scenarios: &[&str]) -> Result<()> {
-    let Some(program) = go_clients()? else { return Ok(()) };
-    let mut child = Command::new(program)
+    let mut child = Command::new(go_clients()?)
         .arg(cluster.servers())
         .arg(dir)
         .args(scenarios)
@@ -103,6 +102,7 @@ async fn pause_the_leader(cluster: &mut Cluster) -> Result<()> {
 }
 
 #[tokio::test]
+#[cfg_attr(lacks = "go-dqlite", ignore = "needs go-dqlite")]
 async fn statements_values_transactions_and_errors() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let dir = tempfile::tempdir()?;
@@ -120,21 +120,22 @@ async fn statements_values_transactions_and_errors() -> Result<()> {
 }
 
 #[tokio::test]
+#[cfg_attr(lacks = "go-dqlite", ignore = "needs go-dqlite")]
 async fn a_dump_opens_in_sqlite() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let dir = tempfile::tempdir()?;
     run(&mut cluster, dir.path(), &["dump"]).await?;
-    if go_clients()?.is_some() {
-        let copy = rusqlite::Connection::open(dir.path().join("go.db"))?;
-        let check: String = copy.query_row("PRAGMA integrity_check", [], |row| row.get(0))?;
-        assert_eq!(check, "ok");
-        let sum: i64 = copy.query_row("SELECT sum(n) FROM dumped", [], |row| row.get(0))?;
-        assert_eq!(sum, 5000 * 5001 / 2);
-    }
+
+    let copy = rusqlite::Connection::open(dir.path().join("go.db"))?;
+    let check: String = copy.query_row("PRAGMA integrity_check", [], |row| row.get(0))?;
+    assert_eq!(check, "ok");
+    let sum: i64 = copy.query_row("SELECT sum(n) FROM dumped", [], |row| row.get(0))?;
+    assert_eq!(sum, 5000 * 5001 / 2);
     Ok(())
 }
 
 #[tokio::test]
+#[cfg_attr(lacks = "go-dqlite", ignore = "needs go-dqlite")]
 async fn a_killed_leader_is_replaced_and_nothing_acknowledged_is_lost() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let dir = tempfile::tempdir()?;
@@ -142,6 +143,7 @@ async fn a_killed_leader_is_replaced_and_nothing_acknowledged_is_lost() -> Resul
 }
 
 #[tokio::test]
+#[cfg_attr(lacks = "go-dqlite", ignore = "needs go-dqlite")]
 async fn members_tell_what_they_are_and_change_and_leadership_moves() -> Result<()> {
     let mut cluster = Cluster::start_by_hand(3).await?;
     let dir = tempfile::tempdir()?;
@@ -152,6 +154,7 @@ async fn members_tell_what_they_are_and_change_and_leadership_moves() -> Result<
 /// refused requests. With eight goroutines writing, 113 INSERTs failed in 16 handovers, and 56
 /// failed in 8 shutdowns.
 #[tokio::test]
+#[cfg_attr(lacks = "go-dqlite", ignore = "needs go-dqlite")]
 async fn planned_handovers_and_stops_are_no_errors_of_the_application() -> Result<()> {
     let mut options = Options::new(3);
     if std::env::var_os("QUIRE_LONG").is_none() {
@@ -166,6 +169,7 @@ async fn planned_handovers_and_stops_are_no_errors_of_the_application() -> Resul
 /// Past bug: after a pause of the leader, INSERTs with an unknown outcome got an error code that
 /// makes `database/sql` retry. So 69 of 55,609 rows existed twice.
 #[tokio::test]
+#[cfg_attr(lacks = "go-dqlite", ignore = "needs go-dqlite")]
 async fn what_may_have_been_executed_is_an_error_and_never_repeated() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let dir = tempfile::tempdir()?;

@@ -162,8 +162,8 @@ fn fill(root: &Path) -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs root and iproute2"]
-async fn outside_three_containers_form_a_cluster_and_keep_their_rows() -> Result<()> {
+#[ignore = "long, needs root and iproute2"]
+async fn three_containers_form_a_cluster_and_keep_their_rows() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let bridge = Namespace::new("bridge")?;
     run(&format!("ip -n {} link add name br0 up type bridge", bridge.0))?;

@@ -71,12 +71,13 @@ fn overwrite(path: &str, at: u64, bytes: &[u8]) -> Result<()> {
 }
 
 fn stock_dump(path: &str) -> Result<String> {
-    printed(&Command::new("sqlite3").args([path, ".dump"]).output()?)
+    printed(&Command::new("sqlite3").args([path, ".dump"]).output().context("sqlite3")?)
 }
 
 /// A newcomer brings a shop, a full-text index and an R-tree: each as a file, and as a dump of
 /// sqlite3. All can be queried. Their copies from the cluster have the same dump as the originals.
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "sqlite3", ignore = "needs sqlite3")]
 async fn files_and_dumps_go_in_and_come_out_equal() -> Result<()> {
     const TEXTS: &str = "CREATE VIRTUAL TABLE note USING fts5(title, body);
         WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 500)
@@ -84,10 +85,6 @@ async fn files_and_dumps_go_in_and_come_out_equal() -> Result<()> {
     const BOXES: &str = "CREATE VIRTUAL TABLE box USING rtree(id, x0, x1, y0, y1);
         WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 500)
         INSERT INTO box SELECT i, i, i + 0.5, -i, i FROM n;";
-    if Command::new("sqlite3").arg("--version").output().is_err() {
-        eprintln!("SKIPPED: the program sqlite3 is not installed");
-        return Ok(());
-    }
     let (cluster, shop) = (CLUSTER.get().await?, real_input::script()?);
     for (kind, sql, query, expected) in [
         ("chinook", shop.as_str(), "SELECT count(*) FROM Track JOIN Album USING(AlbumId)", 3503),

@@ -5,7 +5,7 @@
 //! longer runs.
 //!
 //! To choose a single run:
-//! `CHAOS_RUN=bank,pause,3,7,60 cargo test -p cluster-tests --test processes by_hand`.
+//! `CHAOS_RUN=bank,pause,3,7,60 cargo test -p cluster-tests --test processes -- --ignored manual_plan`.
 //! The values are the workload, the nemesis, the number of nodes, the seed and the seconds.
 
 use std::time::Duration;
@@ -20,8 +20,9 @@ async fn passes(plan: Plan) -> Result<()> {
 }
 
 macro_rules! runs {
-    ($($name:ident: $work:ident, $nemesis:ident, $nodes:literal;)*) => {$(
+    (#[$tier:meta] $($name:ident: $work:ident, $nemesis:ident, $nodes:literal;)*) => {$(
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        #[$tier]
         async fn $name() -> Result<()> {
             let plan = Plan::short(Work::$work, Nemesis::$nemesis, 1);
             passes(Plan { nodes: $nodes, ..plan }).await
@@ -30,6 +31,12 @@ macro_rules! runs {
 }
 
 runs! {
+    #[cfg_attr(any(lacks = "go-dqlite", lacks = "python"), ignore = "needs go-dqlite and python")]
+    a_node_is_killed_while_one_is_cut_off: Bank, KillInPartition, 3;
+}
+
+runs! {
+    #[ignore = "long"]
     no_fault: Lists, None, 3;
     nodes_are_killed: Set, Kill, 3;
     nodes_are_stopped: Bank, Stop, 3;
@@ -41,7 +48,6 @@ runs! {
     links_are_slow_and_break: Bank, Slow, 3;
     disks_are_full: Set, Full, 3;
     members_join_and_leave: Set, Members, 3;
-    a_node_is_killed_while_one_is_cut_off: Bank, KillInPartition, 3;
     a_node_is_paused_while_a_disk_is_full: Lists, PauseInFull, 3;
     all_are_restarted_one_by_one: Register, Upgrade, 3;
 }
@@ -66,8 +72,9 @@ async fn stale_reads_are_found() -> Result<()> {
 
 /// Runs the plan in the environment variable `CHAOS_RUN`. The top of this file has its format.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn by_hand() -> Result<()> {
-    let Ok(chosen) = std::env::var("CHAOS_RUN") else { return Ok(()) };
+#[ignore = "needs CHAOS_RUN"]
+async fn manual_plan() -> Result<()> {
+    let chosen = std::env::var("CHAOS_RUN").context("CHAOS_RUN")?;
     let parts: Vec<&str> = chosen.split(',').collect();
     let [work, nemesis, nodes, seed, seconds] = parts[..] else {
         anyhow::bail!("CHAOS_RUN is workload, nemesis, nodes, seed and seconds");

@@ -4,8 +4,8 @@
 use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
-use cluster_tests::chaos::clients::{go_clients, python};
 use cluster_tests::program;
+use cluster_tests::tools::python;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
@@ -14,20 +14,18 @@ fn run(command: &mut Command, dir: &str) -> Result<()> {
     let output = command.stdin(Stdio::null()).output()?;
     let [said, errors] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
     ensure!(output.status.success(), "{said}{errors}");
+    ensure!(!errors.contains("skipped="), "a package is missing: {errors}");
     Ok(())
 }
 
 #[test]
+#[cfg_attr(lacks = "go", ignore = "needs go")]
 fn the_go_driver() -> Result<()> {
-    let Some(_) = go_clients()? else { return Ok(()) };
     run(Command::new("go").args(["test", "-count=1"]).env("CGO_ENABLED", "0"), "go")
 }
 
 #[test]
+#[cfg_attr(lacks = "python", ignore = "needs python")]
 fn the_python_client() -> Result<()> {
-    let Some(python) = python() else { return Ok(()) };
-    // A relative path to the interpreter is relative to the repository's root.
-    let is_relative = python.contains('/') && !python.starts_with('/');
-    let python = if is_relative { format!("{ROOT}/{python}") } else { python };
-    run(Command::new(python).args(["-B", "-m", "unittest"]), "python")
+    run(Command::new(python()?).args(["-B", "-m", "unittest"]), "python")
 }

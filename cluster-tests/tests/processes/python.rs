@@ -1,12 +1,10 @@
 //! Runs dqlite's unmodified Python packages (asyncio client, DB-API, SQLAlchemy) against a cluster.
-//! The test program is in `cluster-tests/clients/python`. If Python 3.13 or a package is missing,
-//! the tests print a message and are skipped. `QUIRE_TEST_PYTHON` names the interpreter. The
-//! default is `python3`.
+//! The test program is in `cluster-tests/clients/python`.
 
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::chaos::clients::python;
+use cluster_tests::tools::python;
 use cluster_tests::{Cluster, Options, PATIENCE, Shared};
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -14,15 +12,14 @@ use tokio::time::timeout;
 static CLUSTER: Shared = Shared::new(|| Options::new(3));
 
 async fn run(scenario: &str) -> Result<()> {
-    let Some(python) = python() else { return Ok(()) };
-    run_on(&*CLUSTER.get().await?, &python, "clients.py", scenario).await
+    run_on(&*CLUSTER.get().await?, "clients.py", scenario).await
 }
 
-async fn run_on(cluster: &Cluster, python: &str, program: &str, scenario: &str) -> Result<()> {
+async fn run_on(cluster: &Cluster, program: &str, scenario: &str) -> Result<()> {
     let leader = cluster.wait_for_leader().await?;
     let mut addresses = cluster.addresses();
     addresses.swap(0, leader - 1);
-    let output = Command::new(python)
+    let output = Command::new(python()?)
         .arg(format!("cluster-tests/clients/python/{program}"))
         .arg(addresses.join(","))
         .arg(scenario)
@@ -40,30 +37,32 @@ async fn run_on(cluster: &Cluster, python: &str, program: &str, scenario: &str) 
 }
 
 #[tokio::test]
+#[cfg_attr(lacks = "python", ignore = "needs python")]
 async fn the_asyncio_client() -> Result<()> {
     run("asyncio").await
 }
 
 /// This scenario changes the members, so it does not use the shared cluster.
 #[tokio::test]
+#[cfg_attr(lacks = "python", ignore = "needs python")]
 async fn its_administration_of_members() -> Result<()> {
-    let Some(python) = python() else { return Ok(()) };
-    run_on(&Cluster::start_by_hand(3).await?, &python, "clients.py", "members").await
+    run_on(&Cluster::start_by_hand(3).await?, "clients.py", "members").await
 }
 
 #[tokio::test]
+#[cfg_attr(lacks = "python", ignore = "needs python")]
 async fn the_dbapi() -> Result<()> {
     run("dbapi").await
 }
 
 #[tokio::test]
+#[cfg_attr(lacks = "python", ignore = "needs python")]
 async fn sqlalchemys_orm() -> Result<()> {
     run("orm").await
 }
 
 #[tokio::test]
-#[ignore = "needs Python with cluster-tests/clients/python/requirements.txt"]
-async fn outside_alembics_batch_mode_keeps_the_rows() -> Result<()> {
-    let python = python().context("Python or a package is missing")?;
-    run_on(&*CLUSTER.get().await?, &python, "alembic_batch.py", "alembic").await
+#[cfg_attr(lacks = "python", ignore = "needs python")]
+async fn alembics_batch_mode_keeps_the_rows() -> Result<()> {
+    run_on(&*CLUSTER.get().await?, "alembic_batch.py", "alembic").await
 }

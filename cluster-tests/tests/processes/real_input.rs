@@ -177,8 +177,7 @@ fn counts() -> (String, String) {
     (format!("SELECT {}", parts.join(" || ' ' || ")), expected.join(" "))
 }
 
-/// Checks a database file with unmodified SQLite: with the library, and with the `sqlite3` program
-/// if that is installed.
+/// Checks a database file with unmodified SQLite: with the library, and with the `sqlite3` program.
 fn check_file(path: &Path) -> Result<()> {
     let (sql, expected) = counts();
     let file = rusqlite::Connection::open(path)?;
@@ -188,14 +187,13 @@ fn check_file(path: &Path) -> Result<()> {
     let keys: i64 =
         file.query_row("SELECT count(*) FROM pragma_foreign_key_check", [], |row| row.get(0))?;
     assert_eq!(keys, 0);
-    match Command::new("sqlite3").arg(path).args(["PRAGMA integrity_check", &sql]).output() {
-        Ok(output) => assert_eq!(printed(&output)?, format!("ok\n{expected}\n")),
-        Err(error) => eprintln!("no sqlite3 here ({error}): the library alone has looked"),
-    }
+    let output = Command::new("sqlite3").arg(path).args(["PRAGMA integrity_check", &sql]).output();
+    assert_eq!(printed(&output.context("sqlite3")?)?, format!("ok\n{expected}\n"));
     Ok(())
 }
 
 #[tokio::test]
+#[cfg_attr(lacks = "sqlite3", ignore = "needs sqlite3")]
 async fn a_script_of_600_kb_loads_and_every_member_has_the_same_ordinary_file() -> Result<()> {
     let script = script()?;
     assert_eq!(TABLES.iter().map(|(_, count)| count).sum::<usize>(), 15_607);

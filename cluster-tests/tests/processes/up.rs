@@ -213,6 +213,7 @@ fn rows_of(path: &Path) -> Result<Vec<String>> {
 /// changes. `.ci/installs` runs this test on each installed program. `QUIRE_TEST_CHINOOK` can name
 /// the file of the Chinook database, which then replaces the generated shop.
 #[tokio::test]
+#[cfg_attr(lacks = "curl", ignore = "needs curl")]
 async fn an_installed_program_imports_records_backs_up_and_restores() -> Result<()> {
     let temp = tempfile::tempdir()?;
     let dir = temp.path();

@@ -361,9 +361,7 @@ mod tests {
     /// With the batch policy at all times, short statements would wait behind long ones.
     #[test]
     fn the_batch_policy_lasts_for_one_sleep() {
-        if !matches!(get_self_policy(), Ok(Policy::Other)) {
-            return eprintln!("skipped: the tests do not run with the default policy");
-        }
+        assert!(matches!(get_self_policy(), Ok(Policy::Other)), "tests need the default policy");
         expect_requests();
         before_sleep();
         assert!(matches!(get_self_policy(), Ok(Policy::Batch)));

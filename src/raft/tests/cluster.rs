@@ -418,7 +418,7 @@ async fn a_leader_without_followers_dials_them_now_and_then() {
 /// Prints the cost of replication without a disk: `cargo test --release -- --ignored`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a measurement"]
-async fn measure_replication() {
+async fn manual_replication_speed() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let raft = cluster.nodes[leader].raft();

@@ -80,13 +80,13 @@ async fn a_long_select_does_not_stop_the_application() {
 /// Past bug: an internal error of a node ended the application's process, without a log message.
 #[test]
 fn a_bug_ends_the_node_and_not_the_application() {
-    let said = run_alone("in_memory::embedded::a_node_finds_a_bug", &[]);
+    let said = run_alone("in_memory::embedded::subprocess_a_node_finds_a_bug", &[]);
     assert!(said.contains("this node has ended") && said.contains("a test found a bug"), "{said}");
 }
 
 #[tokio::test]
 #[ignore = "a_bug_ends_the_node_and_not_the_application runs it"]
-async fn a_node_finds_a_bug() {
+async fn subprocess_a_node_finds_a_bug() {
     let dir = tempfile::tempdir().unwrap();
     let [address] = free_addresses();
     let config = founder(dir.path(), &address);
@@ -134,14 +134,14 @@ fn used() -> (usize, usize) {
 /// dropped, or cancelled while starting or stopping, left its threads running.
 #[test]
 fn a_member_that_comes_and_goes_leaves_nothing() {
-    run_alone("in_memory::embedded::a_member_comes_and_goes", &[]);
+    run_alone("in_memory::embedded::subprocess_a_member_comes_and_goes", &[]);
 }
 
 /// Like the previous test, but for a leader that is running an endless query and has an open
 /// transaction.
 #[test]
 fn a_leader_that_comes_and_goes_leaves_nothing() {
-    run_alone("in_memory::embedded::a_leader_comes_and_goes", &[]);
+    run_alone("in_memory::embedded::subprocess_a_leader_comes_and_goes", &[]);
 }
 
 /// Runs the ignored test `test` in a new process, where no other test changes the number of threads
@@ -160,12 +160,12 @@ fn run_alone(test: &str, environment: &[(&str, &str)]) -> String {
 fn a_node_without_threads_returns_an_error() {
     // No system grants a stack of this size, so every attempt to start a thread fails.
     let stack = ("RUST_MIN_STACK", "1000000000000000000");
-    run_alone("in_memory::embedded::a_node_gets_no_thread", &[stack]);
+    run_alone("in_memory::embedded::subprocess_a_node_gets_no_thread", &[stack]);
 }
 
 #[tokio::test]
 #[ignore = "a_node_without_threads_returns_an_error runs it"]
-async fn a_node_gets_no_thread() {
+async fn subprocess_a_node_gets_no_thread() {
     let dir = tempfile::tempdir().unwrap();
     let [address] = free_addresses();
     let error = Node::start(founder(dir.path(), &address)).await.err().unwrap().to_string();
@@ -185,12 +185,12 @@ fn threads_outside_the_file_pool() -> usize {
 /// Past bug: each database had threads of its own.
 #[test]
 fn ten_thousand_databases_need_no_more_threads_than_one() {
-    run_alone("in_memory::embedded::a_node_gets_many_databases", &[]);
+    run_alone("in_memory::embedded::subprocess_a_node_gets_many_databases", &[]);
 }
 
 #[tokio::test]
 #[ignore = "ten_thousand_databases_need_no_more_threads_than_one runs it"]
-async fn a_node_gets_many_databases() {
+async fn subprocess_a_node_gets_many_databases() {
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();
     let [address] = free_addresses();
     let mut config = founder(dir.path(), &address);
@@ -231,7 +231,7 @@ async fn write(client: Client, written: Arc<AtomicU64>) {
 
 #[tokio::test]
 #[ignore = "a_member_that_comes_and_goes_leaves_nothing runs it"]
-async fn a_member_comes_and_goes() {
+async fn subprocess_a_member_comes_and_goes() {
     let dir = tempfile::tempdir().unwrap();
     let addresses: [String; 3] = free_addresses();
     let config = |id: u64| Config {
@@ -318,7 +318,7 @@ async fn disturb(client: Client) {
 
 #[tokio::test]
 #[ignore = "a_leader_that_comes_and_goes_leaves_nothing runs it"]
-async fn a_leader_comes_and_goes() {
+async fn subprocess_a_leader_comes_and_goes() {
     let dir = tempfile::tempdir().unwrap();
     let [address] = free_addresses();
     let config = || founder(dir.path(), &address);

@@ -1,11 +1,11 @@
 //! Unmodified clients of others against a cluster with TLS and users. Their programs are in
-//! `cluster-tests/clients`. A test is skipped, with a message, if its client is not installed.
+//! `cluster-tests/clients`.
 
 use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::chaos::clients::{go_clients, python};
+use cluster_tests::tools::{go_clients, libsql, python};
 use cluster_tests::{Options, PATIENCE, wait_for};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -86,24 +86,23 @@ async fn run_hrana_on(
 
 async fn run_javascript(scenario: &str) -> Result<()> {
     let dir = Path::new(CLIENTS).join("javascript");
-    if !dir.join("node_modules").exists() {
-        eprintln!("skipped: run `npm install && npm run generate` in {}", dir.display());
-        return Ok(());
-    }
     run_hrana(Command::new("node").arg("clients.mjs").current_dir(dir), scenario).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
 async fn libsqls_javascript_client() -> Result<()> {
     run_javascript("libsql").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
 async fn drizzle() -> Result<()> {
     run_javascript("drizzle").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
 async fn prisma() -> Result<()> {
     run_javascript("prisma").await
 }
@@ -120,52 +119,49 @@ async fn run_migration(scenario: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs node, and `npm install` in cluster-tests/clients/javascript"]
-async fn outside_drizzle_kit_pushes_and_migrates() -> Result<()> {
+#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
+async fn drizzle_kit_pushes_and_migrates() -> Result<()> {
     run_migration("drizzle-kit").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs node, and `npm install` in cluster-tests/clients/javascript"]
-async fn outside_prismas_migration_keeps_the_rows() -> Result<()> {
+#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
+async fn prismas_migration_keeps_the_rows() -> Result<()> {
     run_migration("prisma-sql").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs node, and `npm install` in cluster-tests/clients/javascript"]
-async fn outside_knex_migrates_and_recovers() -> Result<()> {
+#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
+async fn knex_migrates_and_recovers() -> Result<()> {
     run_migration("knex").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Python with cluster-tests/clients/python/requirements.txt"]
-async fn outside_pythons_libsql_recovers() -> Result<()> {
-    let mut command = Command::new(python().context("Python or a package is missing")?);
+#[cfg_attr(lacks = "python", ignore = "needs python")]
+async fn pythons_libsql_recovers() -> Result<()> {
+    let mut command = Command::new(python()?);
     command.arg(format!("{CLIENTS}/python/libsql_client.py"));
     run_hrana(command.current_dir(format!("{CLIENTS}/../..")), "python-libsql").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long, needs libSQL's crate"]
 async fn libsqls_rust_crate() -> Result<()> {
-    let Some(program) = std::env::var_os("QUIRE_TEST_LIBSQL") else {
-        eprintln!("skipped: build {CLIENTS}/libsql, and name the program in QUIRE_TEST_LIBSQL");
-        return Ok(());
-    };
-    run_hrana(&mut Command::new(program), "crate").await
+    run_hrana(&mut Command::new(libsql()?), "crate").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(any(lacks = "go-dqlite", lacks = "python"), ignore = "needs go-dqlite and python")]
 async fn dqlites_clients_in_go_and_python() -> Result<()> {
     let (mut secure, _) = start().await?;
     let servers = secure.cluster.servers();
-    if let Some(program) = go_clients()? {
-        let dir = secure.file("");
-        run(&mut secure, Command::new(program).args([&servers, &dir, "secure"]), "secure").await?;
-    }
-    if let Some(python) = python() {
-        let mut command = Command::new(python);
-        command.args([&format!("{CLIENTS}/python/clients.py"), &servers, "secure"]);
-        run(&mut secure, command.current_dir(format!("{CLIENTS}/../..")), "secure").await?;
-    }
+
+    let dir = secure.file("");
+    run(&mut secure, Command::new(go_clients()?).args([&servers, &dir, "secure"]), "secure")
+        .await?;
+
+    let mut command = Command::new(python()?);
+    command.args([&format!("{CLIENTS}/python/clients.py"), &servers, "secure"]);
+    run(&mut secure, command.current_dir(format!("{CLIENTS}/../..")), "secure").await?;
     Ok(())
 }

@@ -65,7 +65,7 @@ fn median(mut values: Vec<f64>) -> f64 {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "a measurement"]
-async fn processor_time_of_a_request() -> Result<()> {
+async fn manual_processor_time_of_a_request() -> Result<()> {
     let secure = Secure::start(Options::new(3)).await?;
     let schema = "CREATE TABLE t(id INTEGER PRIMARY KEY, name); INSERT INTO t VALUES(1, 'tea')";
     secure.as_admin().await?.create("shop", schema).await?;

@@ -244,15 +244,13 @@ async fn curl_alone_does_what_the_readme_shows() -> Result<()> {
 /// Past bug: the node refused a request of HTTP/2 before its body had arrived, and reset it. curl
 /// then showed an error of the protocol, and not the reason.
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "curl", ignore = "needs curl")]
 async fn curl_shows_why_it_is_refused() -> Result<()> {
     let secure = super::Secure::start(cluster_tests::Options::new(1)).await?;
     let url = format!("https://{}/db/shop/query", secure.cluster.address(1));
     for _ in 0..20 {
         let words = ["--noproxy", "*", "--cacert", &secure.file("ca.pem"), &url, "-d", "SELECT 1"];
-        let Ok(output) = Command::new("curl").args(words).output() else {
-            eprintln!("skipped: curl is not installed");
-            return Ok(());
-        };
+        let output = Command::new("curl").args(words).output()?;
         ensure!(String::from_utf8_lossy(&output.stdout).contains("UNAUTHORIZED"), "{output:?}");
     }
     std::fs::write(secure.file("zeros"), vec![0; 600_000])?;

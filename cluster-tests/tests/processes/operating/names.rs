@@ -84,8 +84,8 @@ impl Drop for Process {
 /// Debian maps a machine's own name to 127.0.1.1. Past bug: three such machines waited for each
 /// other, and no line named the cause.
 #[tokio::test]
-#[ignore = "needs unshare and ip"]
-async fn outside_a_node_says_that_its_name_is_loopback() -> Result<()> {
+#[ignore = "long, needs unshare and ip"]
+async fn a_node_says_that_its_name_is_loopback() -> Result<()> {
     for (hosts, words, bound, warns) in [
         ("127.0.1.1 db1", "--cluster db2:9001,db1:9001", "127.0.1.1", true),
         ("127.0.1.1 db1", "--address db1:9001 --join db2:9001", "127.0.1.1", true),
@@ -106,8 +106,8 @@ async fn outside_a_node_says_that_its_name_is_loopback() -> Result<()> {
 /// After a power cut, the name server starts later than the node. Past bug: the node exited with
 /// code 2, so systemd did not start it again.
 #[tokio::test]
-#[ignore = "needs unshare and ip"]
-async fn outside_a_name_that_may_resolve_later_is_no_wrong_configuration() -> Result<()> {
+#[ignore = "long, needs unshare and ip"]
+async fn a_name_that_may_resolve_later_is_no_wrong_configuration() -> Result<()> {
     for words in [
         "--address db1:9001 --bootstrap",
         "--listen db1:9001 --bootstrap",

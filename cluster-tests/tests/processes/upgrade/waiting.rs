@@ -260,6 +260,7 @@ async fn a_slow_update_runs_once() -> Result<()> {
 /// Past bug: the output of `sqlite3 .dump` could not be loaded into a cluster if clients had used
 /// request ids. The node refused the statement that creates its own table `_quire_requests`.
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "sqlite3", ignore = "needs sqlite3")]
 async fn a_dump_with_a_gate_and_request_ids_loads_again() -> Result<()> {
     let fleet = Fleet::old().await?;
     let (cluster, client) = (&fleet.cluster, fleet.cluster.client()?);
@@ -268,10 +269,7 @@ async fn a_dump_with_a_gate_and_request_ids_loads_again() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let [file, script] = ["db", "sql"].map(|name| format!("{}/{name}", dir.path().display()));
     ensure!(cluster.quire(&["dump", DATABASE, &file])?.status.success());
-    let Ok(dump) = std::process::Command::new("sqlite3").args([&file, ".dump"]).output() else {
-        eprintln!("SKIPPED: the program sqlite3 is not installed");
-        return Ok(());
-    };
+    let dump = std::process::Command::new("sqlite3").args([&file, ".dump"]).output()?;
     let dump = String::from_utf8(dump.stdout)?;
     ensure!(dump.contains("_quire_requests") && dump.contains("quire_nodes"), "{dump}");
     std::fs::write(&script, dump)?;

@@ -301,10 +301,10 @@ fn a_callback_may_call_again() {
     assert_eq!(all(&log), entries(1, 0..2));
 }
 
-/// Measures entries per second: `cargo test --release -- --ignored --nocapture log_speed`
+/// Measures entries per second: `cargo test --release -- --ignored --nocapture manual_log_speed`
 #[test]
 #[ignore = "a measurement"]
-fn log_speed() {
+fn manual_log_speed() {
     for under_way in [1, 16, 256, 4096] {
         let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::open(dir.path()).unwrap();

@@ -216,10 +216,10 @@ fn a_power_cut_loses_nothing_acknowledged_and_invents_nothing() {
     assert!(cuts > 300, "{cuts}");
 }
 
-/// Tests many more power cuts. Run with `cargo test --release -- --ignored many_power_cuts`.
+/// Tests many more power cuts. Run with `cargo test --release -- --ignored manual_many_power_cuts`.
 #[test]
 #[ignore = "a longer run"]
-fn many_power_cuts() {
+fn manual_many_power_cuts() {
     let cuts: u64 = (100..140).map(|seed| cut_everywhere(seed, 40, 8)).sum();
     assert!(cuts > 20_000, "{cuts}");
 }

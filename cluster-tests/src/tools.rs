@@ -1,0 +1,69 @@
+//! Programs of other projects that tests run. `.ci/tools` installs them.
+//!
+//! *Invariant*: a missing tool is an error. `build.rs` decides if its tests are ignored.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+
+use anyhow::{Context, Result, anyhow, ensure};
+
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+
+/// Directory of Go package sources on Debian.
+const GOPATH: &str = "/usr/share/gocode";
+
+/// Returns the program that `variable` names, or else the one that `.ci/tools` has installed.
+fn installed(variable: &str, path: &str) -> Result<PathBuf> {
+    let named = std::env::var(variable).unwrap_or_else(|_| format!("target/tools/{path}"));
+    if !named.contains('/') {
+        return Ok(named.into());
+    }
+    let program = Path::new(ROOT).join(&named);
+    ensure!(program.is_file(), "{named} is missing: run `.ci/tools full`, or set {variable}");
+    Ok(program)
+}
+
+/// Returns Python 3.13 or later, with the packages of both `requirements.txt`.
+pub fn python() -> Result<PathBuf> {
+    installed("QUIRE_TEST_PYTHON", "python/bin/python")
+}
+
+pub fn minio() -> Result<PathBuf> {
+    installed("QUIRE_TEST_MINIO", "servers/bin/minio")
+}
+
+pub fn mysql() -> Result<PathBuf> {
+    installed("QUIRE_TEST_MYSQL", "servers/bin/mysqld")
+}
+
+/// Returns the program of `clients/libsql`.
+pub fn libsql() -> Result<PathBuf> {
+    installed("QUIRE_TEST_LIBSQL", "libsql/debug/libsql-test")
+}
+
+/// Builds the program of `clients/go` once.
+pub fn go_clients() -> Result<&'static Path> {
+    static BUILT: OnceLock<Result<PathBuf>> = OnceLock::new();
+    let built = BUILT.get_or_init(|| {
+        // Several test programs may build at the same time, so each has its own copy.
+        let program = std::env::current_exe()?.with_extension("go-clients");
+        build_go(&Path::new(ROOT).join("cluster-tests/clients/go"), &program)?;
+        Ok(program)
+    });
+    built.as_deref().map_err(|error| anyhow!("{error:#}"))
+}
+
+/// Builds the Go package in `dir`. The build uses only installed packages, and no network.
+pub fn build_go(dir: &Path, program: &Path) -> Result<()> {
+    let output = Command::new("go")
+        .args(["build", "-tags", "nosqlite3", "-o"])
+        .arg(program)
+        .arg(".")
+        .current_dir(dir)
+        .envs([("GO111MODULE", "off"), ("GOPATH", GOPATH), ("GOFLAGS", ""), ("CGO_ENABLED", "0")])
+        .output()
+        .context("Go is missing: run `.ci/tools`")?;
+    ensure!(output.status.success(), "go build: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
+}
