@@ -28,7 +28,7 @@ struct Program {
 enum Command {
     /// Runs one seed of the simulation. The same seed repeats a violation.
     Sim(Seed),
-    /// Runs one drill of docs/operations.md.
+    /// Runs one drill of docs/troubleshooting.md.
     Drill {
         name: String,
         /// Uses little data, as in CI.

@@ -28,7 +28,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(1);
 /// First byte of the report of a member without the hook.
 const LACKS_HOOK: u8 = 1;
 
-const ADVICE: &str = "build such a node with the hook, as docs/http.md describes";
+const ADVICE: &str = "build such a node with the hook, as docs/changes.md describes";
 
 /// Encodes the report of a member without the hook. `recorded` is a database that records.
 fn encode(recorded: Option<&DatabaseName>) -> Bytes {

@@ -17,6 +17,7 @@ fn documents() -> Vec<PathBuf> {
         ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "schema/README.md"]
             .map(|name| root().join(name))
             .into();
+    found.extend(["go", "python"].map(|name| root().join("clients").join(name).join("README.md")));
     let mut dirs = vec![root().join("docs")];
     while let Some(dir) = dirs.pop() {
         for entry in fs::read_dir(&dir).unwrap() {
@@ -87,6 +88,16 @@ fn every_link_leads_somewhere() {
 }
 
 #[test]
+fn the_readme_links_to_every_page() {
+    let linked = links(&read(&root().join("README.md")));
+    for entry in fs::read_dir(root().join("docs")).unwrap() {
+        let entry = entry.unwrap();
+        let page = format!("docs/{}", entry.file_name().to_string_lossy());
+        assert!(entry.path().is_dir() || linked.contains(&page), "{page}");
+    }
+}
+
+#[test]
 fn the_two_commands() {
     let readme = read(&root().join("README.md"));
     let block = readme.split("```sh\n").nth(1).and_then(|rest| rest.split("```").next()).unwrap();
@@ -100,7 +111,10 @@ fn decisions_are_numbered() {
     let names = fs::read_dir(root().join("docs/decisions")).unwrap();
     let mut names: Vec<String> =
         names.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+    names.retain(|name| name != "README.md");
     names.sort();
+    let index = links(&read(&root().join("docs/decisions/README.md")));
+    assert_eq!(index, names, "docs/decisions/README.md lists each decision");
     for (number, name) in (1..).zip(&names) {
         let text = read(&root().join("docs/decisions").join(name));
         assert!(name.starts_with(&format!("{number:04}-")), "{name}");
@@ -140,7 +154,7 @@ fn the_drawn_sizes_are_the_codes() {
     let format = read(&root().join("docs/format.md"));
     let header = quire_store::pages::DeltaHeader::BYTES;
     assert!(format.contains(&format!("0{:>35}\n+---", header)), "the delta's header");
-    assert_eq!(limits::LOG_SEGMENT_BYTES, 16 << 20, "docs/format.md, docs/operations.md");
+    assert_eq!(limits::LOG_SEGMENT_BYTES, 16 << 20, "docs/format.md, docs/limits.md");
     assert_eq!(limits::ENTRY_BYTES_MAX / 16, 256 << 10, "docs/format.md, command");
     assert_eq!(limits::PEER_FRAME_BYTES_MAX, 16 << 20, "docs/format.md, peer frames");
     assert_eq!(limits::PEER_APPENDS_IN_FLIGHT_MAX, 64, "docs/format.md, channel 1");

@@ -1,4 +1,4 @@
-//! Operator drills: each causes one failure from docs/operations.md on real processes, while
+//! Operator drills: each causes one failure from docs/troubleshooting.md on real processes, while
 //! clients write. A drill checks the message that the operator sees. Then it follows the documented
 //! steps.
 //!
@@ -35,7 +35,7 @@ impl Size {
 
 macro_rules! drills {
     ($size:ident: $($name:literal => $drill:expr,)*) => {
-        /// Names of all drills, as in docs/operations.md.
+        /// Names of all drills, as in docs/troubleshooting.md.
         pub const NAMES: &[&str] = &[$($name),*];
 
         /// Runs one drill.

@@ -1,6 +1,6 @@
 //! Runs a selection of the operator drills, with little data. A drill causes one failure from
-//! docs/operations.md and follows the documented steps. `cluster-tests soak` runs all drills in
-//! full size.
+//! docs/troubleshooting.md and follows the documented steps. `cluster-tests soak` runs all drills
+//! in full size.
 
 use cluster_tests::drills::{self, Size};
 
@@ -21,7 +21,7 @@ in_ci!(import, backup_restored);
 
 #[test]
 fn the_operators_guide_lists_every_drill() {
-    let guide = include_str!("../../../docs/operations.md");
+    let guide = include_str!("../../../docs/troubleshooting.md");
     for name in drills::NAMES {
         assert!(guide.contains(&format!("`{name}`")), "{name}");
     }

@@ -61,7 +61,7 @@ pub(super) async fn turn_on(call: Call) -> Answer {
     let name = call.require_on_database(Permission::Admin).await?;
     let Kept { keep_seconds, keep_bytes } = call.read_json().await?;
     if !preupdate::IS_BUILT_IN {
-        let why = "this node was built without SQLite's preupdate hook: see docs/http.md";
+        let why = "this node was built without SQLite's preupdate hook: see docs/changes.md";
         return Err(Problem::bad("REFUSED", why));
     }
     let create =

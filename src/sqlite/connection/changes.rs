@@ -154,7 +154,7 @@ impl Connection {
         let is_on = self.stop.uncounted(|| self.unjudged(exists))?;
         if is_on && !preupdate::IS_BUILT_IN {
             let why = "this database records its changes, but this node was built without \
-                       SQLite's preupdate hook: see docs/http.md";
+                       SQLite's preupdate hook: see docs/changes.md";
             return Err(SqlError::new(ffi::SQLITE_ERROR, why));
         }
         if recorder.is_on.replace(is_on) != is_on {
