@@ -10,13 +10,13 @@ use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use crate::real_input::{printed, script};
 
-struct Up {
+pub struct Up {
     child: Child,
     out: PathBuf,
 }
 
 impl Up {
-    fn start(dir: &Path, arguments: &[&str]) -> Result<Up> {
+    pub fn start(dir: &Path, arguments: &[&str]) -> Result<Up> {
         let out = dir.join("out.txt");
         let file = std::fs::File::create(&out)?;
         let child = Command::new(program()?)
@@ -34,7 +34,7 @@ impl Up {
         std::fs::read_to_string(&self.out).unwrap_or_default()
     }
 
-    async fn wait_until_printed(&mut self, text: &str) -> Result<()> {
+    pub async fn wait_until_printed(&mut self, text: &str) -> Result<()> {
         wait_for(&format!("{text:?}"), async || {
             if let Some(status) = self.child.try_wait()? {
                 anyhow::bail!("ended ({status}):\n{}", self.printed());

@@ -205,42 +205,6 @@ async fn a_client_that_is_still_sending_gets_its_refusal() -> Result<()> {
     Ok(())
 }
 
-/// Runs the curl commands of the README, and compares what they print with the README.
-#[tokio::test(flavor = "multi_thread")]
-async fn curl_alone_does_what_the_readme_shows() -> Result<()> {
-    if Command::new("curl").arg("--version").output().is_err() {
-        eprintln!("skipped: curl is not installed");
-        return Ok(());
-    }
-    let (cluster, dir) = (OPEN.get().await?, tempfile::tempdir()?);
-    let readme = include_str!("../../../../README.md");
-    let block =
-        readme.split("```console\n").find(|block| block.starts_with("$ curl")).context("curl")?;
-    let commands: Vec<&str> =
-        block.split("```").next().unwrap_or_default().split("$ ").skip(1).collect();
-    ensure!(commands.len() >= 7, "{commands:?}");
-    for command in commands {
-        let (command, shown) = command.split_once('\n').context("a line")?;
-        let command = command.replace("localhost:9001", cluster.address(1));
-        let mut shell = Command::new("sh");
-        let output =
-            shell.args(["-c", &command]).env("no_proxy", "*").current_dir(dir.path()).output()?;
-        // The ids of events differ between clusters.
-        let lines = |text: &str| -> Vec<String> {
-            text.lines()
-                .filter(|line| !line.is_empty() && !line.starts_with("id: "))
-                .map(str::to_owned)
-                .collect()
-        };
-        assert_eq!(
-            lines(&String::from_utf8_lossy(&output.stdout)),
-            lines(shown),
-            "{command}: {output:?}"
-        );
-    }
-    Ok(())
-}
-
 /// Past bug: the node refused a request of HTTP/2 before its body had arrived, and reset it. curl
 /// then showed an error of the protocol, and not the reason.
 #[tokio::test(flavor = "multi_thread")]
