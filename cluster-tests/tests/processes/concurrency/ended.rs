@@ -11,7 +11,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::chaos::clients::{go_clients, python};
+use cluster_tests::tools::{go_clients, python};
 use cluster_tests::{Cluster, Options, PATIENCE, program, wait_for};
 use futures::stream::{self, TryStreamExt};
 use quire_client::wire::Request;
@@ -238,19 +238,11 @@ impl Program {
     }
 
     fn all(addresses: &str, dir: &Path) -> Result<Vec<Program>> {
-        let mut programs = Vec::new();
-        if let Some(program) = go_clients()? {
-            let mut command = Command::new(program);
-            command.arg(addresses).arg(dir).arg("ended");
-            programs.push(Program::start(command, GO)?);
-        }
-        if let Some(python) = python() {
-            let mut command = Command::new(python);
-            command.args(["cluster-tests/clients/python/clients.py", addresses, "ended"]);
-            command.env("PYTHONDONTWRITEBYTECODE", "1");
-            programs.push(Program::start(command, PYTHON)?);
-        }
-        Ok(programs)
+        let mut go = Command::new(go_clients()?);
+        go.arg(addresses).arg(dir).arg("ended");
+        let mut python = Command::new(python()?);
+        python.args(["-B", "cluster-tests/clients/python/clients.py", addresses, "ended"]);
+        Ok(vec![Program::start(go, GO)?, Program::start(python, PYTHON)?])
     }
 
     async fn ask(&mut self, line: &str) -> Result<String> {
@@ -489,6 +481,7 @@ async fn damage(cluster: &Cluster, rows: &[Row]) -> Result<()> {
 /// With the Go client, a failed COMMIT left the transaction open, so later acknowledged writes were
 /// lost. With the Python client, `commit()` succeeded without a request to the node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(any(lacks = "go-dqlite", lacks = "python"), ignore = "needs go-dqlite and python")]
 async fn what_is_there_is_what_the_client_was_told() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let file = dir.path().join("quire.toml");
