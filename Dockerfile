@@ -15,8 +15,8 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
-RUN cargo rustc --release --locked --bin quire -- -C target-feature=+crt-static -C strip=symbols \
-    && install -D target/release/quire /image/usr/local/bin/quire \
+RUN cargo rustc --profile dist --locked --bin quire -- -C target-feature=+crt-static -C strip=symbols \
+    && install -D target/dist/quire /image/usr/local/bin/quire \
     && install -D --mode 0644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt \
     && install --directory --owner 10001 --group 10001 --mode 0700 /image/data \
     && install --directory --mode 1777 /image/tmp
