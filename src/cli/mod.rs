@@ -9,43 +9,30 @@
 //! prints nothing, with one exception: if an application embeds a node and has set up no logging,
 //! the node prints the reason of a fatal error.
 
+mod access;
 mod api;
 mod args;
 pub mod ask;
-mod backup;
 mod bench;
-mod cert;
 mod cluster;
-mod config;
 mod credentials;
-mod database;
-mod digest;
-mod dump;
-mod health;
-mod import;
-mod local;
+mod data;
 mod logging;
-mod ports;
 mod process;
-mod projections;
-mod recover;
-mod restore;
-mod salvage;
-mod schema;
-mod serve;
-mod sessions;
+mod run;
 pub(crate) mod shell;
 pub(crate) mod table;
-mod top;
-mod up;
-mod users;
 
 use std::io::Write;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
+use access::{cert, users};
+use cluster::{digest, health, members, sessions, top};
+use data::{backup, database, dump, import, projections, restore, salvage, schema};
 use process::{CommandError, runtime};
+use run::{config, serve, up};
 
 /// Replicated SQLite: the Raft log is the write-ahead log.
 #[derive(Debug, Parser)]
@@ -79,7 +66,7 @@ enum Action {
     Restore(restore::RestoreArgs),
     /// List, add, remove and change the members of a cluster
     #[command(subcommand)]
-    Cluster(cluster::ClusterCommand),
+    Cluster(members::ClusterCommand),
     /// Create, check and print the schema updates of an application, and show their status
     #[command(subcommand)]
     Schema(schema::SchemaCommand),
@@ -136,7 +123,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
         Action::Import(args) => import::run(&args, log)?,
         Action::Backup(args) => backup::run(&args, log)?,
         Action::Restore(args) => restore::run(&args, log)?,
-        Action::Cluster(command) => cluster::run(&command, log)?,
+        Action::Cluster(command) => members::run(&command, log)?,
         Action::Schema(command) => schema::run(&command, log)?,
         Action::Sessions(args) => sessions::run(&args, log)?,
         Action::Top(args) => top::run(&args, log)?,

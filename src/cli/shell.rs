@@ -25,7 +25,7 @@ use anyhow::{Context, bail};
 use reedline::Signal;
 
 use super::args::{ServerArgs, parse_wait};
-use super::database::{self, DatabaseCommand};
+use super::data::database::{self, DatabaseCommand};
 use super::process::progress_bar;
 use super::table::{Mode, Output};
 use editor::{Names, ShellPrompt};

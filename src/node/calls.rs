@@ -24,11 +24,11 @@ use quire_base::{Executor, NodeId, address, limits};
 use quire_disk::{Disk, Room};
 use quire_store::log::{self, Log};
 
-use super::ended::{self, End};
-use super::founding::{ANSWER_MAX, Founding, FoundingState, NodeStatus};
 use super::gate::NodeGate;
-use super::identity::StoredIdentity;
-use super::losses;
+use super::recovery::ended::{self, End};
+use super::recovery::losses;
+use super::startup::founding::{ANSWER_MAX, Founding, FoundingState, NodeStatus};
+use super::startup::identity::StoredIdentity;
 
 const MEMBER: u8 = 0;
 const ASK_LEADER: u8 = 1;

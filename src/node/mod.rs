@@ -14,23 +14,13 @@
 mod calls;
 mod checkpoints;
 pub mod config;
-mod ended;
 mod error;
-mod founding;
 mod gate;
-mod identity;
 mod in_process;
-mod log_repair;
-mod losses;
-mod machine;
-pub mod offline;
-mod registration;
-pub mod salvage;
+mod memory_limit;
+mod recovery;
 pub mod security;
-mod silence;
-mod stamp;
-mod start;
-mod unsure;
+mod startup;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -67,25 +57,28 @@ use quire_store::pages::Catalog;
 
 use calls::Hooks;
 use error::{REJOIN_ADVICE, cannot_open, failed};
-use founding::Founding;
 use gate::{NodeGate, Parts, Program};
 use in_process::InProcess;
-use losses::LossWatch;
-use registration::Belonging;
-use start::{
+use recovery::losses::LossWatch;
+use recovery::{ended, losses, silence};
+use startup::checks::{
     NO_IDENTITY, at_own_address, check_log_reaches, check_not_ended, check_not_running,
     check_same_cluster, claim, covered_beyond_log, finish_install, identify, refuse_newer_formats,
 };
-use unsure::Verification;
+use startup::founding::Founding;
+use startup::registration::Belonging;
+use startup::unsure::Verification;
+use startup::{founding, log_repair, registration, unsure};
 
 pub use config::{Config, ConfigError};
 pub use error::NodeError;
-pub use founding::on_this_machine;
 pub(crate) use gate::stray_extensions;
 pub use gate::{EXTENSIONS, MODULE, read_extensions};
+pub use recovery::{offline, salvage};
+pub use startup::founding::on_this_machine;
 // Public only for tests that edit `node.toml`.
 #[doc(hidden)]
-pub use identity::StoredIdentity;
+pub use startup::identity::StoredIdentity;
 
 /// Time limit in [`Node::stop`] for making another member a voter in place of this node.
 const LEAVE_MAX: Duration = Duration::from_secs(3);
@@ -568,7 +561,7 @@ fn timeouts_of(config: &Config) -> RaftTimeouts {
 }
 
 fn memory_limit(config: &Config) -> u64 {
-    config.limits.memory.unwrap_or_else(machine::default_memory_limit)
+    config.limits.memory.unwrap_or_else(memory_limit::default_memory_limit)
 }
 
 fn member_options(config: &Config, timeouts: &RaftTimeouts) -> MemberOptions {

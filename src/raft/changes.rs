@@ -24,8 +24,8 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
+use super::codec::messages::PeerRefusal;
 use super::core::Core;
-use super::messages::PeerRefusal;
 use super::types::{Peer, TypeConfig, leading_term};
 use quire_base::planted::{Bug, planted};
 use quire_base::{Fate, MemberInfo, NodeId, Role, address, limits};

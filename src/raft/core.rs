@@ -25,8 +25,8 @@ use quire_base::{MemberInfo, NodeId, Role, limits};
 use quire_store::log::LogId;
 use quire_store::pages::Store;
 
+use super::codec::membership::Members;
 use super::machine::Machine;
-use super::membership::Members;
 use super::types::{
     Command, Membership, Metrics, Outcome, Peer, RaftOf, ServerMetrics, TypeConfig, WriteResult,
     leading_term, log_id,

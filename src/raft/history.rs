@@ -18,7 +18,7 @@ use std::io;
 use bytes::{Buf as _, BufMut as _, Bytes};
 use parking_lot::Mutex;
 
-use super::fields::{ReadFields as _, put_log_id};
+use super::codec::fields::{ReadFields as _, put_log_id};
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{Executor, NodeId};
 use quire_store::log::{Entry, EntryKind, Log, LogId};

@@ -11,7 +11,7 @@
 //! cluster sends no requests for votes, so the guard does not delay its election.
 //!
 //! *Invariant*: only this module decides if a lease from before the restart may still be valid.
-//! [`super::network`] and [`super::peers`] check the guard before they send or handle a request for
+//! [`super::transport::network`] and [`super::transport::peers`] check the guard before they send or handle a request for
 //! a vote.
 
 use std::sync::Arc;

@@ -31,16 +31,16 @@ use quire_store::pages::{
     ApplyOutcome, Catalog, Change, Changed, DeltaHeader, PagesError, Part, Place, Ready, Store,
 };
 
-use super::command::{Decoded, decode};
+use super::codec::command::{Decoded, decode};
+use super::codec::membership::{put_stored_membership, read_stored_membership};
 use super::core::members_of;
-use super::holds::PurgeHolds;
-use super::membership::{put_stored_membership, read_stored_membership};
+use super::snapshot::holds::PurgeHolds;
+use super::snapshot::view::ViewSource;
 use super::snapshot::{ReadySnapshot, SnapshotHandle};
 use super::types::{
     Applied, Outcome, RaftEntry, RaftLogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig,
     log_id, raft_log_id,
 };
-use super::view::ViewSource;
 
 /// Most entries that go to the apply worker at a time.
 const BATCH_MAX: usize = 64;

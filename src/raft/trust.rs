@@ -15,9 +15,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::{BufMut as _, Bytes};
 use parking_lot::Mutex;
 
-use super::fields::{ReadFields as _, put_log_id_option};
-use super::membership::Members;
-use super::messages::PeerRequest;
+use super::codec::fields::{ReadFields as _, put_log_id_option};
+use super::codec::membership::Members;
+use super::codec::messages::PeerRequest;
 use super::types::{VoteRequest, log_id, log_vote};
 use quire_base::NodeId;
 use quire_base::codec::{Malformed, Reader};

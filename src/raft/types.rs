@@ -16,7 +16,7 @@ use openraft::type_config::alias::{
 };
 use openraft::{EntryPayload, RaftTypeConfig, ServerState};
 
-use super::membership::{decode_membership, encode_membership};
+use super::codec::membership::{decode_membership, encode_membership};
 use super::snapshot::SnapshotHandle;
 use quire_base::Role;
 use quire_store::log;

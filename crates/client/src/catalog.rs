@@ -9,10 +9,10 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::Client;
-use super::attempt::{AttemptError, Effect, classify_failure, unexpected};
 use super::error::DriverError;
-use super::leader::Backoff;
-use super::op::Op;
+use super::retry::attempt::{AttemptError, Effect, classify_failure, unexpected};
+use super::retry::op::Op;
+use super::transport::leader::Backoff;
 use crate::wire::{
     CatalogAction, ImportAction, ImportTarget, Request, Response, Schedule, ScheduleAction,
     ScheduleStatus,

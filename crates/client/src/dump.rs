@@ -13,13 +13,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout_at};
 
 use super::Client;
-use super::address::Stream;
-use super::attempt::{AttemptError, Effect, classify_failure, unexpected};
-use super::background::callers_runtime;
-use super::call::Target;
-use super::connection::open_stream;
 use super::error::{Attempt, DriverError, Outcome};
-use super::leader::Backoff;
+use super::retry::attempt::{AttemptError, Effect, classify_failure, unexpected};
+use super::retry::call::Target;
+use super::transport::address::Stream;
+use super::transport::background::callers_runtime;
+use super::transport::connection::open_stream;
+use super::transport::leader::Backoff;
 use crate::wire::response::Digest;
 use crate::wire::{
     FilesDecoder, FilesPiece, FrameDecoder, Header, Request, Response, WireError, response,

@@ -9,10 +9,10 @@
 
 use parking_lot::Mutex;
 
-use super::connection::Connection;
 use super::error::DriverError;
-use super::op::Op;
+use super::retry::op::Op;
 use super::sql::{self, Piece, Verb};
+use super::transport::connection::Connection;
 use crate::wire::Request;
 
 const FUNCTIONS: [&str; 2] = ["last_insert_rowid", "changes"];

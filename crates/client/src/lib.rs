@@ -15,29 +15,16 @@
 //! # }
 //! ```
 //!
-//! | file | content |
+//! | module | content |
 //! |---|---|
-//! | `address` | addresses, and the trait for the network ([`Dial`]) |
-//! | `background` | the client's own thread, for tasks that outlast their caller |
-//! | `connect` | a database handle from a URL |
-//! | `connection` | one connection: a request and its answer |
+//! | `options`, `connect` | settings of a client; a database handle from a URL |
+//! | `database`, `session`, `statements` | databases, sessions, and the methods that run statements |
+//! | `transaction` | transactions, savepoints, batches, and writes that are executed once |
+//! | `types` | values, parameters, results, and rows as Rust types |
+//! | `retry` | a call with its attempts, and the decision whether it may be repeated |
+//! | `transport` | connections ([`Dial`]), their pool, and the search for the leader |
 //! | [`store`] | the saved list of servers: memory, a YAML file, an SQLite table |
-//! | `members` | the known servers, and the reason why none of them leads |
-//! | `leader` | the search for the leader, shared by all callers; updates the list of members |
-//! | `pool` | lends connections; interrupts abandoned statements |
-//! | `op`, `call` | a request, and a call with its retries |
-//! | `attempt` | decides which failed calls may be retried |
-//! | `polling` | busy-waits briefly for an answer within a transaction |
-//! | `tls` | connections with TLS (feature `tls`) |
-//! | `options` | settings of a client |
-//! | `spread` | reads served by members other than the leader |
-//! | `database`, `batch` | databases, statements, and batches of statements |
-//! | `session`, `transaction` | sessions, transactions and savepoints |
-//! | `closure` | runs the caller's closure in a transaction, and retries that transaction |
 //! | `last_writes` | checks that SQL calls `last_insert_rowid()` on the connection that inserted |
-//! | `once`, `request_id` | writes and transactions that are executed once |
-//! | `params`, `statements` | parameters, and the methods that run statements |
-//! | `rows`, `typed` | results, and rows as Rust types |
 //! | `dump` | downloads a whole database |
 //! | `catalog` | creates, renames, drops and imports databases; schedules of backups |
 //! | `blocking` | the client for programs that are not async (feature `blocking`) |
@@ -66,44 +53,26 @@ macro_rules! debug_fields {
     };
 }
 
-mod address;
-mod attempt;
-mod background;
-mod batch;
 #[cfg(feature = "blocking")]
 pub mod blocking;
-mod call;
 mod catalog;
-mod closure;
 mod connect;
-mod connection;
 mod database;
 mod dump;
 mod error;
 mod last_writes;
-mod leader;
-mod members;
 mod metrics;
-mod once;
-mod op;
 mod options;
-mod params;
-mod polling;
-mod pool;
-mod request_id;
-mod rows;
+mod retry;
 mod session;
 mod settings;
-mod spread;
 mod statements;
 pub mod store;
 #[cfg(test)]
 mod tests;
-#[cfg(feature = "tls")]
-mod tls;
 mod transaction;
-mod typed;
-mod value;
+mod transport;
+mod types;
 pub mod wire;
 
 use std::sync::Arc;
@@ -111,34 +80,34 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-pub use address::{Dial, PlainDial, Stream};
-pub use batch::{BatchResult, BatchStatement};
 pub use catalog::Import;
-pub use closure::TransactionOptions;
 pub use database::{Database, Statement};
 pub use dump::Dump;
 pub use error::{Attempt, DriverError, Outcome};
 pub use metrics::Metrics;
-pub use once::BeginOnce;
 pub use options::{Options, ReadFrom};
-#[cfg(feature = "serde_json")]
-pub use params::from_json;
-pub use params::{IntoParams, NamedParams};
-#[doc(hidden)]
-pub use polling::Polling;
 pub use quire_base::sql;
-pub use request_id::RequestId;
-pub use rows::{ExecResult, RowStream, Rows};
+pub use retry::request_id::RequestId;
 pub use session::Session;
 #[cfg(feature = "sqlite")]
 pub use store::SqliteStore;
 #[cfg(feature = "yaml")]
 pub use store::YamlStore;
 pub use store::{MemoryStore, Role, Server, ServerStore};
-#[cfg(feature = "tls")]
-pub use tls::TlsDial;
+pub use transaction::batch::{BatchResult, BatchStatement};
+pub use transaction::closure::TransactionOptions;
+pub use transaction::once::BeginOnce;
 pub use transaction::{Begin, Savepoint, Transaction};
-pub use typed::Row;
+pub use transport::address::{Dial, PlainDial, Stream};
+#[doc(hidden)]
+pub use transport::polling::Polling;
+#[cfg(feature = "tls")]
+pub use transport::tls::TlsDial;
+#[cfg(feature = "serde_json")]
+pub use types::params::from_json;
+pub use types::params::{IntoParams, NamedParams};
+pub use types::rows::{ExecResult, RowStream, Rows};
+pub use types::typed::Row;
 
 pub use crate::wire::response::{Digest, Status};
 pub use crate::wire::{DatabaseVersion, ImportTarget, Schedule, ScheduleStatus};
@@ -146,14 +115,15 @@ pub use crate::wire::{NodeInfo, SchemaNode, SchemaStatus, SessionInfo, Sessions,
 pub use quire_base::ReadLevel;
 
 use crate::wire::{Request, Response, ScheduleAction};
-use attempt::{Effect, unexpected};
-use background::Background;
-use call::{Call, Inner, Target};
-use leader::Leaders;
 use metrics::Counters;
-use op::Op;
-use pool::Pool;
 use quire_base::Freshness;
+use retry::attempt::{Effect, unexpected};
+use retry::call::{Call, Inner, Target};
+use retry::op::Op;
+use transport::address;
+use transport::background::Background;
+use transport::leader::Leaders;
+use transport::pool::Pool;
 
 /// A client of a cluster, which sends its calls to the leader. A client made by [`Client::at`]
 /// sends them to one member instead. Clones of a client share its connections. Several tokio

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::address::{Dial, PlainDial};
+use super::transport::address::{Dial, PlainDial};
 use quire_base::{Randomness, SplitMix};
 
 /// Settings of a client.

@@ -23,16 +23,18 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::attempt::{AttemptError, Effect, Fault, classify_failure, classify_fault, unexpected};
-use super::batch::{self, BatchResult};
 use super::database::{Database, Shape};
 use super::error::{Attempt, DriverError};
-use super::op::Op;
-use super::pool::Lent;
-use super::request_id::RequestId;
-use super::rows::{ExecResult, RowStream, Rows, Source};
+use super::retry::attempt::{
+    AttemptError, Effect, Fault, classify_failure, classify_fault, unexpected,
+};
+use super::retry::op::Op;
+use super::retry::request_id::RequestId;
 use super::sql::{self, Control};
 use super::statements::statement_methods;
+use super::transaction::batch::{self, BatchResult};
+use super::transport::pool::Lent;
+use super::types::rows::{ExecResult, RowStream, Rows, Source};
 use crate::wire::{self, EXTENSION_VERSION_BATCH, Params, Request, Response, code};
 
 /// Transaction that the caller has begun and not ended. The variant says how it began.

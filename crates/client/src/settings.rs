@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::attempt::{AttemptError, Effect, classify_failure, classify_fault};
-use super::connection::Connection;
+use super::retry::attempt::{AttemptError, Effect, classify_failure, classify_fault};
 use super::sql;
+use super::transport::connection::Connection;
 use crate::wire::{Params, Request, Response};
 
 #[derive(Default)]

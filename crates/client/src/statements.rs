@@ -15,7 +15,7 @@ macro_rules! statement_methods {
             $($sql: &str,)?
             params: impl $crate::IntoParams,
         ) -> Result<$crate::ExecResult, $crate::DriverError> {
-            let params = $crate::params::encode($text, params)?;
+            let params = $crate::types::params::encode($text, params)?;
             $self.run_execute($($sql,)? params).await
         }
 
@@ -25,7 +25,7 @@ macro_rules! statement_methods {
             $($sql: &str,)?
             params: impl $crate::IntoParams,
         ) -> Result<$crate::Rows, $crate::DriverError> {
-            let params = $crate::params::encode($text, params)?;
+            let params = $crate::types::params::encode($text, params)?;
             $self.run_query($($sql,)? params).await
         }
 
@@ -88,7 +88,7 @@ macro_rules! statement_methods {
             $($sql: &str,)?
             params: impl $crate::IntoParams,
         ) -> Result<$crate::RowStream<$stream>, $crate::DriverError> {
-            let params = $crate::params::encode($text, params)?;
+            let params = $crate::types::params::encode($text, params)?;
             $self.run_stream($($sql,)? params).await
         }
     };

@@ -8,14 +8,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::database::retry::{CALL_TIMEOUT, RealSleeper, Sleeper};
 use super::database::{Database, Replicated};
 use super::error::Error;
+use super::gate::join::Registration;
+use super::gate::level::{ApiExtensions, BasicApiExtensions};
+use super::gate::wait::Notify;
 use super::handle::{Cluster, Parts};
-use super::join::Registration;
-use super::level::{ApiExtensions, BasicApiExtensions};
-use super::retry::{CALL_TIMEOUT, RealSleeper, Sleeper};
 use super::schema::{Module, OWN_MODULE, Schema};
-use super::wait::Notify;
 use quire_base::DatabaseName;
 use quire_client::{Client, Options, ServerStore};
 use quire_disk::{Disk, RealDisk};

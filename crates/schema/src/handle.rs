@@ -13,16 +13,16 @@ use tokio::time::{Instant, timeout};
 
 use super::builder::{Builder, FileSystem, Opener, SchemaProvider};
 use super::database::Database;
+use super::database::retry::{Deadline, Retries, Sleeper};
+use super::database::transaction::{Work, run, run_with_retries};
 use super::error::{Context, DatabaseErrorKind, Error};
+use super::gate::join::Registration;
+use super::gate::level::{ApiExtensions, Level};
+use super::gate::status::Gate;
+use super::gate::wait::{Notify, WaitOptions, Watch, WhenBehind, pause};
 use super::gate::{Own, Tried, UNCLUSTERED, attempt, initial_row};
-use super::join::Registration;
-use super::level::{ApiExtensions, Level};
 use super::nodes;
-use super::retry::{Deadline, Retries, Sleeper};
 use super::schema::{Module, Schema};
-use super::status::Gate;
-use super::transaction::{Work, run, run_with_retries};
-use super::wait::{Notify, WaitOptions, Watch, WhenBehind, pause};
 use quire_client::{Options, ServerStore};
 use quire_disk::Disk;
 

@@ -29,24 +29,18 @@
 //! # Ok(()) }
 //! ```
 //!
-//! | file | content |
+//! | module | content |
 //! |---|---|
 //! | `builder` | the parts of a [`Cluster`] and their defaults |
 //! | `handle` | [`Cluster`]: opens the database, passes the gate, runs transactions |
-//! | `gate` | one attempt of `ensure_schema`: publish, compare, decide, migrate |
-//! | `join` | the row of a new node |
-//! | `wait` | waiting for other nodes, and waking them |
+//! | `gate` | levels, and how a node joins, publishes, waits and migrates |
 //! | [`nodes`] | the table `quire_nodes` |
-//! | `status` | the state of the gate and of the nodes, for operators |
-//! | `level` | levels and their comparison |
 //! | `schema` | the schema engine, which applies the updates |
-//! | `database`, `local` | the database: replicated, or an SQLite file (feature `local`) |
-//! | `transaction` | closures in a transaction |
+//! | `database` | the database, replicated or an SQLite file; its transactions and retries |
 //! | `tables`, `old_names` | the names of the gate's tables, now and in Quire 0.1 |
 //! | `foreign_keys` | foreign keys off and on within a migration |
 //! | `statement` | the PRAGMA or the tables in one statement |
 //! | `backup` | the copy of the database that is made before a migration |
-//! | `query`, `retry`, `error` | small queries, retries, errors |
 //!
 //! *Invariant*: a migration is committed only in a transaction that has read the same level in
 //! every node's row. If several nodes try to migrate, the database's write lock lets one run at a
@@ -61,39 +55,30 @@ mod error;
 mod foreign_keys;
 mod gate;
 mod handle;
-mod join;
-mod level;
-#[cfg(feature = "local")]
-mod local;
 pub mod nodes;
 mod old_names;
-mod query;
-mod retry;
 mod schema;
 mod statement;
-mod status;
 mod tables;
-mod transaction;
-mod wait;
 
 pub use backup::FILE as BACKUP_FILE;
 pub use builder::{
     Builder, FileSystem, LocalFileSystem, Opener, ReplicatedOpener, SchemaProvider, StandardSchema,
     fresh_schema, standard_module,
 };
+#[cfg(feature = "local")]
+pub use database::local::Local;
+pub use database::query::{config, count, set_config};
+pub use database::retry::{RETRIES_MAX, RETRY_DELAY, RealSleeper, Retries, Sleeper};
+pub use database::transaction::Work;
 pub use database::{Answer, Database, Pieces, Replicated, Tx};
 pub use error::{DatabaseError, DatabaseErrorKind, Error};
 pub use foreign_keys::foreign_keys_switch;
+pub use gate::join::{Registration, accept};
+pub use gate::level::{ApiExtensions, BasicApiExtensions, Detail, Extensions, Level};
+pub use gate::status::{Gate, NodeStatus};
+pub use gate::wait::{Notify, Polling, Signal, WaitOptions, Watch, WhenBehind};
 pub use gate::{PATCH_FILE, UNCLUSTERED};
 pub use handle::{Cluster, Exclusive, Status};
-pub use join::{Registration, accept};
-pub use level::{ApiExtensions, BasicApiExtensions, Detail, Extensions, Level};
-#[cfg(feature = "local")]
-pub use local::Local;
 pub use old_names::{OLD_NAMES_QUERY, with_present_names};
-pub use query::{config, count, set_config};
-pub use retry::{RETRIES_MAX, RETRY_DELAY, RealSleeper, Retries, Sleeper};
 pub use schema::{Change, Check, Finish, Hook, Module, Schema, Update, script, stray_files};
-pub use status::{Gate, NodeStatus};
-pub use transaction::Work;
-pub use wait::{Notify, Polling, Signal, WaitOptions, Watch, WhenBehind};

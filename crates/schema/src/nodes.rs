@@ -11,10 +11,10 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::database::Tx;
+use super::database::query::{config, count_own, execute, has_table, rows, update_one};
 use super::error::Error;
+use super::gate::level::Level;
 use super::gate::{LEVEL_COLUMNS, level_of};
-use super::level::Level;
-use super::query::{config, count_own, execute, has_table, rows, update_one};
 use quire_client::Value;
 use quire_client::params;
 

@@ -15,9 +15,9 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use super::database::query::{count, has_table, rows};
 use super::database::{Answer, Tx};
 use super::error::Error;
-use super::query::{count, has_table, rows};
 use super::tables::{self, GATE, UNUSED, ends_name};
 use quire_client::{Rows, Value, params};
 

@@ -5,8 +5,8 @@
 //! name `nodes`.
 
 use super::database::Tx;
+use super::database::query::{count, rows};
 use super::error::{DatabaseErrorKind, Error};
-use super::query::{count, rows};
 use super::statement::is_listed;
 use quire_client::{params, sql};
 

@@ -8,11 +8,11 @@
 //!
 //! *Invariant*: the cluster and the local file are never under load at the same time.
 
+mod baseline;
 mod measure;
 mod remote;
 mod report;
 mod workload;
-mod yardstick;
 
 use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};
@@ -26,14 +26,15 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use quire_base::ReadLevel;
 
 use super::args::LogArgs;
-use super::local::{self, LocalCluster};
+use super::logging;
 use super::process::{CommandError, runtime, say};
-use super::serve::StopSignals;
-use super::{logging, ports};
+use super::run::local::{self, LocalCluster};
+use super::run::ports;
+use super::run::serve::StopSignals;
+use baseline::LocalFile;
 use measure::Figures;
 use report::Measurement;
 use workload::{Case, Workload};
-use yardstick::LocalFile;
 
 /// Time limit for the start of the cluster that the benchmark creates if `--server` is not given.
 const START_MAX: Duration = Duration::from_secs(60);
@@ -234,7 +235,7 @@ async fn measure(args: &BenchArgs, addresses: &[String], scratch: &Path) -> Resu
     let mut rounds = Measurements::default();
     for round in 1..=usize::from(args.rounds) {
         let mut done: Vec<Case> = Vec::new();
-        rounds.disk.push(yardstick::fdatasync(&scratch.join("sync"))?);
+        rounds.disk.push(baseline::fdatasync(&scratch.join("sync"))?);
         for case in &cases {
             bar.set_message(format!(
                 "round {round}: {}, {} clients",

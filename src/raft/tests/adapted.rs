@@ -27,13 +27,13 @@ use openraft::type_config::TypeConfigExt;
 use openraft::{EntryPayload, OptionalSend, StorageError};
 use tokio::sync::Notify;
 
-use super::super::command;
-use super::super::holds::PurgeHolds;
 use super::super::log_store::LogStore;
 use super::super::machine::{Machine, purge};
 use super::super::snapshot::{PageRange, SnapshotHandle, SnapshotOffer, SnapshotSink};
 use super::super::types::*;
-use super::super::view::IncomingSink;
+use crate::raft::codec::command;
+use crate::raft::snapshot::holds::PurgeHolds;
+use crate::raft::snapshot::view::IncomingSink;
 use quire_base::{DatabaseName, Env, Executor};
 use quire_fake_disk::FakeDisk;
 use quire_store::log::{Log, LogId, LogOptions};

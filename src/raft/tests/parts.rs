@@ -8,10 +8,10 @@ use openraft::EntryPayload;
 use proptest::prelude::*;
 use tokio::sync::Notify;
 
-use super::super::command;
-use super::super::holds::PurgeHolds;
 use super::super::machine::Machine;
 use super::super::types::*;
+use crate::raft::codec::command;
+use crate::raft::snapshot::holds::PurgeHolds;
 use quire_base::{DatabaseId, DatabaseName, Env, Executor, Randomness, SplitMix, limits};
 use quire_fake_disk::FakeDisk;
 use quire_store::log::{Log, LogId, LogOptions};

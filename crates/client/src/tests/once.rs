@@ -2,7 +2,7 @@
 //! server that does not know ids. A repeat returns the saved result.
 
 use super::*;
-use crate::request_id::Sending;
+use crate::retry::request_id::Sending;
 use crate::wire::request::HELLO_NO_CREATE;
 use crate::wire::{EXTENSION_VERSION_ONCE, Request};
 

@@ -7,7 +7,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::error::WireError;
 use super::field::{Fields, len_u64, put_blob, put_text};
-use crate::value::Text;
+use crate::types::value::Text;
 
 /// A committed state of a database. The default differs from every real state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use super::error::WireError;
 use super::field::{Fields, WORD, len_u64, put_text};
 use super::frame::Header;
 use super::response::kind;
-use crate::value::Text;
+use crate::types::value::Text;
 
 /// Most bytes that the decoder buffers while it waits for the end of a file's name and size.
 const NAME_BYTES_MAX: usize = 4 << 10;

@@ -44,7 +44,7 @@ pub mod sessions;
 mod tests;
 pub mod value;
 
-pub use crate::value::{Text, Value, ValueRef};
+pub use crate::types::value::{Text, Value, ValueRef};
 pub use databases::{
     CatalogAction, DatabaseVersion, ImportAction, ImportTarget, Schedule, ScheduleAction,
     ScheduleStatus,

@@ -16,7 +16,7 @@ use super::error::WireError;
 use super::field::{Fields, len_u64, padding, put_blob, put_text};
 use super::frame::{self, Frame};
 use super::value::Params;
-use crate::value::Text;
+use crate::types::value::Text;
 
 pub use quire_base::{ReadLevel, Role};
 

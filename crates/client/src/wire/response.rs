@@ -15,7 +15,7 @@ use super::files::put_file_head;
 use super::frame::{self, Frame};
 use super::schema::{self, SchemaStatus};
 use super::sessions::{self, Sessions};
-use crate::value::Text;
+use crate::types::value::Text;
 
 /// Response types.
 pub mod kind {

@@ -17,7 +17,7 @@ use super::error::WireError;
 use super::field::{Fields, WORD, len_u64, padding, put_text};
 use super::frame;
 use super::response::kind;
-use crate::value::ValueRef;
+use crate::types::value::ValueRef;
 
 /// Marker of the last message.
 const DONE: u64 = u64::MAX;

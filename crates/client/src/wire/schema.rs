@@ -6,7 +6,7 @@ use bytes::{BufMut, BytesMut};
 
 use super::error::WireError;
 use super::field::{Fields, len_u64, put_text};
-use crate::value::Text;
+use crate::types::value::Text;
 
 /// Row of the table `quire_nodes`, in the response SchemaOk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

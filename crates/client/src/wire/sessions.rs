@@ -10,7 +10,7 @@ use bytes::{BufMut, BytesMut};
 use super::error::WireError;
 use super::field::{Fields, len_u64, put_text};
 use super::response::NEVER_MS;
-use crate::value::Text;
+use crate::types::value::Text;
 
 /// Session flag: a statement is running.
 pub const SESSION_RUNNING: u64 = 1;

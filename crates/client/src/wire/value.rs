@@ -14,7 +14,7 @@ use super::error::{Answer, WireError};
 use super::field::{Fields, WORD, len_u64, padding, put_blob, put_text};
 use quire_base::Fate;
 
-pub use crate::value::{Text, Value, ValueRef};
+pub use crate::types::value::{Text, Value, ValueRef};
 
 pub(super) const INTEGER: u8 = 1;
 pub(super) const FLOAT: u8 = 2;

@@ -11,48 +11,33 @@
 //!
 //! *Invariant*: a write with an id is committed at most once, and a repeat gets the first answer.
 
-#[cfg(feature = "cluster")]
-mod cluster;
 mod database;
 mod dialect;
+mod engines;
 mod error;
-#[cfg(feature = "mysql")]
-mod mysql;
 mod options;
-#[cfg(any(feature = "mysql", feature = "postgres", feature = "sqlite"))]
-mod pool;
-#[cfg(any(feature = "mysql", feature = "postgres", feature = "sqlite"))]
-mod pooled;
-#[cfg(feature = "postgres")]
-mod postgres;
-#[cfg(feature = "postgres-tls")]
-mod postgres_tls;
 mod retry;
-#[cfg(feature = "sqlite")]
-mod sqlite;
 mod statement;
-#[cfg(any(feature = "mysql-tls", feature = "postgres-tls"))]
-mod tls;
 pub(crate) mod transaction;
 mod tx;
 mod url;
 mod value;
 mod watch;
 
-#[cfg(feature = "cluster")]
-pub use cluster::Cluster;
 pub use database::{Begun, Database, Status, WriteId};
 pub use dialect::Dialect;
-pub use error::DbError;
+#[cfg(feature = "cluster")]
+pub use engines::cluster::Cluster;
 #[cfg(feature = "mysql")]
-pub use mysql::mysql;
-pub use options::PoolOptions;
+pub use engines::mysql::mysql;
 #[cfg(feature = "postgres")]
-pub use postgres::postgres;
+pub use engines::postgres::postgres;
+#[cfg(feature = "sqlite")]
+pub use engines::sqlite::sqlite;
+pub use error::DbError;
+pub use options::PoolOptions;
 pub use quire_base::{Fate, ReadLevel};
 pub use retry::Retries;
-#[cfg(feature = "sqlite")]
-pub use sqlite::sqlite;
 pub use statement::{Batch, Done, Statement};
 pub use transaction::transaction;
 pub use tx::{Access, EngineTx, Tx};

@@ -33,14 +33,14 @@ pub fn connect(url: &str, options: PoolOptions) -> Result<Arc<dyn Database>, DbE
                 ..Default::default()
             };
             let database = quire_client::Database::connect_with(url, client)?;
-            Ok(Arc::new(super::cluster::Cluster::new(database)))
+            Ok(Arc::new(super::Cluster::new(database)))
         }
         #[cfg(feature = "sqlite")]
-        "sqlite" => Ok(super::sqlite::sqlite(rest.strip_prefix("//").unwrap_or(rest), options)),
+        "sqlite" => Ok(super::sqlite(rest.strip_prefix("//").unwrap_or(rest), options)),
         #[cfg(feature = "postgres")]
-        "postgres" | "postgresql" => super::postgres::connect(url, options),
+        "postgres" | "postgresql" => super::engines::postgres::connect(url, options),
         #[cfg(feature = "mysql")]
-        "mysql" => super::mysql::connect(url, options),
+        "mysql" => super::engines::mysql::connect(url, options),
         _ => Err(DbError::Refused(
             "the URL must begin with quire://, sqlite:, postgres:// or mysql://, and the crate \
              needs the feature of that engine"

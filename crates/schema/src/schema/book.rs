@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 
 use super::update::Module;
 use crate::database::Tx;
+use crate::database::query::{execute, has_table, rows};
 use crate::error::{Context, Error};
-use crate::query::{execute, has_table, rows};
 use quire_client::params;
 
 const TABLES: [(&str, &str); 4] = [

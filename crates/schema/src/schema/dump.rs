@@ -6,10 +6,10 @@
 //! Formatting does not change what a definition means.
 
 use super::{Schema, book};
+use crate::database::query::{has_table, rows};
 use crate::database::{Database, Tx, end};
 use crate::error::{Context, Error};
 use crate::old_names::{self, with_present_names};
-use crate::query::{has_table, rows};
 use crate::tables::{BOOKKEEPING, NODES_TRIGGERS, NODES_VIEW};
 use quire_client::params;
 

@@ -5,9 +5,9 @@
 use futures::future::BoxFuture;
 
 use super::Schema;
+use crate::database::local::Local;
 use crate::database::{Database, Tx, end};
 use crate::error::{Context, Error};
-use crate::local::Local;
 
 impl Schema {
     /// Applies the updates before number `version` to an empty database in memory, and lets

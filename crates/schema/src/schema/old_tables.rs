@@ -5,10 +5,10 @@
 
 use super::update::Update;
 use super::{OWN_MODULE, Schema, book};
+use crate::database::query::rows;
 use crate::database::{Database, Tx, end};
 use crate::error::{Context, Error};
 use crate::old_names;
-use crate::query::rows;
 use crate::statement::{self, Use};
 use crate::tables::{self, GATE, UNUSED};
 use quire_client::{params, sql};

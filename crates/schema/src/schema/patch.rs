@@ -15,8 +15,8 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::script::Script;
 use super::{Change, Hook, book};
 use crate::database::Tx;
+use crate::database::query::{count_own, execute, has_table};
 use crate::error::{Context, Error};
-use crate::query::{count_own, execute, has_table};
 use quire_client::params;
 use quire_disk::{self, Disk};
 

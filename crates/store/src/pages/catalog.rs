@@ -25,16 +25,16 @@ use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseId, DatabaseName, NodeEnd, limits};
 use quire_disk::{Disk, Room};
 
+use super::checkpoint::fold::{Target, redo};
+use super::checkpoint::moves::{self, StoreMove};
+use super::checkpoint::record::{CheckpointRecord, read_record, settle_record, write_record};
 use super::error::PagesError;
-use super::fold::{Target, redo};
-use super::incoming::{Claims, remove_received};
-use super::install;
-use super::moves::{self, StoreMove};
 use super::node_wide::NodeWide;
 use super::position::{DatabaseDescription, Folded, Place, Point};
-use super::record::{CheckpointRecord, read_record, settle_record, write_record};
 use super::spill::SpillSpace;
 use super::store::Store;
+use super::transfer::incoming::{Claims, remove_received};
+use super::transfer::install;
 
 /// Page size of a new database, in bytes.
 pub const PAGE_SIZE: usize = 4096;

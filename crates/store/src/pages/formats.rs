@@ -7,7 +7,8 @@ use std::io;
 
 use quire_disk::{Disk, DiskFile};
 
-use super::{fold, install, record};
+use super::checkpoint::{fold, record};
+use super::transfer::install;
 
 /// Returns a message about the first file with a newer format, if there is one.
 pub fn newer_format(disk: &dyn Disk) -> io::Result<Option<String>> {

@@ -33,12 +33,12 @@ use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseId, DatabaseName, DeltaId, NodeEnd, limits};
 use quire_disk::Disk;
 
-use super::apply::Stage;
 use super::base::Base;
 use super::base_file::{BaseFile, pages_path, sums_path};
-use super::encoded::{Encoded, Parts};
+use super::delta::apply::Stage;
+use super::delta::encoded::{Encoded, Parts};
+use super::delta::freeze::Frozen;
 use super::error::{PagesError, Removal};
-use super::freeze::Frozen;
 use super::node_wide::NodeWide;
 use super::overlay::{Held, Overlay};
 use super::page::{Image, PageNo};

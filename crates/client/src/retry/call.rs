@@ -1,0 +1,356 @@
+//! Runs one call with all its attempts.
+//!
+//! A call that was certainly not executed is retried on the next leader until its deadline. A read
+//! is also retried when its answer is lost. A write without an answer fails with
+//! [`DriverError::OutcomeUnknown`]. It is retried only if it has a [`RequestId`].
+//!
+//! *Invariant*: a write without an id is sent again only if it was certainly not executed.
+
+use std::sync::Arc;
+
+use tokio::time::Instant;
+use tracing::Instrument as _;
+
+use super::attempt::{AttemptError, Effect, Fault, classify_failure, classify_fault, unexpected};
+use super::op::Op;
+use super::request_id::{RequestId, Sending};
+use crate::error::{DriverError, Outcome};
+use crate::last_writes::LastWrites;
+use crate::metrics::Counters;
+use crate::options::{Options, ReadFrom};
+use crate::transport::background::callers_runtime;
+use crate::transport::connection::Connection;
+use crate::transport::leader::{Backoff, Leaders};
+use crate::transport::pool::{Lent, Pool, Wanted};
+use crate::types::rows::{Collector, Rows};
+use crate::wire::{EXTENSION_VERSION_ONCE, EXTENSION_VERSION_WATCH, Response, Text};
+use quire_base::Freshness;
+
+/// State that the clones of a client share.
+pub(crate) struct Inner {
+    pub(crate) options: Arc<Options>,
+    pub(crate) target: Target,
+    pub(crate) pool: Arc<Pool>,
+    pub(crate) counters: Arc<Counters>,
+}
+
+pub(crate) enum Target {
+    Leader(Arc<Leaders>),
+    /// One member, leader or not.
+    Member(Arc<str>),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Call<'a> {
+    pub(crate) database: Option<&'a str>,
+    pub(crate) level: Freshness,
+    pub(crate) effect: Effect,
+    /// Members that may serve the call, if it is a read.
+    pub(crate) from: ReadFrom,
+    /// True when the call may leave a transaction open. Then its connection does not return to the
+    /// pool until the transaction is known to have ended.
+    pub(crate) opens_transaction: bool,
+    /// Id of a call that must be executed only once.
+    pub(crate) once: Option<&'a RequestId>,
+    /// Set when the call belongs to a [`Session`](crate::Session).
+    pub(crate) last_writes: Option<&'a LastWrites>,
+    /// Lowest version of Quire's protocol extension that the server must support. 0 allows a dqlite
+    /// server.
+    pub(crate) version_min: u64,
+    pub(crate) deadline: Instant,
+}
+
+impl<'a> Call<'a> {
+    pub(crate) fn with_id(self, once: Option<&'a RequestId>) -> Call<'a> {
+        let version_min = if once.is_some() { EXTENSION_VERSION_ONCE } else { 0 };
+        Call { once, version_min: version_min.max(self.version_min), ..self }
+    }
+
+    /// Classifies the failure of an attempt that sent nothing. If an earlier attempt with the same
+    /// id may have been executed, a final error becomes `OutcomeUnknown`.
+    fn classify_unsent(&self, failure: AttemptError) -> AttemptError {
+        match failure {
+            AttemptError::Fail(error) if self.once.is_some_and(RequestId::may_be_executed) => {
+                AttemptError::Fail(DriverError::OutcomeUnknown { cause: error.to_string() })
+            }
+            other => other,
+        }
+    }
+}
+
+fn classify_attempt(
+    effect: Effect,
+    once: Option<&Sending<'_>>,
+    code: u64,
+    message: &Text,
+) -> AttemptError {
+    match once {
+        Some(sending) => sending.judge(code, message),
+        None => classify_failure(effect, code, message),
+    }
+}
+
+fn classify_attempt_fault(
+    effect: Effect,
+    once: Option<&Sending<'_>>,
+    fault: &Fault,
+) -> AttemptError {
+    if let (Some(sending), Fault::NotSent(_)) = (once, fault) {
+        sending.note_not_executed();
+    }
+    // A call with an id can be repeated like a read.
+    let effect = if once.is_some() { Effect::Read } else { effect };
+    classify_fault(effect, fault)
+}
+
+pub(crate) enum CallAnswer {
+    /// The connection and the first message of the answer. If that message holds rows, more
+    /// messages may follow on the connection.
+    First(Lent, Response),
+    Rows(Rows),
+}
+
+impl Inner {
+    /// Runs a call and returns the first message of its answer.
+    pub(crate) async fn run(
+        &self,
+        call: Call<'_>,
+        op: &Op,
+    ) -> Result<(Lent, Response), DriverError> {
+        match self.run_until(call, op, None).await? {
+            CallAnswer::First(lent, response) => Ok((lent, response)),
+            CallAnswer::Rows(_) => Err(unexpected("rows")),
+        }
+    }
+
+    /// Runs a call and collects its rows, up to [`Options::result_bytes_max`](crate::Options).
+    pub(crate) async fn collect(&self, call: Call<'_>, op: &Op) -> Result<Rows, DriverError> {
+        match self.run_until(call, op, Some(self.options.result_bytes_max)).await? {
+            CallAnswer::Rows(rows) => Ok(rows),
+            CallAnswer::First(..) => Err(unexpected("an answer without rows")),
+        }
+    }
+
+    async fn run_until(
+        &self,
+        call: Call<'_>,
+        op: &Op,
+        collect: Option<usize>,
+    ) -> Result<CallAnswer, DriverError> {
+        callers_runtime()?;
+        op.check()?;
+        self.counters.calls.add();
+        let answer =
+            self.repeat(call, op, collect).instrument(op.span(call.database, call.effect)).await;
+        let answer = answer.map_err(|error| match error {
+            DriverError::NoLeader { .. }
+            | DriverError::TimedOut(_)
+            | DriverError::Member { .. }
+                if call.once.is_some_and(RequestId::may_be_executed) =>
+            {
+                DriverError::OutcomeUnknown { cause: error.to_string() }
+            }
+            other => other,
+        });
+        if let Err(DriverError::OutcomeUnknown { .. }) = &answer {
+            self.counters.outcomes_unknown.add();
+        }
+        answer
+    }
+
+    async fn repeat(
+        &self,
+        call: Call<'_>,
+        op: &Op,
+        collect: Option<usize>,
+    ) -> Result<CallAnswer, DriverError> {
+        if let Some(answer) = self.read_from_any(call, op, collect).await? {
+            return Ok(answer);
+        }
+        let mut backoff = Backoff::new(&self.options);
+        let mut broken = false;
+        // The leader's error message, if the last attempt found the schema gate closed.
+        let mut shut = None;
+        loop {
+            let (address, follower) = match &self.target {
+                Target::Leader(leaders) => {
+                    let found = leaders.find(call.deadline).await;
+                    (found.map_err(|error| error.because(shut.take()))?, false)
+                }
+                Target::Member(address) => (address.clone(), true),
+            };
+            let outcome = match self.attempt(&address, follower, call, op, collect).await {
+                Ok(answer) => return Ok(answer),
+                Err(AttemptError::Fail(error)) => {
+                    self.forget_leader_if_unknown(&address, &error);
+                    return Err(error);
+                }
+                Err(AttemptError::Again(outcome)) => outcome,
+            };
+            tracing::debug!(%address, %outcome, "not executed");
+            let leaders = match &self.target {
+                Target::Leader(leaders) => leaders,
+                // The connection may have broken unnoticed while it was idle in the pool. So a call
+                // to one member is retried once.
+                Target::Member(_) if matches!(outcome, Outcome::Broke(_)) && !broken => {
+                    broken = true;
+                    continue;
+                }
+                Target::Member(_) => {
+                    let attempt = crate::error::Attempt { address: address.to_string(), outcome };
+                    return Err(DriverError::Member { attempt });
+                }
+            };
+            let late = DriverError::TimedOut(format!("{address} {outcome}"));
+            shut = match &outcome {
+                Outcome::ClientsRefused(text) => Some(text.clone()),
+                _ => None,
+            };
+            leaders.demote(&address, outcome);
+            self.pool.forget(&address);
+            if Instant::now() >= call.deadline {
+                return Err(late);
+            }
+            if !backoff.wait(call.deadline).await {
+                return Err(leaders.no_leader().because(shut));
+            }
+            self.counters.retries.add();
+        }
+    }
+
+    /// Forgets the leader if `error` is `OutcomeUnknown`, so that the next call searches again.
+    pub(super) fn forget_leader_if_unknown(&self, address: &Arc<str>, error: &DriverError) {
+        if let (Target::Leader(leaders), DriverError::OutcomeUnknown { cause }) =
+            (&self.target, error)
+        {
+            leaders.demote(address, Outcome::Broke(cause.clone()));
+        }
+    }
+
+    pub(crate) async fn attempt(
+        &self,
+        address: &Arc<str>,
+        follower: bool,
+        call: Call<'_>,
+        op: &Op,
+        collect: Option<usize>,
+    ) -> Result<CallAnswer, AttemptError> {
+        let connected = self.connect(address, follower, call).await;
+        let mut lent = connected.map_err(|failure| call.classify_unsent(failure))?;
+        if let (Some(last_writes), Ok(connection)) = (call.last_writes, lent.get()) {
+            let admitted = last_writes.admit(op, connection);
+            admitted.map_err(|error| call.classify_unsent(AttemptError::Fail(error)))?;
+        }
+        let result = self.exchange(&mut lent, call, op, collect).await;
+        match result {
+            Ok(Exchanged::First(response)) => Ok(CallAnswer::First(lent, response)),
+            Ok(Exchanged::Rows(rows)) => Ok(CallAnswer::Rows(rows)),
+            Err(failure) => {
+                // After an unknown outcome or a failure that is retried, the server may have closed
+                // this connection's database. So the connection must not be reused, and `give_up`
+                // closes it. Exception: if the statement only timed out, the pool tries to
+                // interrupt it and keep the connection.
+                let unknown =
+                    matches!(failure, AttemptError::Fail(DriverError::OutcomeUnknown { .. }));
+                if unknown || matches!(failure, AttemptError::Again(_)) {
+                    lent.give_up();
+                }
+                Err(failure)
+            }
+        }
+    }
+
+    async fn exchange(
+        &self,
+        lent: &mut Lent,
+        call: Call<'_>,
+        op: &Op,
+        collect: Option<usize>,
+    ) -> Result<Exchanged, AttemptError> {
+        let sending = call.once.map(Sending::new);
+        let once = sending.as_ref();
+        let faulty = |fault: Fault| classify_attempt_fault(call.effect, once, &fault);
+        let failed = |code, message: &Text| classify_attempt(call.effect, once, code, message);
+        let connection = lent.get().map_err(faulty)?;
+        if call.opens_transaction {
+            connection.set_in_transaction(true);
+        }
+        match op.perform(connection, once, call.deadline).await.map_err(faulty)? {
+            Response::Failure { code, message } => Err(failed(code, &message)),
+            Response::Rows(body) if let Some(bytes_max) = collect => {
+                let mut collector = Collector::new(bytes_max);
+                let mut next = Response::Rows(body);
+                loop {
+                    let done = match next {
+                        Response::Rows(body) => collector.add(&body),
+                        Response::Failure { code, message } => return Err(failed(code, &message)),
+                        _ => Err(unexpected("no rows")),
+                    };
+                    if done.map_err(AttemptError::Fail)? {
+                        return Ok(Exchanged::Rows(collector.into_rows()));
+                    }
+                    next = connection.response(call.deadline).await.map_err(faulty)?;
+                }
+            }
+            response => Ok(Exchanged::First(response)),
+        }
+    }
+
+    /// Returns a connection that meets the call's requirements. Sends nothing of the call itself.
+    async fn connect(
+        &self,
+        address: &Arc<str>,
+        follower: bool,
+        call: Call<'_>,
+    ) -> Result<Lent, AttemptError> {
+        let Call { database, level, deadline, .. } = call;
+        let wanted = Wanted { address, database, level, follower };
+        let slot = self.pool.slot(wanted, deadline).await;
+        let mut slot = slot.map_err(AttemptError::Fail)?;
+        let connection = match slot.take_idle() {
+            Some(connection) => connection,
+            None => {
+                let dialled = deadline.min(Instant::now() + self.options.dial_timeout);
+                let (options, counters) = (&self.options, &self.counters);
+                let dialled = Connection::dial(options, address, follower, counters, dialled).await;
+                dialled.map_err(AttemptError::Again)?
+            }
+        };
+        let mut lent = slot.lend(connection);
+        let faulty = |fault: Fault| classify_fault(Effect::Read, &fault);
+        let connection = lent.get().map_err(faulty)?;
+        // If the database was renamed after an earlier attempt, a new one would not know the id.
+        let create = self.options.create && !call.once.is_some_and(RequestId::may_be_executed);
+        let answer = connection.prepare_for(database, level, create, deadline).await;
+        let failure = match answer.map_err(faulty)? {
+            None if !connection.supports_version(call.version_min) => {
+                let what = match call.version_min {
+                    EXTENSION_VERSION_ONCE => "request ids",
+                    EXTENSION_VERSION_WATCH => "watches and batches with queries (Quire 0.11)",
+                    _ => "batches with a request id or a number of rows",
+                };
+                let text = format!("{address} does not know {what}; nothing was sent");
+                AttemptError::Fail(DriverError::Invalid(text))
+            }
+            // A follower refuses most settings.
+            None if !follower && self.pool.settings.are_newer_than(connection) => {
+                match Box::pin(self.pool.settings.repeat_on(connection, deadline)).await {
+                    Ok(()) => return Ok(lent),
+                    Err(failure) => failure,
+                }
+            }
+            None => return Ok(lent),
+            Some(Response::Failure { code, message }) => {
+                classify_failure(Effect::Read, code, &message)
+            }
+            Some(_) => AttemptError::Fail(unexpected("another answer to Open")),
+        };
+        lent.discard();
+        Err(failure)
+    }
+}
+
+enum Exchanged {
+    First(Response),
+    Rows(Rows),
+}

@@ -1,0 +1,131 @@
+//! Transactions as closures. `Ok` commits. `Err` rolls back, and so does dropping the future. If
+//! the caller allows it, a closure runs again after a temporary failure.
+//!
+//! A closure receives its [`Transaction`] by value, so its future borrows nothing from this module
+//! and can be spawned. When the closure drops the `Transaction`, the drop hands the open
+//! transaction back to this module, which then commits or rolls back.
+//!
+//! *Invariant*: a closure runs again only if its transaction was not committed. It never runs
+//! again after [`DriverError::OutcomeUnknown`].
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::{Begin, ClosureTransaction, Transaction};
+use crate::database::Database;
+use crate::error::DriverError;
+use crate::transport::leader::Backoff;
+
+/// Settings of [`Database::transaction_with`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TransactionOptions {
+    /// Time at which the transaction takes its locks.
+    pub begin: Begin,
+    /// Maximum number of retries of the closure; the default is 0. The closure runs again after
+    /// SQLITE_BUSY and SQLITE_BUSY_SNAPSHOT, and when the leader is lost before the commit. A retry
+    /// also repeats what the closure does outside the database.
+    pub retries_max: u32,
+}
+
+impl Database {
+    /// Runs a closure in a transaction. `Ok` commits. `Err` rolls back, and so does dropping the
+    /// future. The closure may also end the transaction itself.
+    ///
+    /// ```no_run
+    /// # async fn example(shop: quire_client::Database) -> Result<(), quire_client::DriverError> {
+    /// use quire_client::params;
+    ///
+    /// shop.transaction(|mut tx| async move {
+    ///     tx.execute("UPDATE account SET sum = sum - 5 WHERE id = ?", params![1]).await?;
+    ///     tx.execute("UPDATE account SET sum = sum + 5 WHERE id = ?", params![2]).await
+    /// })
+    /// .await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// The closure's error, after a rollback. [`DriverError::OutcomeUnknown`]: the transaction may
+    /// be committed or not. After any other error of the driver it is not committed.
+    pub async fn transaction<T, E, F>(&self, work: impl FnOnce(Transaction) -> F) -> Result<T, E>
+    where
+        E: From<DriverError>,
+        F: Future<Output = Result<T, E>>,
+    {
+        let (result, _) = self.run_once(Begin::Deferred, work).await;
+        result
+    }
+
+    /// Runs a closure like [`Database::transaction`], with options. Returns the last run's result.
+    pub async fn transaction_with<T, E, F>(
+        &self,
+        options: TransactionOptions,
+        mut work: impl FnMut(Transaction) -> F,
+    ) -> Result<T, E>
+    where
+        E: From<DriverError>,
+        F: Future<Output = Result<T, E>>,
+    {
+        let inner = &self.client().inner;
+        let mut backoff = Backoff::new(&inner.options);
+        let mut runs = 0;
+        loop {
+            let (result, worth_repeating) = self.run_once(options.begin, &mut work).await;
+            if result.is_ok() || !worth_repeating || runs >= options.retries_max {
+                return result;
+            }
+            runs += 1;
+            if !backoff.wait(Instant::now() + self.call_timeout()).await {
+                return result;
+            }
+            inner.counters.transaction_retries.add();
+            tracing::debug!(runs, "a transaction is tried again");
+        }
+    }
+
+    /// Runs a closure once. Returns its result, and true when another run may succeed.
+    async fn run_once<T, E, F>(
+        &self,
+        begin: Begin,
+        work: impl FnOnce(Transaction) -> F,
+    ) -> (Result<T, E>, bool)
+    where
+        E: From<DriverError>,
+        F: Future<Output = Result<T, E>>,
+    {
+        let (transaction, owner) = match self.begin_with(begin).await {
+            Ok(transaction) => transaction.lend(),
+            Err(error) => {
+                let busy = error.is_busy();
+                return (Err(error.into()), busy);
+            }
+        };
+        let done = work(transaction).await;
+        let mut transaction = match take(&owner) {
+            ClosureTransaction::Back(transaction) => *transaction,
+            ClosureTransaction::Ended => return (done, false),
+            ClosureTransaction::Out => {
+                let text = "a closure returned and kept its transaction, which is not committed";
+                let kept = |_| Err(DriverError::Invalid(text.to_owned()).into());
+                return (done.and_then(kept), false);
+            }
+        };
+        let failed = match done {
+            Ok(value) => match transaction.end().await {
+                Ok(()) => return (Ok(value), false),
+                Err(error) => error.into(),
+            },
+            Err(error) => error,
+        };
+        let worth_repeating = transaction.is_worth_repeating();
+        // If the rollback fails, the server rolls back when the connection closes.
+        if let Err(error) = transaction.rollback().await {
+            tracing::debug!(%error, "a transaction was ended by closing its connection");
+        }
+        (Err(failed), worth_repeating)
+    }
+}
+
+pub(crate) fn take(owner: &Mutex<ClosureTransaction>) -> ClosureTransaction {
+    std::mem::replace(&mut *owner.lock(), ClosureTransaction::Out)
+}

@@ -1,0 +1,178 @@
+//! Writes and transactions that are executed once, however often they are sent. Each has a
+//! [`RequestId`], and the server stores the result under this id.
+//!
+//! *Invariant*: a call with an id fails with [`DriverError::OutcomeUnknown`] in only three cases:
+//! its deadline has passed, the server has forgotten the id, or a retry cannot be sent. The call is
+//! never sent to a server that does not support request ids.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::closure::take;
+use super::{Begin, ClosureTransaction, Transaction};
+use crate::Client;
+use crate::database::{Database, Shape, refuse_control};
+use crate::error::DriverError;
+use crate::retry::attempt::Effect;
+use crate::retry::op::Op;
+use crate::retry::request_id::RequestId;
+use crate::transport::leader::Backoff;
+use crate::types::params::{IntoParams, encode};
+use crate::types::rows::{ExecResult, Rows};
+use quire_base::Fate;
+
+/// Result of [`Database::begin_once`].
+#[derive(Debug)]
+pub enum BeginOnce {
+    /// The transaction has begun. [`Transaction::commit_with`] ends it.
+    Begun(Transaction),
+    /// A transaction with this id was committed before. Holds the bytes that were passed to its
+    /// `commit_with`.
+    AlreadyCommitted(Vec<u8>),
+}
+
+impl Client {
+    /// Makes a new id of 16 random bytes.
+    pub fn request_id(&self) -> RequestId {
+        let random = &self.inner.options.random;
+        let (low, high) = (random.next_u64(), random.next_u64());
+        let bytes = (u128::from(high) << 64 | u128::from(low)).to_le_bytes();
+        RequestId::given(bytes, Duration::ZERO)
+    }
+}
+
+impl Database {
+    /// Returns a new id if [`crate::Options::request_ids`] is set and the statement can have one.
+    pub(crate) fn own_id(&self, sql: &str, effect: Effect) -> Option<RequestId> {
+        const VERBS_WITH_ID: &[&str] =
+            &["INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "CREATE", "ALTER", "DROP"];
+        let carries =
+            || VERBS_WITH_ID.contains(&crate::sql::operation(sql).to_ascii_uppercase().as_str());
+        let asked = self.client().inner.options.request_ids && effect == Effect::Write;
+        (asked && carries()).then(|| self.client().request_id())
+    }
+
+    /// Runs one statement once per id. A later call with the same id returns the first call's
+    /// result.
+    ///
+    /// # Errors
+    ///
+    /// After an error of SQLite the statement has changed nothing, and another call with the same
+    /// id runs it again. The exception is a statement with `OR FAIL` that changed rows before the
+    /// error. Those changes stay, and another call with the same id returns the same error. After
+    /// [`DriverError::OutcomeUnknown`] at the deadline, call again with the same id.
+    pub async fn execute_once(
+        &self,
+        id: &RequestId,
+        sql: &str,
+        params: impl IntoParams,
+    ) -> Result<ExecResult, DriverError> {
+        let op = Op::Exec(sql.into(), encode(sql, params)?);
+        let call = self.call(check_one(sql)?, false).with_id(Some(id));
+        let (_lent, response) = self.client().inner.run(call, &op).await?;
+        ExecResult::from_response(&response)
+    }
+
+    /// Runs a statement with `RETURNING` once per id, with the rules of [`Database::execute_once`].
+    /// The rows may have 64 KiB at most.
+    pub async fn query_once(
+        &self,
+        id: &RequestId,
+        sql: &str,
+        params: impl IntoParams,
+    ) -> Result<Rows, DriverError> {
+        let op = Op::Query(sql.into(), encode(sql, params)?);
+        let call = self.call(check_one(sql)?, false).with_id(Some(id));
+        self.client().inner.collect(call, &op).await
+    }
+
+    /// Begins a transaction, unless one with this id was committed before.
+    ///
+    /// # Errors
+    ///
+    /// After any error no transaction has begun.
+    pub async fn begin_once(&self, id: &RequestId, begin: Begin) -> Result<BeginOnce, DriverError> {
+        Transaction::begin_once(self.session(), begin, id).await
+    }
+
+    /// Runs a closure in a transaction that is committed once per id. The server stores the
+    /// closure's result. A later call with the same id returns that result without running the
+    /// closure.
+    ///
+    /// The transaction takes the write lock at once. If the connection or the leader is lost before
+    /// the commit, the closure runs again.
+    ///
+    /// # Errors
+    ///
+    /// The closure's error, after a rollback. [`DriverError::OutcomeUnknown`] at the deadline: call
+    /// again with the same id.
+    pub async fn transaction_once<E, F>(
+        &self,
+        id: &RequestId,
+        mut work: impl FnMut(Transaction) -> F,
+    ) -> Result<Vec<u8>, E>
+    where
+        E: From<DriverError>,
+        F: Future<Output = Result<Vec<u8>, E>>,
+    {
+        let deadline = Instant::now() + self.call_timeout();
+        let mut backoff = Backoff::new(&self.client().inner.options);
+        let mut doubt = None;
+        loop {
+            let transaction = match self.begin_once(id, Begin::Immediate).await {
+                Ok(BeginOnce::Begun(transaction)) => {
+                    // The server began the transaction, so no earlier COMMIT was executed.
+                    doubt = None;
+                    transaction
+                }
+                Ok(BeginOnce::AlreadyCommitted(outcome)) => return Ok(outcome),
+                // If an earlier COMMIT had an unknown outcome, `doubt` holds that error. Return it,
+                // because the transaction may be committed.
+                Err(error) => return Err(doubt.unwrap_or(error).into()),
+            };
+            let (transaction, owner) = transaction.lend();
+            let done = work(transaction).await;
+            let mut transaction = match take(&owner) {
+                ClosureTransaction::Back(transaction) => *transaction,
+                ClosureTransaction::Ended | ClosureTransaction::Out => {
+                    let text = "the closure of transaction_once() must let its transaction go";
+                    return Err(done.err().unwrap_or(DriverError::Invalid(text.to_owned()).into()));
+                }
+            };
+            let error = match done {
+                Ok(outcome) => match transaction.end_with(&outcome).await {
+                    Ok(()) => return Ok(outcome),
+                    Err(error) => error,
+                },
+                Err(error) if !transaction.is_worth_repeating() => return Err(error),
+                Err(error) => {
+                    if !backoff.wait(deadline).await {
+                        return Err(error);
+                    }
+                    continue;
+                }
+            };
+            let again = [Fate::RetryHere, Fate::RetryElsewhere, Fate::OutcomeUnknown];
+            if !again.contains(&error.fate()) || !backoff.wait(deadline).await {
+                return Err(error.into());
+            }
+            if error.fate() == Fate::OutcomeUnknown {
+                doubt = Some(error);
+            }
+        }
+    }
+}
+
+/// Checks that the text is one statement that neither begins nor ends a transaction.
+fn check_one(sql: &str) -> Result<Effect, DriverError> {
+    let Shape { effect, controls } = Shape::of(sql);
+    if controls {
+        return Err(refuse_control());
+    }
+    if effect == Effect::Script {
+        let text = "a request id goes with one statement, or with a transaction";
+        return Err(DriverError::Invalid(text.to_owned()));
+    }
+    Ok(effect)
+}

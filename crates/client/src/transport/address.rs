@@ -1,0 +1,81 @@
+//! Addresses of servers: `host:port`, `/path/of/socket`, `unix:path`, or an abstract name `@name`.
+//!
+//! [`Dial`] hides the network, so that a test or a TLS wrapper can replace it.
+//!
+//! *Invariant*: the client compares and shows an address exactly as it was given.
+
+use std::any::Any;
+use std::io;
+
+use futures_util::future::BoxFuture;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+#[cfg(unix)]
+use tokio::net::UnixStream;
+
+use crate::error::DriverError;
+use quire_base::address::{Kind, check_listen};
+
+/// A connection that reads and writes.
+pub trait Stream: AsyncRead + AsyncWrite + Send + Sync + Unpin + Any {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin + Any> Stream for T {}
+
+/// Connects to servers.
+pub trait Dial: Send + Sync {
+    /// Connects to an address. The caller limits the time.
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>>;
+
+    /// Returns true when connections work only in the tokio runtime from which the client is
+    /// called, as with a simulated network. The client then runs its background tasks in that
+    /// runtime, and not on a thread of its own.
+    fn needs_callers_runtime(&self) -> bool {
+        false
+    }
+}
+
+/// TCP and Unix sockets in plain text.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PlainDial;
+
+impl Dial for PlainDial {
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
+        Box::pin(async move {
+            Ok(match Kind::of(address) {
+                Kind::Tcp => {
+                    let stream = TcpStream::connect(address).await?;
+                    stream.set_nodelay(true)?;
+                    Box::new(stream) as Box<dyn Stream>
+                }
+                #[cfg(unix)]
+                Kind::Path(path) => Box::new(UnixStream::connect(path).await?),
+                #[cfg(unix)]
+                Kind::Abstract(name) => Box::new(UnixStream::connect(format!("\0{name}")).await?),
+                #[cfg(not(unix))]
+                Kind::Path(_) | Kind::Abstract(_) => {
+                    return Err(io::Error::other("only Unix has sockets with a path"));
+                }
+            })
+        })
+    }
+}
+
+/// Refuses a malformed address, so that a typo is reported before any attempt to connect.
+pub(crate) fn check(address: &str) -> Result<(), DriverError> {
+    check_listen(address).map_err(DriverError::Invalid)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::check;
+
+    #[test]
+    fn addresses() {
+        for good in ["127.0.0.1:9001", "db.example:1", "[::1]:9001", "/run/q", "unix:q", "@q"] {
+            assert!(check(good).is_ok(), "{good}");
+        }
+        for bad in ["", "localhost", ":9001", "a:b", "a:70000", "@", "unix:"] {
+            assert!(check(bad).is_err(), "{bad}");
+        }
+    }
+}

@@ -1,0 +1,486 @@
+//! One connection to one server. It sends a request and reads the answer. After a failure, a
+//! [`Fault`] tells the caller whether the request may have been executed.
+//!
+//! A connection remembers its state on the server: the open database, the read level, the prepared
+//! statements. So the pool can lend a connection that already fits a call.
+//!
+//! *Invariant*: an answer is *pending* from the sending of its request until its last message is
+//! read. While an answer is pending, only an Interrupt request may be sent, and no other caller
+//! gets the connection. The one exception is a statement with a request id: the id and the
+//! statement are two requests that are sent together.
+
+use std::collections::VecDeque;
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::BytesMut;
+use futures_util::FutureExt;
+use futures_util::future::{Either, select};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::runtime;
+use tokio::time::{Instant, Sleep, sleep_until, timeout_at};
+
+use super::address::Stream;
+use super::background::callers_runtime;
+use super::polling::Polling;
+use crate::error::Outcome;
+use crate::metrics::{Counters, OpenMark};
+use crate::options::Options;
+use crate::retry::attempt::Fault;
+use crate::retry::request_id::Sending;
+use crate::wire::request::{HELLO_FOLLOWER_READS, HELLO_NO_CREATE, HELLO_NO_TIME_LIMIT};
+use crate::wire::{
+    EXTENSION_VERSION, End, Frame, FrameDecoder, Handshake, Request, Response, Text, WireError,
+    code,
+};
+use quire_base::{Freshness, limits};
+
+/// A server's answer to the Hello request, which asks for Quire's extension of the dqlite protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Extension {
+    NotAsked,
+    Absent,
+    /// The server knows this version of Quire's own requests.
+    Present(u64),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Prepared {
+    pub(crate) sql: Arc<str>,
+    pub(crate) id: u32,
+    pub(crate) params: u64,
+}
+
+pub(crate) struct Connection {
+    /// Number that no other connection of this process has.
+    number: u64,
+    address: Arc<str>,
+    /// The runtime that dialled the connection. The stream works only while this runtime runs.
+    runtime: Option<runtime::Id>,
+    stream: Box<dyn Stream>,
+    decoder: FrameDecoder,
+    out: BytesMut,
+    /// Number of pending answers, including one that was read in part.
+    pending_answers: usize,
+    /// True when the last request is a statement and was sent completely. An Interrupt request can
+    /// then stop that statement.
+    interruptible: bool,
+    /// True when an answer missed its deadline. The answer may still come.
+    answer_overdue: bool,
+    in_transaction: bool,
+    /// Generation of the client's `Settings` that this connection has.
+    pub(crate) settings: u64,
+    /// True when this connection may read from a server that is not the leader. The Hello request
+    /// sends this as a flag.
+    follower: bool,
+    /// True when Open may create a database. The Hello request sends this as a flag.
+    create: bool,
+    database: Option<(String, u32)>,
+    extension: Extension,
+    level: Freshness,
+    /// Prepared statements, least recently used first.
+    statements: VecDeque<Prepared>,
+    last_answer_at: Instant,
+    /// Timer for the deadline of the next answer. It is reused, because resetting a timer is cheap
+    /// and adding a new timer would wake the runtime.
+    timer: Pin<Box<Sleep>>,
+    polling: Polling,
+    _open: OpenMark,
+}
+
+const STATEMENTS_MAX: usize = 64;
+
+/// Maximum age of the last answer on a connection when the client sends a request id.
+///
+/// The server refuses a request id that is too old. It cannot know how long a request was delayed
+/// in the network. So it adds the time since its last answer on this connection to the id's age.
+/// After a long pause, even a new id could seem too old. The client then first sends a Leader
+/// request, only to get a recent answer.
+const ID_AFTER_ANSWER_MAX: Duration = Duration::from_secs(1);
+
+/// Decodes a message. The second value says if more messages of the same answer follow.
+fn decode(frame: &Frame) -> Result<(Response, End), WireError> {
+    let response = Response::decode(frame)?;
+    let end = match &response {
+        Response::Rows(body) => End::of(body)?,
+        _ => End::Done,
+    };
+    Ok((response, end))
+}
+
+/// Connects to an address. Also returns the bytes that must be sent before the first request.
+pub(crate) async fn open_stream(
+    options: &Options,
+    address: &str,
+    deadline: Instant,
+) -> Result<(Box<dyn Stream>, BytesMut), Outcome> {
+    let began = Instant::now();
+    let open = async {
+        let mut stream = options.dial.dial(address).await?;
+        let mut unsent = BytesMut::from(&Handshake::Current.bytes()[..]);
+        if let Some(token) = &options.token {
+            send_token(&mut *stream, unsent.split(), token).await?;
+        }
+        Ok::<_, io::Error>((stream, unsent))
+    };
+    match timeout_at(deadline, open).await {
+        Ok(Ok(opened)) => Ok(opened),
+        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => Err(Outcome::Refused),
+        Ok(Err(error)) => Err(Outcome::Unreachable(error.to_string())),
+        Err(_) => Err(Outcome::TimedOut(deadline.saturating_duration_since(began))),
+    }
+}
+
+/// Sends `out` and the token. Fails if the server knows no tokens.
+async fn send_token(stream: &mut dyn Stream, mut out: BytesMut, token: &str) -> io::Result<()> {
+    Request::Auth { token: token.trim().into() }.encode(&mut out).map_err(io::Error::other)?;
+    stream.write_all(&out).await?;
+    stream.flush().await?;
+    let mut expected = BytesMut::new();
+    Response::Empty.encode(&mut expected).map_err(io::Error::other)?;
+    let mut answer = vec![0; expected.len()];
+    stream.read_exact(&mut answer).await?;
+    match answer == expected {
+        true => Ok(()),
+        false => Err(io::Error::other("the server knows no tokens: it runs an earlier version")),
+    }
+}
+
+impl Connection {
+    /// Connects to an address. The handshake is sent together with the first request.
+    pub(crate) async fn dial(
+        options: &Options,
+        address: &Arc<str>,
+        follower: bool,
+        counters: &Counters,
+        deadline: Instant,
+    ) -> Result<Box<Connection>, Outcome> {
+        let (stream, out) = open_stream(options, address, deadline).await?;
+        static DIALLED: AtomicU64 = AtomicU64::new(0);
+        Ok(Box::new(Connection {
+            number: DIALLED.fetch_add(1, Ordering::Relaxed),
+            address: address.clone(),
+            runtime: callers_runtime().ok(),
+            stream,
+            decoder: FrameDecoder::new(limits::FRAME_BYTES_MAX),
+            out,
+            pending_answers: 0,
+            interruptible: false,
+            answer_overdue: false,
+            in_transaction: false,
+            settings: 0,
+            follower,
+            create: true,
+            database: None,
+            extension: Extension::NotAsked,
+            level: Freshness::default(),
+            statements: VecDeque::new(),
+            last_answer_at: Instant::now(),
+            timer: Box::pin(sleep_until(deadline)),
+            polling: Polling::default(),
+            _open: OpenMark::new(counters),
+        }))
+    }
+
+    pub(crate) fn number(&self) -> u64 {
+        self.number
+    }
+
+    pub(crate) fn address(&self) -> &Arc<str> {
+        &self.address
+    }
+
+    pub(crate) fn runtime(&self) -> Option<runtime::Id> {
+        self.runtime
+    }
+
+    pub(crate) fn database(&self) -> Option<&str> {
+        self.database.as_ref().map(|(name, _)| name.as_str())
+    }
+
+    pub(crate) fn level(&self) -> Freshness {
+        self.level
+    }
+
+    /// Returns true while an answer is pending.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.pending_answers > 0
+    }
+
+    pub(crate) fn database_id(&self) -> u32 {
+        self.database.as_ref().map_or(0, |(_, id)| *id)
+    }
+
+    pub(crate) fn set_in_transaction(&mut self, open: bool) {
+        self.in_transaction = open;
+    }
+
+    pub(super) fn is_follower(&self) -> bool {
+        self.follower
+    }
+
+    /// True when [`Connection::interrupt`] can end the statement and no transaction is open.
+    pub(super) fn is_interruptible(&self) -> bool {
+        self.is_busy() && self.interruptible && !self.in_transaction
+    }
+
+    pub(super) fn is_late(&self) -> bool {
+        self.answer_overdue
+    }
+
+    /// Returns true when another caller can use the connection: no transaction is open, no answer
+    /// is pending and no bytes are left.
+    pub(super) fn is_reusable(&self) -> bool {
+        !self.is_busy() && !self.in_transaction && self.decoder.buffered_bytes() == 0
+    }
+
+    /// Returns false when the server closed the idle connection or sent unexpected bytes.
+    pub(super) fn is_alive(&mut self) -> bool {
+        let mut buffer = [0; 1];
+        self.stream.read(&mut buffer).now_or_never().is_none()
+    }
+
+    /// Sends a request and reads the first message of its answer. Only an answer with rows can have
+    /// further messages.
+    pub(crate) async fn request(
+        &mut self,
+        request: &Request,
+        deadline: Instant,
+    ) -> Result<Response, Fault> {
+        self.send(&[request], deadline).await?;
+        self.response(deadline).await
+    }
+
+    /// Sends a statement together with its request id, and reads the first message of its answer.
+    pub(crate) async fn request_once(
+        &mut self,
+        sending: &Sending<'_>,
+        request: &Request,
+        deadline: Instant,
+    ) -> Result<Response, Fault> {
+        if self.last_answer_at.elapsed() > ID_AFTER_ANSWER_MAX {
+            let asked = self.request(&Request::Leader, deadline).await;
+            asked.map_err(|fault| Fault::NotSent(fault.cause().to_owned()))?;
+        }
+        let (database, age_ms) = (u64::from(self.database_id()), sending.note_sent());
+        let named = Request::RequestId { database, id: sending.bytes(), age_ms };
+        self.send(&[&named, request], deadline).await?;
+        if self.response(deadline).await? != Response::Empty {
+            return Err(Fault::Lost("the server broke the protocol: an id refused".to_owned()));
+        }
+        self.response(deadline).await
+    }
+
+    /// Sends requests. Each adds a pending answer, even if this future is dropped halfway.
+    async fn send(&mut self, requests: &[&Request], deadline: Instant) -> Result<(), Fault> {
+        if self.is_busy() && !matches!(requests, [Request::Interrupt { .. }]) {
+            return Err(Fault::NotSent("an earlier answer was not read".to_owned()));
+        }
+        callers_runtime().map_err(|error| Fault::NotSent(error.to_string()))?;
+        self.pending_answers += requests.len();
+        self.interruptible = false;
+        for request in requests {
+            let encoded = request.encode(&mut self.out);
+            encoded.map_err(|error| Fault::NotSent(error.to_string()))?;
+        }
+        // A server executes only whole frames, so nothing runs before the last byte is written.
+        match timeout_at(deadline, self.stream.write_all(&self.out)).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => return Err(Fault::NotSent(error.to_string())),
+            Err(_) => return Err(Fault::NotSent("the server takes no bytes".to_owned())),
+        }
+        self.out.clear();
+        // A wrapping stream such as TLS may still hold bytes.
+        match timeout_at(deadline, self.stream.flush()).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => return Err(Fault::Lost(error.to_string())),
+            Err(_) => return Err(Fault::Lost("the server takes no bytes".to_owned())),
+        }
+        // Only requests that run statements count as interruptible. `interrupt` discards answers
+        // until it reads Empty, the answer to Interrupt. Other requests may be answered with Empty
+        // too, which would end that loop too early. And the answer to Prepare must not be
+        // discarded: it has the id of a statement that the server keeps.
+        self.interruptible = matches!(
+            requests.last(),
+            Some(
+                Request::Exec { .. }
+                    | Request::ExecSql { .. }
+                    | Request::Query { .. }
+                    | Request::QuerySql { .. }
+                    | Request::Batch { .. }
+            )
+        );
+        Ok(())
+    }
+
+    /// Returns true when the server supports `version` of Quire's protocol extension. Version 0 is
+    /// the plain dqlite protocol, which every server supports.
+    pub(crate) fn supports_version(&self, version: u64) -> bool {
+        version == 0 || matches!(self.extension, Extension::Present(known) if known >= version)
+    }
+
+    fn hello(&self) -> Request {
+        let flags = if self.follower { HELLO_FOLLOWER_READS } else { 0 };
+        let flags = if self.create { flags } else { flags | HELLO_NO_CREATE };
+        Request::Hello { version: EXTENSION_VERSION, flags }
+    }
+
+    /// Makes the request that exempts the open transaction from the server's time limits. Returns
+    /// `None` if the server does not know Hello.
+    pub(crate) fn exemption(&self) -> Option<Request> {
+        match (&self.extension, self.hello()) {
+            (Extension::Present(_), Request::Hello { version, flags }) => {
+                Some(Request::Hello { version, flags: flags | HELLO_NO_TIME_LIMIT })
+            }
+            _ => None,
+        }
+    }
+
+    /// Reads the next message of the pending answers. Dropping this future loses no message.
+    pub(crate) async fn response(&mut self, deadline: Instant) -> Result<Response, Fault> {
+        if !self.is_busy() {
+            return Err(Fault::Lost("the server broke the protocol: no more rows".to_owned()));
+        }
+        let decoded = match self.frame(deadline).await {
+            Ok(frame) => decode(&frame).map_err(|error| Fault::Lost(error.to_string())),
+            Err(fault) => Err(fault),
+        };
+        self.last_answer_at = Instant::now();
+        // After a read error or a malformed answer, the connection is unusable, even for an
+        // Interrupt. After a timeout the statement can still be interrupted.
+        self.interruptible &= decoded.is_ok() || self.answer_overdue;
+        let (response, end) = decoded?;
+        if end == End::Done {
+            self.pending_answers -= 1;
+        }
+        Ok(response)
+    }
+
+    async fn frame(&mut self, deadline: Instant) -> Result<Frame, Fault> {
+        let runtime = callers_runtime().map_err(|error| Fault::Lost(error.to_string()))?;
+        loop {
+            match self.decoder.next_frame() {
+                Ok(Some(frame)) => return Ok(frame),
+                Ok(None) => {}
+                Err(error) => return Err(Fault::Lost(error.to_string())),
+            }
+            if self.in_transaction && self.polling.poll(&*self.stream, &mut self.decoder) {
+                continue;
+            }
+            let read = pin!(self.stream.read_buf(self.decoder.space()));
+            let read = if self.runtime == Some(runtime) {
+                self.timer.as_mut().reset(deadline);
+                match select(read, self.timer.as_mut()).await {
+                    Either::Left((read, _)) => Some(read),
+                    Either::Right(_) => None,
+                }
+            } else {
+                // Uses a new timer, because the runtime of the stored timer may have ended.
+                timeout_at(deadline, read).await.ok()
+            };
+            match read {
+                Some(Ok(0)) => return Err(Fault::Lost("the server closed the connection".into())),
+                Some(Ok(_)) => {}
+                Some(Err(error)) => return Err(Fault::Lost(error.to_string())),
+                None => {
+                    self.answer_overdue = true;
+                    return Err(Fault::Lost("no answer in time".into()));
+                }
+            }
+        }
+    }
+
+    /// Asks the server to stop the running statement, and reads all pending answers.
+    pub(crate) async fn interrupt(&mut self, deadline: Instant) -> Result<(), Fault> {
+        let before_statement = self.pending_answers.saturating_sub(1);
+        let database = u64::from(self.database_id());
+        self.send(&[&Request::Interrupt { database }], deadline).await?;
+        for _ in 0..before_statement {
+            self.response(deadline).await?;
+        }
+        // Discard the statement's answer. A statement is never answered with Empty, so Empty is the
+        // answer to the Interrupt, and the last message.
+        while self.response(deadline).await? != Response::Empty {}
+        self.pending_answers = 0;
+        self.answer_overdue = false;
+        Ok(())
+    }
+
+    /// Sends Hello, sets the read level and opens the database. Skips steps that are already done.
+    /// Returns the server's answer if the server refuses a step.
+    pub(crate) async fn prepare_for(
+        &mut self,
+        database: Option<&str>,
+        level: Freshness,
+        create: bool,
+        deadline: Instant,
+    ) -> Result<Option<Response>, Fault> {
+        let is_changed = self.database.is_none() && self.create != create;
+        if is_changed {
+            self.create = create;
+        }
+        // Send Hello even if the call needs no extension. Without Hello, the server would cut each
+        // text value in a row at its first NUL.
+        if self.extension == Extension::NotAsked || is_changed {
+            self.extension = match self.request(&self.hello(), deadline).await? {
+                Response::HelloOk { version, .. } => Extension::Present(version),
+                Response::Failure { code: code::PARSE, .. } => Extension::Absent,
+                other => return Ok(Some(other)),
+            };
+        }
+        if level != self.level && matches!(self.extension, Extension::Present(_)) {
+            // The server reads `max_staleness_ms` = 0 as "no limit", so a limit is at least 1 ms.
+            let millis = |max: Duration| u64::try_from(max.as_millis()).unwrap_or(u64::MAX).max(1);
+            let max_staleness_ms = level.staleness_max.map_or(0, millis);
+            let request = Request::ReadLevel { level: level.level.code(), max_staleness_ms };
+            match self.request(&request, deadline).await? {
+                Response::Empty => self.level = level,
+                other => return Ok(Some(other)),
+            }
+        }
+        if let (Some(name), None) = (database, &self.database) {
+            let open = Request::Open { name: name.into(), flags: 0, vfs: Text::default() };
+            match self.request(&open, deadline).await? {
+                Response::Db { id } => self.database = Some((name.to_owned(), id)),
+                other => return Ok(Some(other)),
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the prepared statement for a text. Prepares it if this connection does not have it.
+    pub(crate) async fn prepare(
+        &mut self,
+        sql: &Arc<str>,
+        deadline: Instant,
+    ) -> Result<Result<Prepared, Response>, Fault> {
+        let known = self.statements.iter().position(|prepared| prepared.sql == *sql);
+        if let Some(prepared) = known.and_then(|at| self.statements.remove(at)) {
+            self.statements.push_back(prepared.clone());
+            return Ok(Ok(prepared));
+        }
+        let database = self.database_id();
+        if self.statements.len() >= STATEMENTS_MAX
+            && let Some(oldest) = self.statements.pop_front()
+        {
+            let finalize = Request::Finalize { database, statement: oldest.id };
+            match self.request(&finalize, deadline).await? {
+                Response::Empty => {}
+                other => return Ok(Err(other)),
+            }
+        }
+        let request =
+            Request::Prepare { database: u64::from(database), sql: (&**sql).into(), tail: false };
+        match self.request(&request, deadline).await? {
+            Response::Stmt { statement, params, .. } => {
+                let prepared = Prepared { sql: sql.clone(), id: statement, params };
+                self.statements.push_back(prepared.clone());
+                Ok(Ok(prepared))
+            }
+            other => Ok(Err(other)),
+        }
+    }
+}

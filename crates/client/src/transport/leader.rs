@@ -1,0 +1,442 @@
+//! Finds the leader. A search asks all members: voters first, then stand-bys, then spares. If a
+//! node names a leader, the search asks that address, too. The search repeats with growing pauses
+//! until a node says that it leads.
+//!
+//! All callers share one search, and each waits until its own deadline. The search ends when it
+//! finds a leader, or after [`Options::call_timeout`](crate::Options).
+//!
+//! After a search, the client asks the leader for the list of members. A later call repeats this
+//! *refresh* if the last one is at least [`Options::refresh_every`](crate::Options) old. The client
+//! saves the list in its `ServerStore`. So the client finds the cluster even when all members are
+//! replaced, one by one.
+//!
+//! *Invariant*: at most one search and one refresh run per client. A search asks at most
+//! [`PROBES_MAX`] addresses at a time.
+
+use std::collections::{HashSet, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, FutureExt, Shared};
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout_at};
+use tracing::Instrument as _;
+
+use super::background::Background;
+use super::connection::Connection;
+use super::members::Members;
+use crate::Options;
+use crate::error::{DriverError, Outcome};
+use crate::metrics::Counters;
+use crate::store::ServerStore;
+use crate::wire::{Request, Response};
+use quire_base::Randomness;
+
+const PROBES_MAX: usize = 10;
+
+type Search = Shared<BoxFuture<'static, Option<Arc<str>>>>;
+
+pub(crate) struct Leaders {
+    options: Arc<Options>,
+    store: Arc<dyn ServerStore>,
+    counters: Arc<Counters>,
+    background: Arc<Background>,
+    state: Mutex<State>,
+    refreshing: AtomicBool,
+    closed: AtomicBool,
+}
+
+#[derive(Default)]
+struct State {
+    members: Members,
+    /// The leader, until it refuses a call or fails.
+    current: Option<Arc<str>>,
+    search: Option<Search>,
+    /// Time of the last request for the members.
+    refreshed: Option<Instant>,
+}
+
+/// Growing pauses with jitter, so that clients do not all retry at once.
+pub(crate) struct Backoff {
+    pause: Duration,
+    longest: Duration,
+    random: Arc<dyn Randomness>,
+}
+
+impl Backoff {
+    const FIRST: Duration = Duration::from_millis(20);
+    const LONGEST: Duration = Duration::from_secs(1);
+
+    /// Maximum pause between two rounds of a search. An election takes about a second, and a longer
+    /// pause would delay the first writes after it. Short pauses cost little, because all callers
+    /// of a client share one search.
+    const LONGEST_IN_SEARCH: Duration = Duration::from_millis(150);
+
+    pub(crate) fn new(options: &Options) -> Backoff {
+        let (pause, longest) = (Backoff::FIRST, Backoff::LONGEST);
+        Backoff { pause, longest, random: options.random.clone() }
+    }
+
+    fn in_search(options: &Options) -> Backoff {
+        Backoff { longest: Backoff::LONGEST_IN_SEARCH, ..Backoff::new(options) }
+    }
+
+    /// Waits for a random 50 to 100% of the pause. Returns false if the deadline comes first.
+    pub(crate) async fn wait(&mut self, deadline: Instant) -> bool {
+        let half = self.pause / 2;
+        let half_us = u64::try_from(half.as_micros()).unwrap_or(u64::MAX);
+        let jitter = Duration::from_micros(self.random.next_u64() % half_us.max(1));
+        self.pause = (self.pause * 2).min(self.longest);
+        let until = Instant::now() + half + jitter;
+        tokio::time::sleep_until(until.min(deadline)).await;
+        until < deadline
+    }
+}
+
+/// Guard that clears `Leaders::refreshing` on drop, even if the refresh task is dropped unfinished.
+struct Refreshing(Arc<Leaders>);
+
+impl Drop for Refreshing {
+    fn drop(&mut self) {
+        self.0.refreshing.store(false, Ordering::Release);
+    }
+}
+
+/// Result of a Leader request to one address.
+enum Probe {
+    Leads(Box<Connection>),
+    Names(String, Box<Connection>),
+    KnowsNone(Box<Connection>),
+    Fails(Outcome),
+}
+
+/// Servers that answered and do not lead. They may know why there is no leader.
+type NonLeaders = Vec<(Arc<str>, Box<Connection>)>;
+
+/// An address to ask, and whether to follow a redirect. If the flag is true and this server names
+/// another node as the leader, that node is asked in the same round.
+type Question = (String, bool);
+
+impl Leaders {
+    pub(crate) fn new(
+        store: Arc<dyn ServerStore>,
+        options: Arc<Options>,
+        counters: Arc<Counters>,
+        background: Arc<Background>,
+    ) -> Leaders {
+        let (refreshing, closed) = (AtomicBool::new(false), AtomicBool::new(false));
+        let state = Mutex::default();
+        Leaders { options, store, counters, background, state, refreshing, closed }
+    }
+
+    /// Returns the leader's address. Searches for it if it is not known.
+    pub(crate) async fn find(self: &Arc<Self>, deadline: Instant) -> Result<Arc<str>, DriverError> {
+        let mut backoff = Backoff::new(&self.options);
+        loop {
+            let search = {
+                let mut state = self.state.lock();
+                if let Some(current) = state.current.clone() {
+                    drop(state);
+                    self.refresh_in_time(&current);
+                    return Ok(current);
+                }
+                if self.closed.load(Ordering::Acquire) {
+                    return Err(DriverError::Closed);
+                }
+                state.search.get_or_insert_with(|| self.clone().start()).clone()
+            };
+            match timeout_at(deadline, search.clone()).await {
+                Ok(Some(address)) => return Ok(address),
+                Ok(None) => self.forget(&search),
+                Err(_) => return Err(self.no_leader()),
+            }
+            if !backoff.wait(deadline).await {
+                return Err(self.no_leader());
+            }
+        }
+    }
+
+    /// Removes the finished `search` from the state, so that the next caller starts a new search.
+    /// The search task normally does this itself, but not if its runtime shut down before the task
+    /// ended.
+    fn forget(&self, search: &Search) {
+        let mut state = self.state.lock();
+        if state.search.as_ref().is_some_and(|current| current.ptr_eq(search)) {
+            state.search = None;
+        }
+    }
+
+    pub(crate) fn no_leader(&self) -> DriverError {
+        self.state.lock().members.no_leader()
+    }
+
+    /// Notes that an address failed or does not lead, and the reason.
+    pub(crate) fn demote(&self, address: &Arc<str>, outcome: Outcome) {
+        let mut state = self.state.lock();
+        if state.current.as_ref() == Some(address) {
+            state.current = None;
+        }
+        state.members.note(address, outcome);
+    }
+
+    pub(crate) fn close(&self) {
+        self.closed.store(true, Ordering::Release);
+    }
+
+    /// Returns the next member to read from, or `None` if the caller must ask the leader. A spare
+    /// is picked only if `spares` is true.
+    pub(super) async fn pick(
+        self: &Arc<Self>,
+        spares: bool,
+        deadline: Instant,
+    ) -> Option<Arc<str>> {
+        if self.state.lock().members.is_empty() {
+            self.load(deadline).await;
+        }
+        let mut state = self.state.lock();
+        if !state.members.is_confirmed() && state.current.is_none() {
+            // The list of members has not come from a server yet. Start a search, which gets that
+            // list for later reads. This read does not wait for the search.
+            state.search.get_or_insert_with(|| self.clone().start());
+        }
+        let picked = state.members.next(spares, Instant::now())?;
+        let current = state.current.clone();
+        drop(state);
+        if let Some(current) = &current {
+            self.refresh_in_time(current);
+        }
+        (current.as_deref() != Some(&*picked)).then(|| picked.into())
+    }
+
+    /// Sends no reads to a member for a while, after a read failed there.
+    pub(super) fn avoid(&self, address: &str) {
+        self.state.lock().members.avoid(address, Instant::now());
+    }
+
+    fn start(self: Arc<Self>) -> Search {
+        self.counters.searches.add();
+        let background = self.background.clone();
+        let span = tracing::debug_span!("quire.search", db.system.name = "sqlite");
+        let search = async move {
+            let deadline = Instant::now() + self.options.call_timeout;
+            let found = self.search(deadline).await;
+            let (address, connection) = match found {
+                Some((address, connection)) => (Some(address), Some(connection)),
+                None => (None, None),
+            };
+            {
+                let mut state = self.state.lock();
+                state.current.clone_from(&address);
+                state.search = None;
+                state.refreshed = address.is_some().then(Instant::now);
+                if let Some(leader) = &address {
+                    state.members.note_leader(leader);
+                }
+            }
+            match (&address, connection) {
+                (Some(leader), Some(connection)) => {
+                    tracing::debug!(%leader, "found the leader");
+                    self.clone().refresh(connection);
+                }
+                _ => self.counters.searches_failed.add(),
+            }
+            address
+        };
+        let task = background.spawn(search.instrument(span));
+        async move { task?.await.ok().flatten() }.boxed().shared()
+    }
+
+    async fn search(&self, deadline: Instant) -> Option<(Arc<str>, Box<Connection>)> {
+        let mut backoff = Backoff::in_search(&self.options);
+        while !self.closed.load(Ordering::Acquire) {
+            let mut bystanders = Vec::new();
+            self.load(deadline).await;
+            let phases = self.state.lock().members.candidates();
+            for addresses in phases {
+                let questions = addresses.into_iter().map(|address| (address, true)).collect();
+                let found = self.ask(questions, deadline, &mut bystanders).await;
+                if found.is_some() {
+                    return found;
+                }
+            }
+            self.ask_why(bystanders, deadline).await;
+            if !backoff.wait(deadline).await {
+                return None;
+            }
+        }
+        None
+    }
+
+    async fn load(&self, deadline: Instant) {
+        match timeout_at(deadline, self.store.get()).await {
+            Ok(Ok(servers)) => self.state.lock().members.load(servers),
+            Ok(Err(error)) => tracing::warn!(%error, "the list of servers cannot be read"),
+            Err(_) => tracing::warn!("the list of servers was not read in time"),
+        }
+    }
+
+    /// Asks addresses, and the leaders that they name, until one leads.
+    async fn ask(
+        &self,
+        questions: Vec<Question>,
+        deadline: Instant,
+        bystanders: &mut NonLeaders,
+    ) -> Option<(Arc<str>, Box<Connection>)> {
+        let mut asked: HashSet<String> = questions.iter().map(|(to, _)| to.clone()).collect();
+        let mut queue = VecDeque::from(questions);
+        let mut probes = FuturesUnordered::new();
+        loop {
+            while probes.len() < PROBES_MAX
+                && let Some((address, follow)) = queue.pop_front()
+            {
+                let address = Arc::<str>::from(address);
+                probes.push(async move {
+                    let probe = self.probe(&address, deadline).await;
+                    (address, follow, probe)
+                });
+            }
+            let (address, follow, probe) = probes.next().await?;
+            let (outcome, connection) = match probe {
+                Probe::Leads(connection) => return Some((address, connection)),
+                Probe::Names(named, connection) => {
+                    self.counters.redirects.add();
+                    if follow && asked.insert(named.clone()) {
+                        queue.push_front((named.clone(), false));
+                    }
+                    // The next round of the search asks `named`, even if this round does not.
+                    self.state.lock().members.hint(&named);
+                    (Outcome::NamedLeader(named), Some(connection))
+                }
+                Probe::KnowsNone(connection) => (Outcome::KnowsNoLeader, Some(connection)),
+                Probe::Fails(outcome) => (outcome, None),
+            };
+            self.state.lock().members.note(&address, outcome);
+            if let Some(connection) = connection
+                && bystanders.len() < PROBES_MAX
+            {
+                bystanders.push((address, connection));
+            }
+        }
+    }
+
+    /// Asks each server in `bystanders` why there is no leader, for the client's error message. A
+    /// dqlite server refuses this Status request.
+    async fn ask_why(&self, bystanders: NonLeaders, deadline: Instant) {
+        let answered = deadline.min(Instant::now() + self.options.probe_timeout);
+        let ask = |(address, mut connection): (Arc<str>, Box<Connection>)| async move {
+            if let Ok(Response::StatusOk(status)) =
+                connection.request(&Request::Status, answered).await
+            {
+                self.state.lock().members.note_status(&address, status);
+            }
+        };
+        futures_util::future::join_all(bystanders.into_iter().map(ask)).await;
+    }
+
+    async fn probe(&self, address: &Arc<str>, deadline: Instant) -> Probe {
+        let now = Instant::now();
+        let dialled = deadline.min(now + self.options.dial_timeout);
+        let mut connection =
+            match Connection::dial(&self.options, address, false, &self.counters, dialled).await {
+                Ok(connection) => connection,
+                Err(outcome) => return Probe::Fails(outcome),
+            };
+        let now = Instant::now();
+        let answered = deadline.min(now + self.options.probe_timeout);
+        match connection.request(&Request::Leader, answered).await {
+            Ok(Response::Node { address: named, .. }) => match named.as_str() {
+                Some("") => Probe::KnowsNone(connection),
+                Some(named) if *named == **address => {
+                    self.verify(address, connection, answered).await
+                }
+                Some(named) if super::address::check(named).is_ok() => {
+                    Probe::Names(named.into(), connection)
+                }
+                _ => Probe::Fails(Outcome::Broke(format!("named `{named}`, which is no address"))),
+            },
+            Ok(_) => Probe::Fails(Outcome::Broke("an answer to another question".to_owned())),
+            Err(_) if Instant::now() >= answered => {
+                Probe::Fails(Outcome::TimedOut(answered.saturating_duration_since(now)))
+            }
+            Err(fault) => Probe::Fails(Outcome::Broke(fault.cause().to_owned())),
+        }
+    }
+
+    /// Checks a node that says that it leads. A node that has lost its quorum may still say so.
+    ///
+    /// If the node's previous answer was "not leader" or "no leader", this function asks for the
+    /// node's status. It rejects the node if the status gives a reason why there is no leader. A
+    /// dqlite server does not know the Status request, and counts as the leader.
+    async fn verify(
+        &self,
+        address: &Arc<str>,
+        mut connection: Box<Connection>,
+        answered: Instant,
+    ) -> Probe {
+        if !self.state.lock().members.has_refused(address) {
+            return Probe::Leads(connection);
+        }
+        match connection.request(&Request::Status, answered).await {
+            Ok(Response::StatusOk(status)) if !status.why.as_bytes().is_empty() => {
+                self.state.lock().members.note_status(address, status);
+                Probe::KnowsNone(connection)
+            }
+            Ok(_) => Probe::Leads(connection),
+            Err(fault) => Probe::Fails(Outcome::Broke(fault.cause().to_owned())),
+        }
+    }
+
+    /// Starts a refresh of the members if the last refresh is at least `refresh_every` old.
+    fn refresh_in_time(self: &Arc<Self>, leader: &Arc<str>) {
+        {
+            let mut state = self.state.lock();
+            let due = |at: Instant| at.elapsed() >= self.options.refresh_every;
+            if state.refreshed.is_some_and(|at| !due(at)) {
+                return;
+            }
+            state.refreshed = Some(Instant::now());
+        }
+        let (leaders, leader) = (self.clone(), leader.clone());
+        self.background.spawn(async move {
+            let dialled = Instant::now() + leaders.options.dial_timeout;
+            let dialled =
+                Connection::dial(&leaders.options, &leader, false, &leaders.counters, dialled)
+                    .await;
+            if let Ok(connection) = dialled {
+                leaders.refresh(connection);
+            }
+        });
+    }
+
+    /// Starts a task that asks the leader for the members and saves them.
+    fn refresh(self: Arc<Self>, mut connection: Box<Connection>) {
+        if self.refreshing.swap(true, Ordering::AcqRel) {
+            return;
+        }
+        let (alone, background) = (Refreshing(self.clone()), self.background.clone());
+        background.spawn(async move {
+            let _alone = alone;
+            let answered = Instant::now() + self.options.probe_timeout;
+            let answer = connection.request(&Request::Cluster { format: 1 }, answered).await;
+            drop(connection);
+            if let Ok(Response::Nodes { nodes }) = answer {
+                self.counters.refreshes.add();
+                let changed = self.state.lock().members.confirm(&nodes);
+                if let Some(servers) = changed {
+                    self.keep(servers).await;
+                }
+            }
+        });
+    }
+
+    async fn keep(&self, servers: Vec<crate::store::Server>) {
+        let deadline = Instant::now() + self.options.call_timeout;
+        match timeout_at(deadline, self.store.set(servers.clone())).await {
+            Ok(Ok(())) => self.state.lock().members.note_stored(servers),
+            Ok(Err(error)) => tracing::warn!(%error, "the list of servers cannot be written"),
+            Err(_) => tracing::warn!("the list of servers was not written in time"),
+        }
+    }
+}

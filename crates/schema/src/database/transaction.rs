@@ -1,0 +1,118 @@
+//! Closures that run in a transaction, with retries and one deadline.
+//!
+//! *Invariant*: if a commit gets no answer, the transaction may have been committed. This module
+//! then returns an error and does not retry.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::retry::{Deadline, Retries, Sleeper};
+use super::{Answer, Database, Tx, end};
+use crate::error::{DatabaseError, DatabaseErrorKind, Error};
+use crate::old_names::with_present_names;
+use quire_client::{Rows, Value};
+
+/// Shared cell that gets the transaction back when the closure drops its [`Work`].
+type Returned = Arc<Mutex<Option<Box<dyn Tx>>>>;
+
+/// Transaction that a closure of [`Cluster::transaction`](crate::Cluster::transaction) owns. That
+/// method commits or rolls back after the closure has dropped this value.
+pub struct Work {
+    tx: Box<dyn Tx>,
+    returned: Returned,
+}
+
+impl Work {
+    fn new(tx: Box<dyn Tx>) -> (Work, Returned) {
+        let returned = Returned::default();
+        (Work { tx, returned: Arc::clone(&returned) }, returned)
+    }
+}
+
+impl std::ops::Deref for Work {
+    type Target = dyn Tx;
+
+    fn deref(&self) -> &(dyn Tx + 'static) {
+        &*self.tx
+    }
+}
+
+impl std::ops::DerefMut for Work {
+    fn deref_mut(&mut self) -> &mut (dyn Tx + 'static) {
+        &mut *self.tx
+    }
+}
+
+impl Drop for Work {
+    fn drop(&mut self) {
+        let tx = std::mem::replace(&mut self.tx, Box::new(Gone));
+        *self.returned.lock() = Some(tx);
+    }
+}
+
+/// Placeholder that stays in a dropped [`Work`] after the real transaction was moved out.
+struct Gone;
+
+fn gone<T: Send + 'static>() -> Answer<'static, T> {
+    Box::pin(std::future::ready(Err(DatabaseError::refused("the transaction has ended"))))
+}
+
+impl Tx for Gone {
+    fn execute<'a>(&'a mut self, _: &'a str, _: Vec<Value>) -> Answer<'a, u64> {
+        gone()
+    }
+
+    fn query<'a>(&'a mut self, _: &'a str, _: Vec<Value>) -> Answer<'a, Rows> {
+        gone()
+    }
+
+    fn commit(self: Box<Self>) -> Answer<'static, ()> {
+        gone()
+    }
+
+    fn rollback(self: Box<Self>) -> Answer<'static, ()> {
+        gone()
+    }
+}
+
+/// Runs a closure in a transaction, without retries.
+pub(crate) async fn run<T, F>(
+    database: &dyn Database,
+    deadline: Deadline,
+    work: impl FnOnce(Work) -> F,
+) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    let begin = async { with_present_names(database.begin().await?).await };
+    let (given, returned) = Work::new(deadline.limit(DatabaseErrorKind::Busy, begin).await?);
+    let done = deadline.limit(DatabaseErrorKind::Busy, async { Ok(work(given).await) }).await?;
+    let Some(tx) = returned.lock().take() else {
+        let text = "the closure kept its transaction, so nothing was committed; drop the \
+                    transaction before the closure returns";
+        return Err(done.err().unwrap_or_else(|| Error::other(text)));
+    };
+    let late =
+        if done.is_ok() { DatabaseErrorKind::OutcomeUnknown } else { DatabaseErrorKind::Lost };
+    deadline.limit(late, end(tx, done)).await
+}
+
+/// Runs a closure in a transaction, and retries after transient errors.
+pub(crate) async fn run_with_retries<T, F>(
+    database: &dyn Database,
+    sleeper: &dyn Sleeper,
+    deadline: Deadline,
+    mut work: impl FnMut(Work) -> F,
+) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    let mut retries = Retries::default();
+    loop {
+        match run(database, deadline, &mut work).await {
+            Err(error) if error.is_transient() => retries.wait(sleeper, deadline, error).await?,
+            done => return done,
+        }
+    }
+}

@@ -1,0 +1,291 @@
+//! The node's checkpoint record. It says which version each base file has, and where replay of the
+//! log begins.
+//!
+//! The files `checkpoint` and `checkpoint.copy` both contain the record. Each is replaced by a
+//! rename; the newer readable file is used. Format 2 adds what changes of the catalog need
+//! (`changes.rs`, `moves.rs`).
+//!
+//! *Invariant*: the record has format 1 until the first change of the catalog, so that earlier
+//! builds can read it.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use quire_base::codec::{Malformed, Reader, put_bytes_u32};
+use quire_base::{DatabaseId, DatabaseName};
+use quire_disk::{self, Disk};
+
+use crate::log::LogId;
+use crate::pages::error::PagesError;
+use crate::pages::page::is_page_size;
+use crate::pages::position::{Applied, DatabaseDescription, Folded, put_name, read_name};
+
+const MAGIC_1: &[u8; 8] = b"QUIRECP1";
+pub(crate) const MAGIC: &[u8; 8] = b"QUIRECP2";
+pub(crate) const RECORD_PATH: &str = "checkpoint";
+const COPY_PATH: &str = "checkpoint.copy";
+
+#[derive(Default, Debug, PartialEq, Eq)]
+pub(crate) struct CheckpointRecord {
+    pub(crate) applied: Applied,
+    pub(crate) databases: Vec<DatabaseDescription>,
+    /// Log entry of the last change of the catalog that `databases` includes.
+    pub(crate) last_change: Option<LogId>,
+    /// Stems of file names that differ from the database's name, after `moves` are made.
+    pub(crate) stems: BTreeMap<DatabaseId, DatabaseName>,
+    pub(crate) moves: Vec<Move>,
+}
+
+/// Renaming or removal of all files with the stem `from`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Move {
+    pub(crate) from: DatabaseName,
+    /// New stem. `None` removes the files.
+    pub(crate) to: Option<DatabaseName>,
+}
+
+impl CheckpointRecord {
+    pub(crate) fn stem_of(&self, database: &DatabaseDescription) -> DatabaseName {
+        self.stems.get(&database.id).unwrap_or(&database.name).clone()
+    }
+}
+
+/// Reads the record and its copy, and returns the newer readable one. Returns an empty record if
+/// both are missing.
+pub(crate) fn read_record(disk: &dyn Disk) -> Result<CheckpointRecord, PagesError> {
+    let read = |path| match quire_disk::read_all(disk, path) {
+        Ok(bytes) => decode_record(&bytes).map(Some),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error.into()),
+    };
+    let (record, copy) = (read(RECORD_PATH), read(COPY_PATH));
+    let age = |record: &CheckpointRecord| {
+        let versions = record.databases.iter().map(|database| database.folded.point.version);
+        (record.applied.last, record.last_change, versions.fold(0, u64::wrapping_add))
+    };
+    match (record, copy) {
+        (Ok(Some(record)), Ok(Some(copy))) if age(&record) < age(&copy) => Ok(copy),
+        (Ok(Some(record)), _) => Ok(record),
+        (record, Ok(Some(copy))) => {
+            let why = record.err().map_or("it is missing".to_owned(), |error| error.to_string());
+            tracing::warn!(why, "cannot read the checkpoint record; using its copy");
+            Ok(copy)
+        }
+        (record, _) => record.map(Option::unwrap_or_default),
+    }
+}
+
+/// Replaces the copy, then the record. After a crash, the newer readable file is correct.
+pub(crate) fn write_record(disk: &dyn Disk, record: &CheckpointRecord) -> io::Result<()> {
+    let bytes = encode_record(record);
+    quire_disk::replace(disk, COPY_PATH, &bytes)?;
+    quire_disk::replace(disk, RECORD_PATH, &bytes)
+}
+
+/// Makes `record` durable in both files. A start calls this before it makes the record's moves,
+/// because an earlier record does not fit the moved files.
+pub(crate) fn settle_record(disk: &dyn Disk, record: &CheckpointRecord) -> io::Result<()> {
+    let bytes = encode_record(record);
+    let has_it = |path| quire_disk::read_all(disk, path).is_ok_and(|found| found == bytes);
+    if has_it(COPY_PATH) && has_it(RECORD_PATH) {
+        // The earlier process may have ended between the rename and the fsync.
+        return disk.sync_dir("");
+    }
+    write_record(disk, record)
+}
+
+pub(crate) fn encode_record(record: &CheckpointRecord) -> Vec<u8> {
+    let mut out = if record.last_change.is_some() { MAGIC } else { MAGIC_1 }.to_vec();
+    match record.applied.last {
+        Some(last) => {
+            out.push(1);
+            out.extend_from_slice(&last.term.to_le_bytes());
+            out.extend_from_slice(&last.index.to_le_bytes());
+        }
+        None => out.extend_from_slice(&[0; 17]),
+    }
+    // All lengths and counts here fit into `u32`.
+    let _ = put_bytes_u32(&mut out, &record.applied.membership);
+    let count = u32::try_from(record.databases.len()).unwrap_or(u32::MAX);
+    out.extend_from_slice(&count.to_le_bytes());
+    for entry in &record.databases {
+        out.extend_from_slice(&entry.id.to_le_bytes());
+        put_name(&mut out, &entry.name);
+        out.extend_from_slice(&u32::try_from(entry.page_size).unwrap_or(0).to_le_bytes());
+        entry.folded.encode(&mut out);
+    }
+    if let Some(last_change) = record.last_change {
+        encode_changes(record, last_change, &mut out);
+    }
+    let crc = crc32c::crc32c(&out);
+    out.extend_from_slice(&crc.to_le_bytes());
+    out
+}
+
+fn encode_changes(record: &CheckpointRecord, last_change: LogId, out: &mut Vec<u8>) {
+    let count = |len: usize| u32::try_from(len).unwrap_or(u32::MAX).to_le_bytes();
+    out.extend_from_slice(&last_change.term.to_le_bytes());
+    out.extend_from_slice(&last_change.index.to_le_bytes());
+    out.extend_from_slice(&count(record.stems.len()));
+    for (id, stem) in &record.stems {
+        out.extend_from_slice(&id.to_le_bytes());
+        put_name(out, stem);
+    }
+    out.extend_from_slice(&count(record.moves.len()));
+    for Move { from, to } in &record.moves {
+        put_name(out, from);
+        out.push(u8::from(to.is_some()));
+        to.iter().for_each(|to| put_name(out, to));
+    }
+}
+
+fn decode_changes(
+    reader: &mut Reader<&[u8]>,
+    record: &mut CheckpointRecord,
+) -> Result<(), Malformed> {
+    record.last_change = Some(LogId { term: reader.u64()?, index: reader.u64()? });
+    for _ in 0..reader.u32()? {
+        record.stems.insert(reader.u64()?, read_name(reader)?);
+    }
+    for _ in 0..reader.u32()? {
+        let from = read_name(reader)?;
+        let to = if reader.u8()? != 0 { Some(read_name(reader)?) } else { None };
+        record.moves.push(Move { from, to });
+    }
+    Ok(())
+}
+
+pub(crate) fn decode_record(bytes: &[u8]) -> Result<CheckpointRecord, PagesError> {
+    let damaged = |what: &str| PagesError::Directory(format!("the checkpoint record {what}"));
+    let Some((body, crc)) = bytes.split_last_chunk::<4>() else {
+        return Err(damaged("is too short"));
+    };
+    let has_changes = body.starts_with(MAGIC);
+    if !has_changes && !body.starts_with(MAGIC_1) {
+        return Err(damaged("has an unknown format"));
+    }
+    if crc32c::crc32c(body) != u32::from_le_bytes(*crc) {
+        return Err(damaged("does not match its checksum"));
+    }
+    decode_record_body(&body[MAGIC.len()..], has_changes)
+        .map_err(|error| damaged(&format!("cannot be read: {error}")))
+}
+
+fn decode_record_body(body: &[u8], has_changes: bool) -> Result<CheckpointRecord, Malformed> {
+    let mut reader = Reader::new(body);
+    let present = reader.u8()? != 0;
+    let id = LogId { term: reader.u64()?, index: reader.u64()? };
+    let membership = reader.bytes_u32()?.to_vec();
+    let mut databases = Vec::new();
+    for _ in 0..reader.u32()? {
+        let id = reader.u64()?;
+        let name = read_name(&mut reader)?;
+        let offset = reader.offset();
+        let page_size = usize::try_from(reader.u32()?).unwrap_or(0);
+        if !is_page_size(page_size) {
+            return Err(Malformed { offset, what: "a page size" });
+        }
+        databases.push(DatabaseDescription {
+            id,
+            name,
+            page_size,
+            folded: Folded::decode(&mut reader)?,
+        });
+    }
+    let applied = Applied { last: present.then_some(id), membership };
+    let mut record = CheckpointRecord { applied, databases, ..CheckpointRecord::default() };
+    if has_changes {
+        decode_changes(&mut reader, &mut record)?;
+    }
+    reader.finish()?;
+    Ok(record)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::pages::position::{Place, Point};
+    use quire_base::DeltaId;
+
+    /// Compares the layout with docs/format.md. The values have no meaning.
+    #[test]
+    fn the_bytes_are_the_drawn_ones() {
+        let point = Point {
+            version: 3,
+            page_count: 2,
+            digest: 0x55 << 64 | 0x44,
+            delta: DeltaId { term: 1, sequence: 6 },
+        };
+        let folded = Folded { point, place: Place { index: 11, ordinal: 7 } };
+        let name = DatabaseName::new("shop").unwrap();
+        let last = Some(LogId { term: 1, index: 11 });
+        let record = CheckpointRecord {
+            applied: Applied { last, membership: vec![0xee; 3] },
+            databases: vec![DatabaseDescription { id: 8, name, page_size: 4096, folded }],
+            ..CheckpointRecord::default()
+        };
+        let word = |number: u64| number.to_le_bytes();
+        let half = |number: u32| number.to_le_bytes();
+        let position = [
+            &word(3)[..],
+            &half(2),
+            &word(0x44),
+            &word(0x55),
+            &word(1),
+            &word(6),
+            &word(11),
+            &half(7),
+        ]
+        .concat();
+        assert_eq!(position.len(), 56);
+        let mut expected = [
+            &b"QUIRECP1\x01"[..],
+            &word(1),
+            &word(11),
+            b"\x03\0\0\0\xee\xee\xee",
+            &half(1),
+            &word(8),
+            b"\x04\0\0\0shop",
+            &half(4096),
+            &position,
+        ]
+        .concat();
+        expected.extend(crc32c::crc32c(&expected).to_le_bytes());
+        assert_eq!(encode_record(&record), expected);
+        assert_eq!(decode_record(&expected).unwrap(), record);
+
+        let name = |name| DatabaseName::stored(name).unwrap();
+        let record = CheckpointRecord {
+            last_change: Some(LogId { term: 1, index: 12 }),
+            stems: [(8, name("_8"))].into(),
+            moves: vec![
+                Move { from: name("a"), to: None },
+                Move { from: name("b"), to: Some(name("_8")) },
+            ],
+            ..record
+        };
+        let mut expected = [
+            b"QUIRECP2",
+            &expected[8..expected.len() - 4],
+            &word(1),
+            &word(12),
+            &half(1),
+            &word(8),
+            b"\x02\0\0\0_8",
+            &half(2),
+            b"\x01\0\0\0a\0",
+            b"\x01\0\0\0b\x01\x02\0\0\0_8",
+        ]
+        .concat();
+        expected.extend(crc32c::crc32c(&expected).to_le_bytes());
+        assert_eq!(encode_record(&record), expected);
+        assert_eq!(decode_record(&expected).unwrap(), record);
+
+        let empty = encode_record(&CheckpointRecord::default());
+        assert_eq!(empty[..33], [&b"QUIRECP1"[..], &[0; 25]].concat());
+        assert_eq!(
+            (empty.len(), decode_record(&empty).unwrap()),
+            (37, CheckpointRecord::default())
+        );
+    }
+}

@@ -1,0 +1,415 @@
+//! Applies committed deltas on every member. A large delta arrives in *parts*, in several log
+//! entries.
+//!
+//! If the delta is this node's own and still pending, its pages exist already, and only `applied`
+//! moves up. Any other delta is patched into new page images. Parts are patched as they arrive and
+//! gathered in the *stage* of the database. The stage is not durable: after a restart, replaying
+//! the log builds the stage again. Another delta of this database discards the stage. So does an
+//! entry of a later term, or a `Discard` command for the staged delta.
+//!
+//! *Invariant*: `applied` moves only over a delta that was made on the applied version of this
+//! database: the delta's `base_version`, `parent` and digests must match. Readers see nothing of a
+//! stage until its last part is applied.
+
+use std::sync::Arc;
+
+use quire_base::codec::Reader;
+use quire_base::planted::{Bug, planted};
+use quire_base::{DatabaseId, DeltaId, limits};
+
+use super::encoded::{Encoded, Parts};
+use super::{ChangedPage, DeltaHeader};
+use crate::pages::error::PagesError;
+use crate::pages::page::{Image, PageNo, page_hash};
+use crate::pages::position::{Applied, Place, Point};
+use crate::pages::spill::Spill;
+use crate::pages::store::snapshot::ALWAYS_VALID;
+use crate::pages::store::{ApplyOutcome, PendingVersion, State, Store, notify_applied};
+
+/// One part of a delta, as a log entry contains it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Part<'a> {
+    pub database: DatabaseId,
+    pub id: DeltaId,
+    /// Number of the part, from 0.
+    pub number: u32,
+    /// True for the last part, which completes the delta.
+    pub last: bool,
+    /// Encoded changed pages. No page is split between two parts. The first part begins with the
+    /// delta's header.
+    pub bytes: &'a [u8],
+}
+
+/// The parts of one delta that have arrived so far.
+pub(crate) struct Stage {
+    id: DeltaId,
+    next: u32,
+    /// Applied state before the first part. To build the stage again, the log must be replayed from
+    /// there.
+    before: Applied,
+    gathered: Gathered,
+}
+
+enum Gathered {
+    /// This node made the delta, which is still pending.
+    Own(Arc<Parts>),
+    /// New images, which no reader sees yet.
+    Foreign(Box<Patch>),
+}
+
+/// New images of a delta that is being patched.
+struct Patch {
+    header: DeltaHeader,
+    before: Point,
+    digest: u128,
+    /// Last changed page. Changed pages come in ascending order.
+    last: PageNo,
+    images: Vec<(PageNo, Image)>,
+    spill: Spill,
+}
+
+impl Store {
+    /// Applies a committed delta. `bytes` is the whole encoded delta, including `header`.
+    pub fn apply(
+        &self,
+        header: &DeltaHeader,
+        bytes: &[u8],
+        place: Place,
+    ) -> Result<ApplyOutcome, PagesError> {
+        if self.is_skipping() {
+            return Ok(ApplyOutcome::Skipped);
+        }
+        self.catch_up(header, bytes, place)
+    }
+
+    /// Like [`Store::apply`], but also applies the delta while the copy is marked as damaged. A
+    /// repaired copy keeps that mark until it has caught up with the log through this method.
+    pub fn catch_up(
+        &self,
+        header: &DeltaHeader,
+        bytes: &[u8],
+        place: Place,
+    ) -> Result<ApplyOutcome, PagesError> {
+        *self.stage.lock() = None;
+        if !self.fence(header) {
+            return Ok(ApplyOutcome::Refused);
+        }
+        if self.advance_own(header.id, header.digest_after, place) {
+            return Ok(ApplyOutcome::Applied);
+        }
+        self.rewind();
+        let patched = || -> Result<(), PagesError> {
+            let mut patch = self.begin_patch(header, limits::TRANSACTION_HEAP_BYTES_MAX)?;
+            self.patch(&mut patch, bytes.get(DeltaHeader::BYTES..).unwrap_or_default())?;
+            self.finish_patch(patch, place)
+        };
+        patched().map_err(|error| self.mark_apply_failure(error))?;
+        Ok(ApplyOutcome::Applied)
+    }
+
+    /// Moves `applied` over all `deltas` of the entry at `index`, if they are the oldest pending
+    /// deltas. Never waits: if another thread holds a lock, changes nothing and returns `false`.
+    /// Also returns `false` for deltas that were sent in parts, because dropping their parts may
+    /// close a file, which can block.
+    pub fn advance_own_at_once(&self, deltas: &[DeltaHeader], index: u64) -> bool {
+        if self.damage().is_some() || self.stage.try_lock().is_none_or(|stage| stage.is_some()) {
+            return false;
+        }
+        let Some(mut state) = self.state.try_lock() else { return false };
+        let own = |(pending, delta): (&PendingVersion, &DeltaHeader)| {
+            let Point { delta: id, digest, .. } = pending.point;
+            let whole = matches!(pending.encoded, Encoded::Whole(_));
+            whole && id == delta.id && digest == delta.digest_after
+        };
+        if state.pending.len() < deltas.len() || !state.pending.iter().zip(deltas).all(own) {
+            return false;
+        }
+        for (_, ordinal) in deltas.iter().zip(1..) {
+            state.advance(Place { index, ordinal });
+        }
+        let resolved = state.take_resolved();
+        drop(state);
+        notify_applied(resolved);
+        self.note_progress();
+        true
+    }
+
+    /// Marks the copy as damaged because a committed delta could not be applied. Later deltas are
+    /// then skipped. Without the mark, the fence would report later deltas as refused, although the
+    /// other members apply them.
+    fn mark_apply_failure(&self, error: PagesError) -> PagesError {
+        match error {
+            PagesError::Io(_) | PagesError::SnapshotTooOld => {
+                self.set_damaged(format!("cannot apply a delta: {error}"))
+            }
+            PagesError::Damaged { what, .. } => self.set_damaged(what),
+            other => other,
+        }
+    }
+
+    /// Applies one part of a committed delta. `before` is the applied state before the log entry
+    /// that contains the part.
+    pub fn apply_part(
+        &self,
+        part: &Part<'_>,
+        place: Place,
+        before: &Applied,
+    ) -> Result<ApplyOutcome, PagesError> {
+        if self.is_skipping() {
+            return Ok(ApplyOutcome::Skipped);
+        }
+        self.catch_up_part(part, place, before)
+    }
+
+    /// Applies a part even while [`Store::apply_part`] skips parts; see [`Store::catch_up`].
+    pub fn catch_up_part(
+        &self,
+        part: &Part<'_>,
+        place: Place,
+        before: &Applied,
+    ) -> Result<ApplyOutcome, PagesError> {
+        self.stage_part(part, place, before).map_err(|error| self.mark_apply_failure(error))
+    }
+
+    /// True when the copy is marked as damaged, so deltas are skipped. In that case also discards
+    /// the stage. But a repaired copy that is catching up keeps its stage, because
+    /// [`Store::catch_up_part`] still needs it.
+    fn is_skipping(&self) -> bool {
+        let skips = self.damage().is_some();
+        if skips && !self.awaits_catching_up() {
+            *self.stage.lock() = None;
+        }
+        skips
+    }
+
+    fn stage_part(
+        &self,
+        part: &Part<'_>,
+        place: Place,
+        before: &Applied,
+    ) -> Result<ApplyOutcome, PagesError> {
+        let taken = self.stage.lock().take();
+        let stage = match taken {
+            _ if part.number == 0 => self.begin_stage(part, before)?,
+            Some(stage) if stage.id == part.id && stage.next == part.number => Some(stage),
+            _ => None,
+        };
+        let Some(mut stage) = stage else {
+            self.rewind_refused(part.id);
+            return Ok(ApplyOutcome::Refused);
+        };
+        stage.next += 1;
+        self.gather(&mut stage, part)?;
+        self.note_progress();
+        if !part.last {
+            *self.stage.lock() = Some(stage);
+            return Ok(ApplyOutcome::Staged);
+        }
+        let Stage { gathered, .. } = stage;
+        match gathered {
+            Gathered::Foreign(patch) if !self.fence(&patch.header) => {
+                return Ok(ApplyOutcome::Refused);
+            }
+            Gathered::Foreign(patch) => self.finish_patch(*patch, place)?,
+            Gathered::Own(parts) => {
+                let header = self.header_of(&parts)?;
+                let advanced = self.advance_own(header.id, header.digest_after, place);
+                debug_assert!(advanced, "the delta is not pending any more");
+            }
+        }
+        Ok(ApplyOutcome::Applied)
+    }
+
+    /// Returns the id of the delta in the stage, and the applied state before its first part.
+    pub fn stage(&self) -> Option<(DeltaId, Applied)> {
+        self.stage.lock().as_ref().map(|stage| (stage.id, stage.before.clone()))
+    }
+
+    /// Discards the stage if its delta is from a term before `term`. Called for an entry of `term`:
+    /// after that entry, the missing parts from an earlier term can no longer arrive.
+    pub fn discard_stage_before(&self, term: u64) {
+        let mut stage = self.stage.lock();
+        if stage.as_ref().is_some_and(|stage| stage.id.term < term) {
+            *stage = None;
+        }
+    }
+
+    /// Discards the stage if it belongs to the delta `id`.
+    pub fn discard_stage_of(&self, id: DeltaId) {
+        let mut stage = self.stage.lock();
+        if stage.as_ref().is_some_and(|stage| stage.id == id) {
+            *stage = None;
+        }
+    }
+
+    /// Begins a stage with the first part. Returns `None` if the fence refuses the delta.
+    fn begin_stage(&self, part: &Part<'_>, before: &Applied) -> Result<Option<Stage>, PagesError> {
+        let header = DeltaHeader::decode(&mut Reader::new(part.bytes)).map_err(|error| {
+            self.set_damaged(format!("cannot decode a committed delta: {error}"))
+        })?;
+        if header.id != part.id || !self.fence(&header) {
+            return Ok(None);
+        }
+        let own = self.with_state(|state| own_parts(state, &header));
+        let gathered = match own {
+            Some(parts) => Gathered::Own(parts),
+            None => {
+                self.rewind();
+                Gathered::Foreign(Box::new(self.begin_patch(&header, 0)?))
+            }
+        };
+        Ok(Some(Stage { id: part.id, next: 0, before: before.clone(), gathered }))
+    }
+
+    fn gather(&self, stage: &mut Stage, part: &Part<'_>) -> Result<(), PagesError> {
+        if let Gathered::Own(parts) = &stage.gathered {
+            if self.with_state(|state| is_front(state, part.id)) {
+                return Ok(());
+            }
+            // A rewind has dropped the pending delta and its page images. The earlier parts were
+            // not patched when they arrived, so they are patched now.
+            let parts = parts.clone();
+            let mut patch = self.begin_patch(&self.header_of(&parts)?, 0)?;
+            for number in 0..part.number {
+                let bytes = parts.read(number)?;
+                self.patch(&mut patch, pages_of(number, &bytes))?;
+            }
+            stage.gathered = Gathered::Foreign(Box::new(patch));
+        }
+        match &mut stage.gathered {
+            Gathered::Own(_) => Ok(()),
+            Gathered::Foreign(patch) => self.patch(patch, pages_of(part.number, part.bytes)),
+        }
+    }
+
+    fn header_of(&self, parts: &Parts) -> Result<DeltaHeader, PagesError> {
+        DeltaHeader::decode(&mut Reader::new(parts.header())).map_err(|error| {
+            self.set_damaged(format!("cannot decode this node's own delta: {error}"))
+        })
+    }
+
+    /// True when the delta was made on the applied version. All members get the same result. If the
+    /// refused delta is this node's own, the versions above applied are dropped.
+    fn fence(&self, header: &DeltaHeader) -> bool {
+        let passes = self.with_state(|state| {
+            let applied = state.applied;
+            if planted(Bug::AppliedTwice) {
+                return true;
+            }
+            header.database == self.id()
+                && header.base_version == applied.version
+                && header.parent == applied.delta
+        });
+        if !passes {
+            self.note_doubt();
+            self.rewind_refused(header.id);
+        }
+        passes
+    }
+
+    fn begin_patch(&self, header: &DeltaHeader, heap_bytes: usize) -> Result<Patch, PagesError> {
+        let before = self.applied();
+        if header.digest_before != before.digest {
+            return Err(self.set_damaged(format!(
+                "the digest of version {} differs from the leader's",
+                before.version
+            )));
+        }
+        let spill = Spill::unbounded(self.spill(), heap_bytes);
+        Ok(Patch {
+            header: *header,
+            before,
+            digest: before.digest,
+            last: 0,
+            images: Vec::new(),
+            spill,
+        })
+    }
+
+    /// Makes new images of the changed pages in `bytes`.
+    fn patch(&self, patch: &mut Patch, bytes: &[u8]) -> Result<(), PagesError> {
+        let malformed =
+            |error| self.set_damaged(format!("cannot decode a committed delta: {error}"));
+        let mut reader = Reader::new(bytes);
+        let mut content = vec![0; self.page_size()];
+        while !reader.rest().is_empty() {
+            let changed = ChangedPage::decode(&mut reader).map_err(malformed)?;
+            let page = changed.number;
+            let after = patch.last;
+            if page <= after || page > patch.header.page_count {
+                let what = format!("a committed delta has page {page} after page {after}");
+                return Err(self.set_damaged(what));
+            }
+            patch.last = page;
+            if page <= patch.before.page_count {
+                patch.digest ^= if changed.is_whole() {
+                    self.hash_of(page, patch.before.version, ALWAYS_VALID)?
+                } else {
+                    self.read_page(page, patch.before.version, ALWAYS_VALID, &mut content)?
+                };
+            } else {
+                content.fill(0);
+            }
+            changed.patch(&mut content).map_err(malformed)?;
+            let hash = page_hash(page, &content);
+            patch.digest ^= hash;
+            let in_memory = patch.spill.keep_in_memory(&content);
+            let body = in_memory.unwrap_or_else(|| self.moved.lock().keep(self.spill(), &content));
+            patch.images.push((page, Image { body, hash }));
+        }
+        Ok(())
+    }
+
+    /// Checks the new version and moves `applied` to it.
+    fn finish_patch(&self, patch: Patch, place: Place) -> Result<(), PagesError> {
+        let Patch { header, before, mut digest, images, .. } = patch;
+        if u32::try_from(images.len()) != Ok(header.changed_count) {
+            let found = images.len();
+            return Err(self.set_damaged(format!("a committed delta has {found} pages")));
+        }
+        // The delta must contain every page by which the database grows. The pages are distinct and
+        // ascending, so it is enough to count the pages above the old page count.
+        let new = images.iter().rev().take_while(|(page, _)| *page > before.page_count).count();
+        if u32::try_from(new) != Ok(header.page_count.saturating_sub(before.page_count)) {
+            return Err(self.set_damaged(format!("a committed delta has {new} new pages")));
+        }
+        for page in header.page_count.saturating_add(1)..=before.page_count {
+            digest ^= self.hash_of(page, before.version, ALWAYS_VALID)?;
+        }
+        if digest != header.digest_after {
+            return Err(self.set_damaged(format!(
+                "after a delta, the digest of version {} differs from the leader's",
+                before.version + 1
+            )));
+        }
+        // Drops transactions that this node has executed on the old version since the first part.
+        self.rewind();
+        let point = Point {
+            version: before.version + 1,
+            page_count: header.page_count,
+            digest,
+            delta: header.id,
+        };
+        self.link_applied(point, images, place);
+        Ok(())
+    }
+}
+
+/// Returns the parts of the oldest pending delta, if `header` is the header of that delta.
+fn own_parts(state: &mut State, header: &DeltaHeader) -> Option<Arc<Parts>> {
+    let front = state.pending.front()?;
+    let own = front.point.delta == header.id && front.point.digest == header.digest_after;
+    match &front.encoded {
+        Encoded::Parts(parts) if own => Some(parts.clone()),
+        _ => None,
+    }
+}
+
+fn is_front(state: &mut State, id: DeltaId) -> bool {
+    state.pending.front().is_some_and(|pending| pending.point.delta == id)
+}
+
+fn pages_of(number: u32, bytes: &[u8]) -> &[u8] {
+    let from = if number == 0 { DeltaHeader::BYTES } else { 0 };
+    bytes.get(from..).unwrap_or_default()
+}

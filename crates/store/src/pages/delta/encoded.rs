@@ -1,0 +1,172 @@
+//! An encoded delta on its way to Raft. A delta that is too large for one log entry is split into
+//! parts, which are kept in a file.
+//!
+//! Parts end between pages, so that each can be applied separately. The first part begins with the
+//! delta's header.
+//!
+//! *Invariant*: the parts in their order are the bytes of the whole delta. No part is larger than
+//! [`limits::PART_BYTES_MAX`].
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use quire_base::limits;
+
+use super::DeltaHeader;
+use crate::pages::spill::{SpillFile, SpillSpace};
+
+/// Largest size of a changed page: 65,536 bytes of content and the fields before them.
+const CHANGED_PAGE_BYTES_MAX: usize = 65_536 + 16;
+
+/// A part ends with the page that makes it reach this size. The rest of `PART_BYTES_MAX` is room
+/// for that page and for the delta's header.
+const PART_BYTES: usize = limits::PART_BYTES_MAX - CHANGED_PAGE_BYTES_MAX - DeltaHeader::BYTES;
+
+#[derive(Clone)]
+pub(crate) enum Encoded {
+    /// Fits into one log entry.
+    Whole(Bytes),
+    Parts(Arc<Parts>),
+}
+
+impl Encoded {
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            Encoded::Whole(bytes) => bytes.len(),
+            Encoded::Parts(parts) => usize::try_from(parts.file.bytes()).unwrap_or(usize::MAX),
+        }
+    }
+}
+
+pub struct Parts {
+    header: Vec<u8>,
+    file: Arc<SpillFile>,
+    /// End of each part in the file. The file does not contain the header.
+    ends: Vec<u64>,
+}
+
+impl Parts {
+    pub fn count(&self) -> u32 {
+        // The count fits into `u32`: no disk could hold a delta with more parts.
+        u32::try_from(self.ends.len()).unwrap_or(u32::MAX)
+    }
+
+    /// Returns the encoded header, which is the beginning of the first part.
+    pub fn header(&self) -> &[u8] {
+        &self.header
+    }
+
+    /// Returns the bytes of part `number`, counted from 0.
+    pub fn read(&self, number: u32) -> io::Result<Vec<u8>> {
+        let at = usize::try_from(number).unwrap_or(usize::MAX);
+        let end = self.ends.get(at).copied().ok_or(io::ErrorKind::NotFound)?;
+        let start = at.checked_sub(1).and_then(|before| self.ends.get(before)).copied();
+        let start = start.unwrap_or(0);
+        let mut bytes = if number == 0 { self.header.clone() } else { Vec::new() };
+        let from = bytes.len();
+        bytes.resize(from + usize::try_from(end - start).unwrap_or(usize::MAX), 0);
+        self.file.read(&mut bytes[from..], start)?;
+        Ok(bytes)
+    }
+}
+
+/// Collects the changed pages of a delta. [`WrittenPages::stamp`] adds the header at the end.
+pub(crate) struct PagesWriter {
+    space: Arc<SpillSpace>,
+    /// While `file` is `None`: space for the header, then all pages so far. Afterwards: only the
+    /// pages of the unfinished part.
+    pending: Vec<u8>,
+    /// End offset of each part, not counting the delta's header.
+    ends: Vec<u64>,
+    /// End offset of the last finished part, or 0.
+    ended: u64,
+    file: Option<Arc<SpillFile>>,
+}
+
+impl PagesWriter {
+    pub(crate) fn new(space: &Arc<SpillSpace>) -> PagesWriter {
+        let pending = vec![0; DeltaHeader::BYTES];
+        PagesWriter { space: space.clone(), pending, ends: Vec::new(), ended: 0, file: None }
+    }
+
+    /// Returns the buffer to which the caller appends the next changed page. The caller then calls
+    /// [`PagesWriter::page_done`].
+    pub(crate) fn page(&mut self) -> &mut Vec<u8> {
+        &mut self.pending
+    }
+
+    /// Ends the current part if it has reached `PART_BYTES`. If the delta is then too large for one
+    /// log entry, moves the finished parts to a file.
+    pub(crate) fn page_done(&mut self) -> io::Result<()> {
+        let written = match &self.file {
+            None => (self.pending.len() - DeltaHeader::BYTES) as u64,
+            Some(_) => self.ended + self.pending.len() as u64,
+        };
+        if written - self.ended < PART_BYTES as u64 {
+            return Ok(());
+        }
+        (self.ended, _) = (written, self.ends.push(written));
+        match &self.file {
+            Some(file) => {
+                file.append(&self.pending)?;
+                self.pending.clear();
+            }
+            None if self.pending.len() > limits::ENTRY_BYTES_MAX => {
+                let file = SpillFile::new(&self.space)?;
+                file.append(&self.pending[DeltaHeader::BYTES..])?;
+                self.pending = Vec::with_capacity(limits::PART_BYTES_MAX);
+                self.file = Some(file);
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Writes the remaining pages. After that only the header is missing.
+    pub(crate) fn end(mut self) -> io::Result<WrittenPages> {
+        if self.file.is_none() && self.pending.len() > limits::ENTRY_BYTES_MAX {
+            let file = SpillFile::new(&self.space)?;
+            file.append(&self.pending[DeltaHeader::BYTES..])?;
+            self.pending.clear();
+            self.file = Some(file);
+        }
+        let Some(file) = self.file else { return Ok(WrittenPages::Whole(self.pending)) };
+        if !self.pending.is_empty() {
+            file.append(&self.pending)?;
+        }
+        if self.ends.last() != Some(&file.bytes()) {
+            self.ends.push(file.bytes());
+        }
+        Ok(WrittenPages::Parts { file, ends: self.ends })
+    }
+}
+
+/// The pages of a delta, still without a header.
+pub(crate) enum WrittenPages {
+    /// Begins with empty space for the header.
+    Whole(Vec<u8>),
+    Parts {
+        file: Arc<SpillFile>,
+        /// End of each part in the file.
+        ends: Vec<u64>,
+    },
+}
+
+impl WrittenPages {
+    /// Puts the header before the pages.
+    pub(crate) fn stamp(self, header: &DeltaHeader) -> Encoded {
+        let mut encoded = Vec::with_capacity(DeltaHeader::BYTES);
+        header.encode(&mut encoded);
+        match self {
+            WrittenPages::Whole(mut bytes) => {
+                bytes[..DeltaHeader::BYTES].copy_from_slice(&encoded);
+                Encoded::Whole(bytes.into())
+            }
+            WrittenPages::Parts { file, ends } => {
+                Encoded::Parts(Arc::new(Parts { header: encoded, file, ends }))
+            }
+        }
+    }
+}

@@ -1,0 +1,417 @@
+//! Replaces this member's databases with the databases that it has received (`incoming.rs`). The
+//! files are only renamed, so large databases take no longer. A *whole snapshot* replaces all
+//! databases, and drops each database that it does not contain.
+//!
+//! 1. write and fsync `incoming/install`, the install record: *the commit point*. It contains the
+//!    received and the dropped databases, and the new checkpoint record;
+//! 2. remove the `NAME.ckpt` of each replaced database, because it belongs to the old base;
+//! 3. rename `databases/.ID.db` and `.ID.sum` to `NAME.db` and `NAME.sum`, remove the files of
+//!    dropped databases, fsync the directory;
+//! 4. write the checkpoint record;
+//! 5. for a whole snapshot, the caller purges the log up to the snapshot's last entry;
+//! 6. remove the install record, fsync its directory.
+//!
+//! If a starting node finds an install record, it first repeats the steps from 2 on. A step that
+//! was already done changes nothing.
+//!
+//! An open reader of a replaced database continues to read the old files. The node may close those
+//! files when other databases need the file descriptors. It cannot open them again, because the new
+//! files have their names. The reader then gets `SnapshotTooOld`.
+//!
+//! *Invariant*: after a power cut at any point, the node starts with either the old databases or
+//! the new ones. The checkpoint record never pairs an old base with the new version, or the
+//! reverse.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use crate::log::LogId;
+use quire_base::codec::{Malformed, Reader, put_bytes_u32};
+use quire_base::{DatabaseId, DatabaseName};
+use quire_disk::{self, Disk};
+
+use super::incoming::{DIR, Ready, Scope, staged_path, take_back_staged};
+use crate::pages::base_file::{pages_path, sums_path};
+use crate::pages::catalog::Catalog;
+use crate::pages::checkpoint::fold::{ckpt_path, temporary_path};
+use crate::pages::checkpoint::moves::{StoreMove, remove, stems_on};
+use crate::pages::checkpoint::record::{
+    CheckpointRecord, Move, decode_record, encode_record, write_record,
+};
+use crate::pages::error::PagesError;
+use crate::pages::position::{DatabaseDescription, put_name, read_name};
+use crate::pages::store::Store;
+
+pub(crate) const MAGIC: &[u8; 8] = b"QUIREIN1";
+
+const REMOVED: &str = "the database was dropped or replaced during its repair";
+
+pub(crate) fn record_path() -> String {
+    format!("{DIR}/install")
+}
+
+/// Changes that an install makes.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Plan {
+    /// True for a whole snapshot: all databases and the node's applied state are replaced.
+    whole: bool,
+    /// The received databases. The install renames their files into place.
+    moved: Vec<DatabaseId>,
+    /// Stems of the files that the install removes.
+    dropped: Vec<DatabaseName>,
+    record: CheckpointRecord,
+}
+
+impl Plan {
+    /// Carries out steps 2 to 4.
+    fn carry_out(&self, disk: &dyn Disk) -> Result<(), PagesError> {
+        let moved = || self.record.databases.iter().filter(|entry| self.moved.contains(&entry.id));
+        for stem in moved().map(|entry| self.record.stem_of(entry)) {
+            remove(disk, &ckpt_path(stem.as_str()))?;
+            remove(disk, &temporary_path(stem.as_str()))?;
+        }
+        for entry in moved() {
+            let stem = self.record.stem_of(entry);
+            put_in_place(disk, &staged_path(entry.id, "db"), &pages_path(stem.as_str()))?;
+            put_in_place(disk, &staged_path(entry.id, "sum"), &sums_path(stem.as_str()))?;
+        }
+        for stem in &self.dropped {
+            Move { from: stem.clone(), to: None }.make(disk)?;
+        }
+        disk.sync_dir("databases")?;
+        write_record(disk, &self.record)?;
+        Ok(())
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        let mut out = MAGIC.to_vec();
+        out.push(u8::from(self.whole));
+        // All lengths and counts here fit into `u32`, so the conversions cannot fail.
+        let count = |len: usize| u32::try_from(len).unwrap_or(u32::MAX).to_le_bytes();
+        out.extend_from_slice(&count(self.moved.len()));
+        for id in &self.moved {
+            out.extend_from_slice(&id.to_le_bytes());
+        }
+        out.extend_from_slice(&count(self.dropped.len()));
+        for name in &self.dropped {
+            put_name(&mut out, name);
+        }
+        let _ = put_bytes_u32(&mut out, &encode_record(&self.record));
+        let crc = crc32c::crc32c(&out);
+        out.extend_from_slice(&crc.to_le_bytes());
+        out
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Plan, PagesError> {
+        let damaged = |what: &str| PagesError::Directory(format!("the install record {what}"));
+        let (body, crc) = bytes.split_last_chunk::<4>().ok_or(damaged("is too short"))?;
+        if crc32c::crc32c(body) != u32::from_le_bytes(*crc) {
+            return Err(damaged("does not match its checksum"));
+        }
+        let body = body.strip_prefix(MAGIC).ok_or(damaged("has an unknown format"))?;
+        Plan::decode_body(body).map_err(|error| match error {
+            BodyError::Pages(error) => error,
+            BodyError::Malformed(error) => damaged(&error.to_string()),
+        })
+    }
+
+    fn decode_body(body: &[u8]) -> Result<Plan, BodyError> {
+        let mut reader = Reader::new(body);
+        let whole = reader.u8()? != 0;
+        let mut moved = Vec::new();
+        for _ in 0..reader.u32()? {
+            moved.push(reader.u64()?);
+        }
+        let mut dropped = Vec::new();
+        for _ in 0..reader.u32()? {
+            dropped.push(read_name(&mut reader)?);
+        }
+        let record = decode_record(reader.bytes_u32()?)?;
+        reader.finish()?;
+        Ok(Plan { whole, moved, dropped, record })
+    }
+}
+
+enum BodyError {
+    Pages(PagesError),
+    Malformed(Malformed),
+}
+
+impl From<Malformed> for BodyError {
+    fn from(error: Malformed) -> BodyError {
+        BodyError::Malformed(error)
+    }
+}
+
+impl From<PagesError> for BodyError {
+    fn from(error: PagesError) -> BodyError {
+        BodyError::Pages(error)
+    }
+}
+
+/// Renames a file, unless that was already done.
+fn put_in_place(disk: &dyn Disk, from: &str, to: &str) -> io::Result<()> {
+    if !disk.exists(from)? && disk.exists(to)? {
+        return Ok(());
+    }
+    disk.rename(from, to)
+}
+
+fn forget(disk: &dyn Disk) -> io::Result<()> {
+    remove(disk, &record_path())?;
+    // Without this sync, a power cut could bring the install record back. The next start would then
+    // overwrite the checkpoint record with the outdated one in the install record.
+    disk.sync_dir(DIR)
+}
+
+/// Finishes an interrupted install at start. If it was a whole snapshot, returns the last log entry
+/// that the snapshot covers. The log must then still be purged up to that entry.
+pub(crate) fn recover(disk: &dyn Disk) -> Result<Option<LogId>, PagesError> {
+    let plan = match quire_disk::read_all(disk, &record_path()) {
+        Ok(bytes) => Plan::decode(&bytes)?,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            take_back_staged(disk)?;
+            return Ok(None);
+        }
+        Err(error) => return Err(error.into()),
+    };
+    tracing::info!(databases = plan.moved.len(), "finishing an interrupted install");
+    plan.carry_out(disk)?;
+    if plan.whole && plan.record.applied.last.is_some() {
+        // The install record stays until the log is purged.
+        return Ok(plan.record.applied.last);
+    }
+    forget(disk)?;
+    Ok(None)
+}
+
+impl Catalog {
+    /// Puts received databases in place and returns their new stores. Blocks. The databases of a
+    /// whole snapshot are served at once. For a whole snapshot, `covered` is called with the last
+    /// log entry that the snapshot covers, and must purge the log up to that entry. The databases
+    /// of a [`Scope::Part`] are not served until [`Store::finish_catching_up`].
+    pub fn install(
+        &self,
+        ready: Ready,
+        covered: impl FnOnce(LogId) -> io::Result<()>,
+    ) -> Result<Vec<Arc<Store>>, PagesError> {
+        let _no_checkpoint = self.checkpointing.lock();
+        self.finish_install()?;
+        let stems = stems_on(&**self.disk())?;
+        let Some(plan) = self.plan(&ready, stems).map(Arc::new) else {
+            for (described, kind) in ready.databases.iter().flat_map(|it| [(it, "db"), (it, "sum")])
+            {
+                remove(&**self.disk(), &staged_path(described.id, kind))?;
+            }
+            return Err(PagesError::Refused(REMOVED));
+        };
+        // Even a failed write may leave the install record, so the plan counts from now on.
+        *self.unfinished.lock() = Some(plan.clone());
+        let stores = self.carry_out(&plan, covered)?;
+        *self.unfinished.lock() = None;
+        Ok(stores)
+    }
+
+    /// Carries out steps 1 to 6.
+    fn carry_out(
+        &self,
+        plan: &Plan,
+        covered: impl FnOnce(LogId) -> io::Result<()>,
+    ) -> Result<Vec<Arc<Store>>, PagesError> {
+        quire_disk::replace(&**self.disk(), &record_path(), &plan.encode())?;
+        let mut old = self.all();
+        old.extend(self.databases.read().removed.iter().cloned());
+        old.retain(|store| plan.whole || plan.moved.contains(&store.id()));
+        // The old stores must not open their files again, because the new files get the same names.
+        old.iter().for_each(|store| store.replace_base());
+        plan.carry_out(&**self.disk())?;
+        let stores = self.open_moved(plan);
+        self.enter(plan, &stores);
+        if let (true, Some(last)) = (plan.whole, plan.record.applied.last) {
+            covered(last)?;
+        }
+        forget(&**self.disk())?;
+        Ok(stores)
+    }
+
+    /// Finishes the install of a [`Scope::Part`] that stopped at a disk error. Returns an error if
+    /// a whole snapshot is unfinished, because only a restart can finish that.
+    ///
+    /// Also finishes the moves of files that a checkpoint has left.
+    ///
+    /// Must run before each checkpoint. Otherwise the next start would find the install record, and
+    /// would overwrite the new checkpoint record with the older one in the install record.
+    pub(crate) fn finish_install(&self) -> Result<(), PagesError> {
+        self.finish_moves()?;
+        let Some(plan) = self.unfinished.lock().clone() else { return Ok(()) };
+        if plan.whole {
+            return Err(PagesError::Refused(
+                "installing a snapshot failed: restart the node to finish it",
+            ));
+        }
+        self.carry_out(&plan, |_| Ok(()))?;
+        *self.unfinished.lock() = None;
+        Ok(())
+    }
+
+    /// Returns `None` if a repaired database was dropped or replaced meanwhile. `stems` are the
+    /// stems of the files on the disk.
+    fn plan(&self, ready: &Ready, mut stems: BTreeSet<DatabaseName>) -> Option<Plan> {
+        let moved = ready.databases.iter().map(|described| described.id).collect();
+        let listing = {
+            let _no_change = self.applied();
+            self.listing()
+        };
+        if let Scope::Whole { applied, last_change } = &ready.scope {
+            let stays = |stem: &DatabaseName| ready.databases.iter().any(|it| it.name == *stem);
+            let stores = listing.listed.iter().map(|(store, _)| store).chain(&listing.removed);
+            stems.extend(stores.map(|store| store.stem()));
+            let dropped = stems.into_iter().filter(|stem| !stays(stem)).collect();
+            let record = CheckpointRecord {
+                applied: applied.clone(),
+                databases: ready.databases.clone(),
+                last_change: *last_change,
+                ..CheckpointRecord::default()
+            };
+            return Some(Plan { whole: true, moved, dropped, record });
+        }
+        // The record no longer lists the removed databases, so it must name their files.
+        let removal = |store: &Arc<Store>| StoreMove { store: store.clone(), to: None };
+        let removals: Vec<StoreMove> = listing.removed.iter().map(removal).collect();
+        let mut record = listing.record(self.recorded(), &removals);
+        for received in &ready.databases {
+            record.databases.iter_mut().find(|it| it.id == received.id)?.folded = received.folded;
+        }
+        Some(Plan { whole: false, moved, dropped: Vec::new(), record })
+    }
+
+    fn open_moved(&self, plan: &Plan) -> Vec<Arc<Store>> {
+        let moved = plan.record.databases.iter().filter(|entry| plan.moved.contains(&entry.id));
+        let open = |described: &DatabaseDescription| {
+            let store =
+                Store::open_with(&self.node, described.clone(), plan.record.stem_of(described));
+            store.continue_ids_of(self.by_id(described.id).as_deref());
+            if !plan.whole {
+                store.begin_catching_up("its repaired copy is catching up");
+            }
+            store
+        };
+        moved.map(open).collect()
+    }
+
+    /// Replaces the old stores in one step, under the lock of the applied state.
+    fn enter(&self, plan: &Plan, stores: &[Arc<Store>]) {
+        let mut applied = self.applied();
+        let mut databases = self.databases.write();
+        let mut old = Vec::new();
+        if plan.whole {
+            old.extend(databases.take());
+            databases.last_change = plan.record.last_change;
+            *applied = plan.record.applied.clone();
+            *self.recorded.lock() = plan.record.applied.clone();
+        }
+        for store in stores {
+            if plan.whole {
+                databases.insert(store.clone());
+            } else {
+                old.push(databases.exchange(store.clone()));
+            }
+        }
+        drop((databases, applied));
+        for store in old {
+            store.retire();
+        }
+    }
+
+    /// Opens a database again on its existing base file, after its copy was damaged. The returned
+    /// store is not served until [`Store::finish_catching_up`]. Blocks.
+    pub fn reopen(&self, old: &Store) -> Result<Arc<Store>, PagesError> {
+        let _no_checkpoint = self.checkpointing.lock();
+        self.finish_moves()?;
+        if old.is_retired() {
+            return Err(PagesError::Refused(REMOVED));
+        }
+        let store = Store::open_with(&self.node, old.described(), old.stem());
+        store.continue_ids_of(Some(old));
+        store.begin_catching_up("it is catching up");
+        // Both stores have the same file, so the old one must stop using it.
+        old.give_up_below(u64::MAX);
+        old.base.end();
+        let _applied = self.applied();
+        let unused = self.databases.write().exchange(store.clone());
+        unused.retire();
+        Ok(store)
+    }
+
+    /// If this start finished the install of a whole snapshot, returns the last log entry that the
+    /// snapshot covers. The caller must purge the log up to that entry, and then call
+    /// [`Catalog::forget_install`].
+    pub fn installed_at_start(&self) -> Option<LogId> {
+        *self.installed_at_start.lock()
+    }
+
+    /// Removes the install record after the log is purged.
+    pub fn forget_install(&self) -> io::Result<()> {
+        *self.installed_at_start.lock() = None;
+        forget(&**self.disk())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::pages::position::Applied;
+
+    /// Compares the bytes with docs/format.md.
+    #[test]
+    fn the_bytes_are_the_drawn_ones() {
+        let dropped = vec![DatabaseName::new("old").unwrap()];
+        let plan =
+            Plan { whole: true, moved: vec![8, 9], dropped, record: CheckpointRecord::default() };
+        let record = encode_record(&plan.record);
+        let mut expected = [
+            &b"QUIREIN1\x01"[..],
+            b"\x02\0\0\0\x08\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0",
+            b"\x01\0\0\0\x03\0\0\0old",
+            b"\x25\0\0\0",
+            &record,
+        ]
+        .concat();
+        expected.extend(crc32c::crc32c(&expected).to_le_bytes());
+        assert_eq!((record.len(), plan.encode()), (0x25, expected.clone()));
+        assert_eq!(Plan::decode(&expected).unwrap(), plan);
+    }
+
+    #[test]
+    fn an_install_record_comes_back() {
+        let name = |name: &str| DatabaseName::new(name).unwrap();
+        let applied =
+            Applied { last: Some(LogId { term: 3, index: 99 }), membership: vec![1, 2, 3] };
+        let folded =
+            crate::pages::position::Folded { point: Default::default(), place: Default::default() };
+        let entry = DatabaseDescription { id: 7, name: name("shop"), page_size: 4096, folded };
+        let record = CheckpointRecord { applied, databases: vec![entry], ..Default::default() };
+        let plan = Plan { whole: true, moved: vec![7], dropped: vec![name("old")], record };
+        let bytes = plan.encode();
+        assert_eq!(Plan::decode(&bytes).unwrap(), plan);
+        for at in 0..bytes.len() {
+            let mut bad = bytes.clone();
+            bad[at] ^= 0x10;
+            assert!(Plan::decode(&bad).is_err());
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn arbitrary_bytes_never_panic(mut bytes: Vec<u8>) {
+            let _ = Plan::decode(&bytes);
+            bytes.splice(0..0, *MAGIC);
+            let crc = crc32c::crc32c(&bytes);
+            bytes.extend(crc.to_le_bytes());
+            let _ = Plan::decode(&bytes);
+        }
+    }
+}

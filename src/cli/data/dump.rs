@@ -1,0 +1,102 @@
+//! `quire dump`: copies a database of a running cluster to a SQLite file.
+//!
+//! *Invariant*: the file appears whole and synced, or not at all. No existing file is changed.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use clap::Args;
+use tokio::fs::{self, File, OpenOptions};
+use tokio::io::AsyncWriteExt;
+
+use quire_client::{Dump, Options};
+
+use super::import::unless_interrupted;
+use crate::cli::args::{LogArgs, ServerArgs};
+use crate::cli::logging;
+use crate::cli::process::{CommandError, runtime, say};
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct DumpArgs {
+    #[command(flatten)]
+    server: ServerArgs,
+    /// Copy from this member instead of the leader; its data may be older
+    #[arg(long, value_name = "ADDRESS")]
+    at: Option<String>,
+    /// Name of the database
+    database: String,
+    /// File to write; it must not exist
+    file: PathBuf,
+}
+
+pub(crate) fn run(args: &DumpArgs, log: &LogArgs) -> Result<(), CommandError> {
+    logging::start_client(log)?;
+    // This check only avoids a useless download. The hard link in `dump` prevents overwriting.
+    if args.file.symlink_metadata().is_ok() {
+        return Err(exists(&args.file));
+    }
+    let bytes = runtime()?.block_on(dump(args))?;
+    say(format_args!("{}: {bytes} bytes", args.file.display()));
+    Ok(())
+}
+
+fn exists(file: &Path) -> CommandError {
+    let file = file.display();
+    CommandError::Usage(format!("{file} exists: name another file, or move it away first"))
+}
+
+async fn dump(args: &DumpArgs) -> Result<u64, CommandError> {
+    let usage = |error: quire_client::DriverError| CommandError::Usage(error.to_string());
+    let mut client = args.server.client(Options::default()).map_err(usage)?;
+    if let Some(address) = &args.at {
+        client = client.at(address).map_err(usage)?;
+    }
+    let database = &args.database;
+    let mut dump = client.dump(database).await.with_context(|| format!("database {database}"))?;
+    let mut partial = args.file.clone().into_os_string();
+    partial.push(format!(".{}.partial", std::process::id()));
+    let partial = PathBuf::from(partial);
+    let written = unless_interrupted(write(&mut dump, &partial)).await;
+    // A hard link fails if the file was created meanwhile. A rename would replace the file.
+    let placed = match written {
+        Ok(()) => fs::hard_link(&partial, &args.file).await.map_err(|error| match error.kind() {
+            std::io::ErrorKind::AlreadyExists => exists(&args.file),
+            _ => CommandError::Operation(
+                anyhow::Error::new(error).context(args.file.display().to_string()),
+            ),
+        }),
+        Err(error) => Err(error.into()),
+    };
+    // After a success this removes only the temporary name. After a failure it removes the copy.
+    let _ = fs::remove_file(&partial).await;
+    placed?;
+    sync_directory(&args.file).await?;
+    Ok(dump.bytes())
+}
+
+async fn write(dump: &mut Dump, path: &Path) -> Result<()> {
+    let name = || path.display().to_string();
+    let mut file = OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)
+        .await
+        .with_context(name)?;
+    while let Some(piece) = dump.piece().await? {
+        file.write_all(&piece).await.with_context(name)?;
+    }
+    file.flush().await.with_context(name)?;
+    file.sync_all().await.with_context(name)
+}
+
+pub(crate) fn directory_of(file: &Path) -> &Path {
+    file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// Syncs the directory of `file`, so that the file's name survives a power loss.
+async fn sync_directory(file: &Path) -> Result<()> {
+    let directory = directory_of(file);
+    let name = || directory.display().to_string();
+    File::open(directory).await.with_context(name)?.sync_all().await.with_context(name)
+}

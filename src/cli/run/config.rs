@@ -1,0 +1,40 @@
+//! `quire config`: checks a configuration file, or shows the configuration in effect.
+//!
+//! *Invariant*: the command only reads files, and never writes a file.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use crate::node::Config;
+
+use crate::cli::args::{LogArgs, NodeArgs};
+use crate::cli::process::{CommandError, say};
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct ConfigArgs {
+    #[command(subcommand)]
+    command: ConfigCommand,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+enum ConfigCommand {
+    /// Check a configuration file; an error gives one line and exit code 2
+    Check {
+        /// Configuration file
+        file: PathBuf,
+    },
+    /// Show the configuration that `serve` would run with, as TOML
+    Print(Box<NodeArgs>),
+}
+
+pub(crate) fn run(args: &ConfigArgs, log: &LogArgs) -> Result<(), CommandError> {
+    match &args.command {
+        ConfigCommand::Check { file } => {
+            Config::from_file(file)?;
+            say(format_args!("{}: ok", file.display()));
+        }
+        ConfigCommand::Print(node) => say(node.load(log)?.to_toml().trim_end()),
+    }
+    Ok(())
+}

@@ -1,0 +1,138 @@
+//! Stops the members of the old cluster after a recovery. In a *recovery*, an operator makes one
+//! node of a cluster that lost its quorum the only member of a new cluster ([`super::offline`]). If
+//! the other old members came back, they could form a quorum, and two clusters would accept writes.
+//! So the recovered node tells each old member that the old cluster has ended. The old member
+//! stores that fact in its `node.toml`, and stops. The recovered node also says so to each old
+//! member that connects to it (`raft::transport::clusters`). A member asks all others at its start.
+//!
+//! *Invariant*: a member stops only if the message has the id of that member's cluster.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use tokio::sync::watch;
+
+use crate::member::Member;
+use crate::raft::calls::{CallClient, CallError};
+use crate::raft::connection::{ConnectError, Identity, connect};
+use crate::raft::frames::Channel;
+use crate::raft::messages::{PeerRequest, Question};
+use quire_base::codec::{Malformed, Reader};
+use quire_base::{NodeId, limits};
+
+use crate::node::calls::Hooks;
+use quire_client::Dial;
+
+const CALL_EVERY: Duration = Duration::from_secs(1);
+
+const ANSWER_MAX: Duration = Duration::from_secs(2);
+
+/// Message that cluster `old` has ended, and that cluster `new` replaces it at `address`.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct End {
+    pub old: u64,
+    pub new: u64,
+    pub address: String,
+}
+
+impl End {
+    fn encode(&self) -> Bytes {
+        let mut out = BytesMut::new();
+        out.put_u64_le(self.old);
+        out.put_u64_le(self.new);
+        out.put_slice(self.address.as_bytes());
+        out.freeze()
+    }
+
+    pub(crate) fn decode(body: &[u8]) -> Result<End, Malformed> {
+        let mut reader = Reader::new(body);
+        let (old, new) = (reader.u64()?, reader.u64()?);
+        let address = String::from_utf8_lossy(reader.rest()).into_owned();
+        Ok(End { old, new, address })
+    }
+}
+
+/// Explains why a member of an ended cluster does not run. `goes_on` is the new cluster's address.
+pub(crate) fn why(goes_on: &str) -> String {
+    format!(
+        "the cluster of this data directory has ended: it was recovered without this node, and the \
+         new cluster runs at {goes_on}. Move the directory away, and start with an empty one and \
+         --join {goes_on}"
+    )
+}
+
+/// Formats an entry of `old_members` in `node.toml`: the ended cluster's id and a member's address.
+pub(crate) fn old_member(cluster: u64, address: &str) -> String {
+    format!("{cluster:016x} {address}")
+}
+
+/// Connects to `addresses`, so that a recovered node among them can say that this cluster has
+/// ended. Waits only a moment, because members may be starting too. A later answer still counts.
+pub(crate) async fn ask(addresses: &[String], identity: &Arc<Identity>, dialer: &Arc<dyn Dial>) {
+    let ask = |address: &String| {
+        let connecting = connect(dialer, identity, 0, address, Channel::Requests);
+        tokio::spawn(async move { drop(connecting.await) })
+    };
+    let answers = futures::future::join_all(addresses.iter().map(ask));
+    let _ = tokio::time::timeout(limits::JOIN_CHECK_MAX, answers).await;
+}
+
+/// Stops this node when a recovered node refuses it as a member of an ended cluster.
+pub(crate) async fn listen(hooks: Arc<Hooks>, member: Arc<Member>, identity: Arc<Identity>) {
+    let address = identity.other_clusters().wait_for_successor().await.to_owned();
+    if let Err(error) = hooks.give_way(&member, address).await {
+        tracing::warn!(%error, "cannot store in node.toml that this cluster has ended");
+    }
+}
+
+/// Sends [`End`] to each member of the old cluster. Retries until the member answers, or until the
+/// node at its address belongs to another cluster.
+pub(crate) async fn tell(
+    hooks: Arc<Hooks>,
+    id: NodeId,
+    dialer: Arc<dyn Dial>,
+    mut stopping: watch::Receiver<bool>,
+) {
+    loop {
+        let left = hooks.old_members();
+        if left.is_empty() {
+            return;
+        }
+        for member in left {
+            if tell_one(&hooks, id, &dialer, &member).await
+                && let Err(error) = hooks.forget_old_member(&member).await
+            {
+                tracing::warn!(%error, "cannot store in node.toml that a member of the old cluster \
+                                        was notified");
+            }
+        }
+        tokio::select! {
+            biased;
+            _ = stopping.wait_for(|stopping| *stopping) => return,
+            () = tokio::time::sleep(CALL_EVERY) => {}
+        }
+    }
+}
+
+/// Sends [`End`] to `member`, an entry of `old_members`. Returns true when no retry is needed.
+async fn tell_one(hooks: &Hooks, id: NodeId, dialer: &Arc<dyn Dial>, member: &str) -> bool {
+    let Some((cluster, address)) = member.split_once(' ') else { return true };
+    let Ok(old) = u64::from_str_radix(cluster, 16) else { return true };
+    let (new, own) = hooks.cluster_and_address();
+    let client = CallClient::new(dialer.clone(), Identity::new(id, old), 0, address.to_owned());
+    let end = End { old, new, address: own };
+    match client.ask(PeerRequest::of(Question::Ended, end.encode()), ANSWER_MAX).await {
+        Ok(_) => {
+            tracing::warn!(
+                address,
+                "a member of the cluster before the recovery came back; it stops"
+            );
+            true
+        }
+        Err(CallError::Unreachable(error)) => {
+            matches!(*error, ConnectError::WrongCluster { .. })
+        }
+        Err(_) => false,
+    }
+}

@@ -1,0 +1,172 @@
+//! Makes a loss of committed writes loud. The leader finds a member that holds entries which the
+//! cluster lacks ([`crate::raft::history`]). It records the loss ([`crate::member::losses`]), and
+//! tells that member to stop. Each member reports the record as a concern.
+//!
+//! *Invariant*: a member is stopped only by a leader that a quorum has confirmed after it compared
+//! the logs. A stopped member does not start again, so its data stays as it is.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::member::{Concern, Member, losses};
+use crate::raft::connection::Identity;
+use crate::raft::history::{History, Suspect};
+use crate::raft::messages::Inquiry;
+use quire_base::{DatabaseName, Executor, NodeId};
+use quire_disk::{self, Disk};
+use quire_store::log::{Log, LogId};
+
+use crate::node::error::{NodeError, failed};
+
+/// File with the spans of the terms.
+const TERMS: &str = "terms";
+
+/// Empty file that marks the directory of a stopped member.
+const MARK: &str = "lost-writes";
+
+const LOOK: Duration = Duration::from_millis(500);
+
+const ANSWER_MAX: Duration = Duration::from_secs(2);
+
+/// Time after its last call for which another cluster counts as running.
+const CALLER_ALIVE_FOR: Duration = Duration::from_secs(10);
+
+pub(crate) const HOLDS: &str = "this data directory holds acknowledged writes that its cluster \
+    lacks, because the other members went on from an older copy. Do not empty it: `quire salvage \
+    DIR` saves its databases. Then move it away, and start the node with an empty one";
+
+const SECOND_CLUSTER: &str = "another cluster lists this node as its member, so `bootstrap` has \
+    founded a second cluster, and the first one lacks its writes: stop the node, save them with \
+    `quire salvage DIR`, and start it with an empty directory and --join instead of --bootstrap";
+
+/// Body of [`Inquiry::Stop`]: the member's last committed entry.
+pub(crate) fn encode_stop(committed: LogId) -> Vec<u8> {
+    [committed.term, committed.index].map(u64::to_le_bytes).concat()
+}
+
+pub(crate) fn mark(disk: &dyn Disk) -> io::Result<()> {
+    quire_disk::replace(disk, MARK, &[])
+}
+
+/// Removes the mark, when a recovery continues with this directory.
+pub(super) fn unmark(disk: &dyn Disk) -> io::Result<()> {
+    if disk.exists(MARK)? {
+        disk.remove(MARK)?;
+        disk.sync_dir("")?;
+    }
+    Ok(())
+}
+
+pub(crate) fn refuse_marked(disk: &dyn Disk) -> Result<(), NodeError> {
+    match disk.exists(MARK).map_err(failed(MARK))? {
+        true => Err(NodeError::Configuration(HOLDS.to_owned())),
+        false => Ok(()),
+    }
+}
+
+/// Reads the stored spans. A damaged file is ignored.
+pub(crate) fn recall(disk: &dyn Disk, log: &Log, executor: Executor) -> io::Result<Arc<History>> {
+    let content = if disk.exists(TERMS)? { quire_disk::read_all(disk, TERMS)? } else { Vec::new() };
+    let (spans, sum) = content.split_at(content.len().saturating_sub(4));
+    let spans = if sum == crc32c::crc32c(spans).to_le_bytes() { spans } else { &[] };
+    let history = History::open(log.clone(), executor, spans);
+    // Spans that the log has lost must not return at a later start.
+    if history.encode() != spans && store(disk, &history).is_err() {
+        disk.remove(TERMS)?;
+    }
+    Ok(Arc::new(history))
+}
+
+fn store(disk: &dyn Disk, history: &History) -> io::Result<()> {
+    let mut content = history.encode();
+    content.extend(crc32c::crc32c(&content).to_le_bytes());
+    quire_disk::replace(disk, TERMS, &content)
+}
+
+pub(crate) struct LossWatch {
+    pub member: Arc<Member>,
+    pub identity: Arc<Identity>,
+    pub history: Arc<History>,
+    pub disk: Arc<dyn Disk>,
+    /// True if `bootstrap` is set, so that this node may have founded its cluster by mistake.
+    pub may_have_founded: bool,
+}
+
+impl LossWatch {
+    pub(crate) async fn keep(self) {
+        let (mut learned, mut read, mut recorded, mut said) = (None, None, Vec::new(), None);
+        loop {
+            let committed = self.history.committed();
+            if committed != learned && self.member.leadership().members.len() > 1 {
+                self.learn().await;
+                learned = committed;
+            }
+            for (holder, suspect) in self.history.suspects(self.member.core().leads_in()) {
+                if let Err(why) = self.stop(holder, suspect).await {
+                    tracing::debug!(holder, why, "cannot stop the member with lost writes yet");
+                }
+            }
+            let store = self.member.catalog().by_name(&DatabaseName::system());
+            let version = store.map(|store| (store.id(), store.applied().version));
+            if version.is_some()
+                && version != read
+                && let Ok(holders) = losses::holders(&self.member).await
+            {
+                (read, recorded) = (version, holders);
+            }
+            let concern = self.concern(&recorded);
+            if concern != said {
+                concern.iter().for_each(|concern| tracing::error!("{concern}"));
+                self.member.concerns().report(Concern::LostWrites, concern.clone());
+                said = concern;
+            }
+            tokio::time::sleep(LOOK).await;
+        }
+    }
+
+    async fn learn(&self) {
+        let (history, disk) = (self.history.clone(), self.disk.clone());
+        let learn = move || if history.learn()? { store(&*disk, &history) } else { Ok(()) };
+        if let Some(Err(error)) = self.member.env().executor.blocking(learn).await {
+            tracing::debug!(%error, "cannot note the terms of the log");
+        }
+    }
+
+    /// Records the loss, and then tells its holder to stop.
+    async fn stop(&self, holder: NodeId, suspect: Suspect) -> Result<(), String> {
+        let member = &self.member;
+        member.confirm_by_quorum().await.map_err(|failure| failure.to_string())?;
+        if member.leading_term().ok() != Some(suspect.term) {
+            return Err("the term has changed".to_owned());
+        }
+        let recorded = losses::record(member, holder, suspect.committed).await;
+        recorded.map_err(|failure| failure.to_string())?;
+        // If the member still runs afterwards, the next connection makes it a suspect again.
+        self.history.forget_suspect(holder);
+        let address = member.network().address_of(holder).ok_or("it is no member")?;
+        let body = encode_stop(suspect.committed).into();
+        let told = member.network().inquire_at(holder, &address, Inquiry::Stop, body, ANSWER_MAX);
+        told.await.map(drop).map_err(|error| error.to_string())
+    }
+
+    fn concern(&self, recorded: &[NodeId]) -> Option<String> {
+        // A leader without a quorum can record nothing, but it can tell what it has seen.
+        let mut holders = recorded.to_vec();
+        holders.extend(self.history.suspects(self.member.core().leads_in()).into_keys());
+        holders.sort_unstable();
+        holders.dedup();
+        if holders.is_empty() {
+            let listed = self.identity.other_clusters().listed_ago();
+            let is_second = self.may_have_founded && listed.is_some_and(|it| it < CALLER_ALIVE_FOR);
+            return is_second.then(|| SECOND_CLUSTER.to_owned());
+        }
+        let holders: Vec<String> = holders.iter().map(|id| format!("node {id}")).collect();
+        Some(format!(
+            "acknowledged writes are lost: the cluster went on from an older copy, and only the \
+             data directory of {} has them. Save them there with `quire salvage DIR`, then run \
+             `quire cluster clear-loss`",
+            holders.join(" and ")
+        ))
+    }
+}

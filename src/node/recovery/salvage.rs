@@ -1,0 +1,72 @@
+//! Reads the undamaged pages of the databases in a data directory, so that an operator can copy
+//! them out. To get the newest pages, the log is replayed to its end or to the first error. The
+//! node must not run. Nothing is repaired or changed, except that an interrupted checkpoint or
+//! snapshot install is finished.
+//!
+//! *Invariant*: a page is returned only if it matches its hash.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::raft::machine::replay;
+use quire_disk::Disk;
+use quire_store::log::ReadOnlyLog;
+use quire_store::pages::{Catalog, PageNo, PagesError, Snapshot};
+
+use super::offline::open_at_rest;
+use crate::node::NodeError;
+
+/// Readable part of a database.
+pub struct Salvaged {
+    pub name: String,
+    pub pages: PageNo,
+    pub page_size: usize,
+    /// If the newest transactions may be missing from the pages, the reason.
+    pub lost: Option<String>,
+    snapshot: Snapshot,
+}
+
+impl Salvaged {
+    /// Reads a page; `false` if it is damaged or does not exist.
+    pub fn read(&self, page: PageNo, out: &mut [u8]) -> Result<bool, NodeError> {
+        match self.snapshot.read(page, 0, out) {
+            Ok(is_there) => Ok(is_there),
+            Err(PagesError::Damaged { .. }) => Ok(false),
+            Err(error) => Err(NodeError::Failed(error.to_string())),
+        }
+    }
+}
+
+/// Opens the databases of the data directory at `path`.
+pub fn open(path: &Path) -> Result<Vec<Salvaged>, NodeError> {
+    salvage(open_at_rest(path)?)
+}
+
+fn salvage(disk: Arc<dyn Disk>) -> Result<Vec<Salvaged>, NodeError> {
+    let failed = |error: &dyn std::fmt::Display| NodeError::Failed(error.to_string());
+    let catalog = Catalog::open(disk.clone()).map_err(|error| failed(&error))?;
+    catalog.all().iter().for_each(|store| store.serve_undamaged_pages());
+    let after_checkpoint = match ReadOnlyLog::at(&*disk, catalog.recorded().last) {
+        Ok(look) => apply_log(&catalog, &look).err().map(|error| error.to_string()),
+        Err(error) => Some(error.to_string()),
+    };
+    let salvaged = catalog.all().into_iter().filter(|it| !it.name().is_hidden()).map(|store| {
+        let lost = store.damage().or(after_checkpoint.clone());
+        store.finish_catching_up();
+        let snapshot = store.snapshot_applied().map_err(|error| failed(&error))?;
+        let (name, page_size) = (store.name().to_string(), store.page_size());
+        Ok(Salvaged { name, pages: snapshot.point().page_count, page_size, lost, snapshot })
+    });
+    salvaged.collect()
+}
+
+fn apply_log(catalog: &Catalog, look: &ReadOnlyLog) -> std::io::Result<()> {
+    let recorded = catalog.recorded().last.map_or(0, |last| last.index + 1);
+    let (first, last) = look.indices().unwrap_or((1, 0));
+    for index in first.max(recorded)..=last {
+        if let Some(entry) = look.entry(index)? {
+            replay(catalog, &entry)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,190 @@
+//! Keeps a node silent if it may have forgotten its promises ([`crate::raft::promises`]). Also
+//! keeps a file with the promises that this node remembers of other members.
+//!
+//! *Invariant*: a node that has lost log entries is marked as silent in `node.toml` before it
+//! continues without them. The exception is `--accept-loss`.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use crate::raft::connection::Identity;
+use crate::raft::membership::Members;
+use quire_base::{Executor, NodeId, limits};
+use quire_disk::{self, Disk};
+use quire_store::log::repair;
+use quire_store::pages::Catalog;
+
+use crate::node::startup::identity::StoredIdentity;
+use crate::node::{Config, NodeError, REJOIN_ADVICE, cannot_open};
+
+/// File with the voters' promises that this node remembers.
+const PATH: &str = "promises";
+
+/// Reads the membership from the checkpoint record, or from a newer readable entry of the log.
+pub(crate) fn members(disk: &dyn Disk) -> Result<Members, NodeError> {
+    let failed = |error: &dyn std::fmt::Display| NodeError::Failed(error.to_string());
+    let newest = repair::newest_membership(disk).map_err(|error| failed(&error))?;
+    let (recorded, _) = Catalog::recorded_on(disk).map_err(cannot_open)?;
+    let record = Members::of_record(recorded.membership.into());
+    let (recorded, members) = record.map_err(|error| failed(&error))?;
+    match newest.filter(|newest| Some(newest.id) > recorded) {
+        Some(newest) => Members::of_entry(newest.payload).map_err(|error| failed(&error)),
+        None => Ok(members),
+    }
+}
+
+/// True when this node was the only voter, as far as it knows.
+fn votes_alone(voters: &[BTreeSet<NodeId>], stored: &StoredIdentity) -> bool {
+    !voters.is_empty() && voters.iter().flatten().all(|id| *id == stored.id)
+}
+
+/// Ends the silence if the operator gave `--accept-loss` and this node is known to be the only
+/// voter. The node then continues without its lost log entries.
+pub(crate) fn accept_loss(
+    disk: &dyn Disk,
+    stored: &mut StoredIdentity,
+    config: &Config,
+) -> Result<(), NodeError> {
+    if !config.accept_loss || !stored.silent || !votes_alone(&members(disk)?.voters, stored) {
+        return Ok(());
+    }
+    tracing::warn!("this node continues without the lost entries (--accept-loss)");
+    *stored = StoredIdentity { silent: false, entries_needed: None, ..stored.clone() };
+    stored.store(disk).map_err(crate::node::failed("node.toml"))
+}
+
+/// Makes the node silent, because it has lost log entries or votes. `why` describes the loss.
+///
+/// Returns a configuration error instead in two cases. Either the node knows no other node that
+/// could remove its vote, or the node was the only voter and `--accept-loss` is set. The caller
+/// then decides if the node starts without the lost entries.
+pub(crate) fn fall_silent(
+    disk: &dyn Disk,
+    stored: &mut StoredIdentity,
+    config: &Config,
+    why: &str,
+) -> Result<(), NodeError> {
+    if stored.silent {
+        return Ok(());
+    }
+    let Members { addresses, voters } = members(disk)?;
+    // Every other member counts here, not only the known voters. A lost log entry may have made any
+    // member a voter.
+    let others = addresses.keys().any(|id| *id != stored.id);
+    // The entries that added the other members may be lost too. Then only the configuration names
+    // these members.
+    let may_have_others = !config.known_addresses().is_empty();
+    if !others && !may_have_others || config.accept_loss && votes_alone(&voters, stored) {
+        return Err(NodeError::Configuration(format!("{why}: {REJOIN_ADVICE}")));
+    }
+    let unless = match votes_alone(&voters, stored) {
+        true => {
+            ". If no other node votes, `quire serve --accept-loss` starts the node without the \
+             lost entries"
+        }
+        false => "",
+    };
+    tracing::error!(
+        "{why}. This node neither votes nor acknowledges entries until a leader has removed its \
+         vote. Then it catches up and can vote again{unless}"
+    );
+    *stored = StoredIdentity { silent: true, ..stored.clone().with_entries_needed() };
+    stored.store(disk).map_err(crate::node::failed("node.toml"))
+}
+
+/// Reads the promises that this node remembered before this start. A damaged file is ignored.
+pub(crate) fn recall(disk: &dyn Disk, identity: &Identity) -> io::Result<()> {
+    if !disk.exists(PATH)? {
+        return Ok(());
+    }
+    let content = quire_disk::read_all(disk, PATH)?;
+    let (promises, sum) = content.split_at(content.len().saturating_sub(4));
+    match sum == crc32c::crc32c(promises).to_le_bytes() {
+        true => identity.promises().take_in(identity.node(), promises),
+        false => tracing::warn!("the file {PATH:?} is damaged and ignored"),
+    }
+    Ok(())
+}
+
+/// Keeps the file of promises up to date until the node stops.
+pub(crate) async fn remember(
+    disk: Arc<dyn Disk>,
+    identity: Arc<Identity>,
+    executor: Executor,
+    mut stopping: watch::Receiver<bool>,
+) {
+    let mut written = None;
+    loop {
+        tokio::select! {
+            biased;
+            _ = stopping.wait_for(|stopping| *stopping) => return,
+            () = tokio::time::sleep(limits::PROMISES_EVERY) => {}
+        }
+        let promises = identity.promises().encode(identity.node());
+        if promises.is_empty() || written.as_ref() == Some(&promises) {
+            continue;
+        }
+        let sum = crc32c::crc32c(&promises).to_le_bytes();
+        let (content, on) = ([&promises[..], &sum].concat(), disk.clone());
+        // `blocking` returns `None` if the node is stopping. Then no retry is needed.
+        match executor.blocking(move || quire_disk::replace(&*on, PATH, &content)).await {
+            Some(Err(error)) => tracing::warn!(%error, "cannot store the voters' promises"),
+            _ => written = Some(promises),
+        }
+    }
+}
+
+/// Removes the file of promises. Called when a recovery makes this node the only member of a new
+/// cluster.
+pub(crate) fn forget_others(disk: &dyn Disk) -> io::Result<()> {
+    if disk.exists(PATH)? {
+        disk.remove(PATH)?;
+        disk.sync_dir("")?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quire_fake_disk::FakeDisk;
+    use quire_store::log::{Entry, EntryKind, Log, LogId, LogOptions};
+
+    /// Past bug: a founder lost the log entries that had made other nodes voters. So the founder
+    /// knew no other voter, and asked for `--accept-loss`. With that flag the founder would have
+    /// led alone, while the other voters elected a second leader.
+    #[test]
+    fn a_listed_member_may_be_a_voter() {
+        let fall_silent = |others: &[u64], accept_loss, join| {
+            let disk = FakeDisk::new();
+            let log = Log::open(Arc::new(disk.clone()), Executor::Inline, LogOptions::default());
+            let ids = others.iter().chain(&[1]);
+            let addresses = ids.map(|id| (*id, format!("n:{id}"))).collect();
+            let members = Members { addresses, voters: vec![[1].into()] };
+            let (id, kind) = (LogId { term: 1, index: 0 }, EntryKind::Membership);
+            let entry = Entry { id, kind, payload: members.encode().unwrap() };
+            log.unwrap().append(vec![entry], Box::new(|written| written.unwrap()));
+            let mut stored = StoredIdentity::new(1, "n:1").in_cluster(5);
+            let config = Config { accept_loss, join, ..Config::default() };
+            fall_silent(&disk, &mut stored, &config, "its end is lost").map(|()| stored.silent)
+        };
+        assert!(fall_silent(&[2, 3], false, vec![]).unwrap());
+        assert!(fall_silent(&[], false, vec![]).unwrap_err().is_configuration());
+        assert!(
+            fall_silent(&[2], true, vec![]).unwrap_err().is_configuration(),
+            "an operator has decided"
+        );
+        // Past bug: the node asked for `--join`, although the operator had given it.
+        assert!(fall_silent(&[], false, vec!["n:2".to_owned()]).unwrap());
+        // `--accept-loss` does not end the silence of a node that does not know the voters.
+        let disk = FakeDisk::new();
+        let config = Config { accept_loss: true, ..Config::default() };
+        let mut stored =
+            StoredIdentity { silent: true, ..StoredIdentity::new(1, "n:1").with_entries_needed() };
+        accept_loss(&disk, &mut stored, &config).unwrap();
+        assert!(stored.silent, "the voters are unknown");
+    }
+}

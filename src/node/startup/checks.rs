@@ -1,0 +1,363 @@
+//! The checks of a start: the address and the directory are free, the directory belongs to this
+//! node and cluster, and its log fits its checkpoint.
+//!
+//! *Invariant*: each refusal says what the operator can do.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::{FuturesUnordered, StreamExt as _};
+use tokio::time::Instant;
+
+use crate::raft::connection::{ConnectError, Identity, connect};
+use crate::raft::frames::Channel;
+use crate::raft::machine::purge as purge_log;
+use crate::server::Listener;
+use quire_base::address::{for_members, has_host_name, is_local};
+use quire_base::{Env, limits, threads};
+use quire_client::Dial;
+use quire_disk::{Disk, RealDisk};
+use quire_store::log::{Log, LogId};
+use quire_store::pages::Catalog;
+
+use super::founding;
+use super::identity::StoredIdentity;
+use crate::node::config::Config;
+use crate::node::error::{NodeError, failed};
+use crate::node::recovery::ended;
+
+/// Pause between attempts to bind the address and lock the directory, while another node of this
+/// process is ending.
+const RELEASE_LOOK: Duration = Duration::from_millis(5);
+
+/// Binds the address and locks the directory. Retries for a limited time while another node of this
+/// process is ending, because that node may still hold both.
+pub(crate) async fn claim(config: &Config) -> Result<(Listener, Arc<dyn Disk>), NodeError> {
+    let deadline = Instant::now() + limits::PREVIOUS_NODE_END_MAX;
+    loop {
+        let wait = threads::is_any_ending() && Instant::now() < deadline;
+        let claimed = match bind(config).await {
+            Ok(listener) => open_directory(config).map(|disk| (listener, disk)),
+            Err(error) => Err(error),
+        };
+        match claimed {
+            Err(_) if wait => tokio::time::sleep(RELEASE_LOOK).await,
+            Err(error) => return Err(error),
+            Ok((listener, disk)) => {
+                if let Listener::Tcp(tcp) = &listener
+                    && let Ok(bound) = tcp.local_addr()
+                {
+                    log_bound_address(config, bound).await;
+                }
+                return Ok((listener, disk));
+            }
+        }
+    }
+}
+
+/// Binds the address. An error that may pass is no error of the configuration, so a service manager
+/// starts the node again.
+async fn bind(config: &Config) -> Result<Listener, NodeError> {
+    let (key, at) =
+        (if config.listen.is_some() { "listen" } else { "address" }, config.listens_at());
+    let passing = |error| {
+        NodeError::Failed(format!(
+            "{key} {at}: {error}: check the network and the name server, and start the node again"
+        ))
+    };
+    let lasting = |error| {
+        NodeError::Configuration(format!("{key} {at}: {error}: choose another with --{key}"))
+    };
+    // After a power cut, a name or an interface that worked before may come later than the node.
+    let has_worked = || StoredIdentity::last_address(&config.data_dir).is_some_and(|it| it == at);
+    let candidates = match has_host_name(at) {
+        false => vec![at.to_owned()],
+        true => match tokio::net::lookup_host(at).await {
+            Ok(found) => found.map(|it| it.to_string()).collect(),
+            Err(error) if founding::may_resolve_later(&error) || has_worked() => {
+                return Err(passing(error));
+            }
+            Err(error) => return Err(lasting(error)),
+        },
+    };
+    let mut error = io::Error::from(io::ErrorKind::AddrNotAvailable);
+    for candidate in candidates {
+        match Listener::bind(&candidate).await {
+            Ok(listener) => return Ok(listener),
+            // A name may also have addresses of other machines. Their errors say less.
+            Err(_) if error.kind() == io::ErrorKind::AddrInUse => {}
+            Err(last) => error = last,
+        }
+    }
+    let may_pass = error.kind() == io::ErrorKind::AddrNotAvailable && has_worked();
+    Err(if may_pass { passing(error) } else { lasting(error) })
+}
+
+/// Logs where the node listens, if its address does not show that. Warns if other members cannot
+/// connect there. The node does not choose a wider address, because the operator may rely on
+/// loopback.
+async fn log_bound_address(config: &Config, bound: SocketAddr) {
+    let at = config.listens_at();
+    if has_host_name(at) || config.listen.is_some() {
+        tracing::info!(%bound, "listening");
+    }
+    // An operator who has chosen loopback with `listen` has a proxy in front of the node.
+    if !bound.ip().is_loopback() || config.listen.is_some() && is_local(at) {
+        return;
+    }
+    let mut others = config.known_addresses();
+    // A founder knows no members yet. Only its name shows that it expects other machines.
+    let expects_others = others.is_empty() && !is_local(at);
+    others.retain(|address| !is_local(address));
+    if expects_others || !are_on_this_machine(others).await {
+        let port = bound.port();
+        tracing::warn!(
+            "{at} is the loopback address {} here, so other machines cannot reach this node: \
+             correct --address or /etc/hosts, or add --listen 0.0.0.0:{port}",
+            bound.ip()
+        );
+    }
+}
+
+/// Returns false also if the name server is too slow to tell.
+async fn are_on_this_machine(addresses: Vec<String>) -> bool {
+    if addresses.is_empty() {
+        return true;
+    }
+    let look = move || founding::on_this_machine(&addresses).len() == addresses.len();
+    let looked = tokio::time::timeout(limits::JOIN_CHECK_MAX, tokio::task::spawn_blocking(look));
+    matches!(looked.await, Ok(Ok(true)))
+}
+
+pub(crate) const NO_IDENTITY: &str = "the data directory has a log, but no node.toml, the file with \
+                           the node's id and cluster: restore that file from a backup; or empty the \
+                           directory, and start the node with its --id and --join ADDRESS: it then \
+                           copies its data from the other members";
+
+const NO_PURPOSE: &str = "the data directory is new: name the nodes of its cluster with --cluster \
+                          A,B,C (the same on each), or use --join ADDRESS to join one, --bootstrap \
+                          to found one alone, or --wait to be added to one";
+
+/// True when the configuration says how an empty node gets into a cluster.
+fn has_purpose(config: &Config) -> bool {
+    config.bootstrap || config.wait || !config.join.is_empty() || !config.cluster.is_empty()
+}
+
+/// If `address` has its default value and `cluster` is set, takes the address from `cluster`.
+pub(crate) async fn at_own_address(config: Config) -> Result<Config, NodeError> {
+    // Looking up names may block.
+    let found = tokio::task::spawn_blocking(move || {
+        let before = StoredIdentity::last_address(&config.data_dir);
+        founding::own_address(&config, before).map(|address| Config { address, ..config })
+    });
+    found.await.unwrap_or_else(|error| Err(NodeError::Failed(error.to_string())))
+}
+
+fn open_directory(config: &Config) -> Result<Arc<dyn Disk>, NodeError> {
+    let path = config.data_dir.display();
+    if !has_purpose(config) && !config.data_dir.exists() {
+        return Err(NodeError::Configuration(NO_PURPOSE.to_owned()));
+    }
+    let disk = RealDisk::open(&config.data_dir).map_err(|error| match error.kind() {
+        std::io::ErrorKind::WouldBlock => NodeError::Configuration(format!(
+            "data directory {path}: another node uses it: stop that node, or choose another with \
+             --dir"
+        )),
+        _ => NodeError::Configuration(format!("data directory {path}: {error}")),
+    })?;
+    Ok(match config.limits.disk_budget {
+        Some(bytes) => disk.with_budget(bytes),
+        None => disk,
+    })
+}
+
+/// Refuses a log or databases of a newer build, before anything is written. The format number in
+/// `node.toml` covers the other files. `StoredIdentity::load` checks that number.
+pub(crate) fn refuse_newer_formats(disk: &dyn Disk) -> Result<(), NodeError> {
+    let newer = match quire_store::log::newer_format(disk).map_err(failed("the log"))? {
+        Some(what) => Some(what),
+        None => quire_store::pages::newer_format(disk).map_err(failed("the databases"))?,
+    };
+    match newer {
+        Some(what) => Err(NodeError::Configuration(format!(
+            "the data directory was written by a newer version of quire ({what}, which this one \
+             cannot read): start that version"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Finds this node's identity, from its directory and its configuration.
+pub(crate) async fn identify(
+    config: &Config,
+    known: Option<StoredIdentity>,
+    dialer: &Arc<dyn Dial>,
+    env: &Env,
+) -> Result<StoredIdentity, NodeError> {
+    let wrong = |what: String| Err(NodeError::Configuration(what));
+    // With a `cluster` list, the id comes from the list or from the other nodes. So a stored id is
+    // ignored until the node belongs to a cluster.
+    let known = known.filter(|known| config.cluster.is_empty() || known.cluster.is_some());
+    let Some(known) = known else {
+        if !has_purpose(config) {
+            return wrong(NO_PURPOSE.to_owned());
+        }
+        let cluster = founding::known_as(config, dialer, env).await;
+        if config.bootstrap && cluster.is_some() {
+            return wrong(
+                "bootstrap: nodes of `cluster` belong to a cluster already, and this one would \
+                 found a second: leave --bootstrap out"
+                    .to_owned(),
+            );
+        }
+        let listed = cluster.unwrap_or_else(|| founding::number_of(config));
+        // A new id is random, so it is very unlikely that another node has it. The id is below
+        // 2^53, so an `f64` holds it exactly.
+        let new = || (env.random.next_u64() >> 11).max(1 << 32);
+        let id = match config.id.or(listed) {
+            Some(id) => id,
+            None if config.bootstrap => 1,
+            None => new(),
+        };
+        // A new node must catch up before it may campaign. If the node founds a cluster,
+        // `entries_needed` is cleared again.
+        return Ok(StoredIdentity::new(id, &config.address).with_entries_needed());
+    };
+    match config.id {
+        Some(id) if id != known.id => wrong(format!(
+            "the data directory belongs to node {}, not {id}: choose its own with --dir, or leave \
+             --id out",
+            known.id
+        )),
+        _ if known.joined && known.cluster.is_none() && founding::founds_alone(config) => {
+            wrong(founding::SECOND_CLUSTER.to_owned())
+        }
+        _ if config.address == known.address => Ok(known),
+        _ if known.cluster.is_none() && config.known_addresses().is_empty() => wrong(format!(
+            "the address of this node has changed from {} to {}, but it knows no cluster to \
+             notify: name a member with --join ADDRESS, or start it with --address {}",
+            known.address, config.address, known.address
+        )),
+        _ => {
+            tracing::info!(
+                before = known.address,
+                now = config.address,
+                "this node has a new address"
+            );
+            Ok(StoredIdentity { address: config.address.clone(), ..known })
+        }
+    }
+}
+
+/// Purges the log up to the snapshot, if this start has finished an interrupted snapshot install.
+pub(crate) fn finish_install(log: &Log, catalog: &Catalog) -> Result<(), NodeError> {
+    let Some(last) = catalog.installed_at_start() else { return Ok(()) };
+    purge_log(log, last).map_err(failed("the log"))?;
+    catalog.forget_install().map_err(failed("incoming"))
+}
+
+/// Fails if an address in `join` or `cluster` belongs to another cluster. Waits only a moment for
+/// answers, because members may be starting too.
+pub(crate) async fn check_same_cluster(
+    disk: &dyn Disk,
+    config: &Config,
+    stored: &StoredIdentity,
+    dialer: &Arc<dyn Dial>,
+) -> Result<(), NodeError> {
+    let mut known = config.known_addresses();
+    // A recovered node must start although old members run, because it tells them to stop.
+    let old = || stored.old_members.iter().filter_map(|member| Some(member.split_once(' ')?.1));
+    known.retain(|address| old().all(|old| for_members(old) != address));
+    if stored.cluster_id() == 0 || known.is_empty() {
+        return Ok(());
+    }
+    let identity = Identity::new(stored.id, stored.cluster_id());
+    let asked: FuturesUnordered<_> = known
+        .iter()
+        .map(|address| connect(dialer, &identity, 0, address, Channel::Requests))
+        .collect();
+    let wrong = asked.filter_map(|answer| async move {
+        match answer {
+            Err(ConnectError::WrongCluster { address }) => Some(address),
+            _ => None,
+        }
+    });
+    let mut wrong = std::pin::pin!(wrong);
+    match tokio::time::timeout(limits::JOIN_CHECK_MAX, wrong.next()).await {
+        Ok(Some(address)) => {
+            check_not_ended(disk, stored, &identity)?;
+            Err(NodeError::Configuration(format!(
+                "the data directory belongs to another cluster than {address}. If its cluster was \
+                 recovered without this node, start with an empty directory. Otherwise correct \
+                 --dir, --join or --cluster"
+            )))
+        }
+        Ok(None) | Err(_) => Ok(()),
+    }
+}
+
+/// Fails if a recovered node has told `identity` that its cluster has ended, and stores that.
+pub(crate) fn check_not_ended(
+    disk: &dyn Disk,
+    stored: &StoredIdentity,
+    identity: &Identity,
+) -> Result<(), NodeError> {
+    let Some(address) = identity.other_clusters().successor() else { return Ok(()) };
+    let ended = StoredIdentity { recovered_at: Some(address.to_owned()), ..stored.clone() };
+    ended.store(disk).map_err(failed("node.toml"))?;
+    Err(NodeError::Configuration(ended::why(address)))
+}
+
+/// Fails if a node with this id still runs at the old address `before`. In that case this data
+/// directory is a copy.
+pub(crate) async fn check_not_running(
+    before: Option<String>,
+    stored: &StoredIdentity,
+    dialer: &Arc<dyn Dial>,
+) -> Result<(), NodeError> {
+    let Some(before) = before.filter(|before| *before != stored.address) else { return Ok(()) };
+    // Connect under another id, because a node refuses a peer that has the node's own id.
+    let asker = Identity::new(stored.id ^ 1 << 63, stored.cluster_id());
+    let asked = connect(dialer, &asker, stored.id, &before, Channel::Requests);
+    match tokio::time::timeout(limits::JOIN_CHECK_MAX, asked).await {
+        Ok(Ok(_)) => Err(NodeError::Configuration(format!(
+            "node {} still runs at {before}, and this is a copy of its data directory: stop that \
+             node first, or, for a new member, choose an empty directory and another --id",
+            stored.id
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Checks that the log fits the checkpoint record. The log must not end before the last entry that
+/// the record covers, and no later entry may be purged. Otherwise part of the log was lost, or the
+/// record is an old copy.
+pub(crate) fn check_log_reaches(log: &Log, catalog: &Catalog) -> Result<(), NodeError> {
+    let state = log.state();
+    let recorded = catalog.recorded().last.map(|last| last.index);
+    let advice = "part of the data directory is missing: restore the whole directory from a \
+                  backup, or remove this member and join the cluster again";
+    if let Some(purged) = state.purged.filter(|purged| recorded < Some(purged.index)) {
+        let covers = recorded.map_or("nothing".to_owned(), |index| format!("entry {index}"));
+        return Err(NodeError::Failed(format!(
+            "the log begins after entry {}, and the checkpoint record covers {covers}: {advice}",
+            purged.index
+        )));
+    }
+    match covered_beyond_log(log, catalog) {
+        None => Ok(()),
+        Some(covered) => Err(NodeError::Failed(format!(
+            "the log ends before entry {}, which the checkpoint covers: {advice}",
+            covered.index
+        ))),
+    }
+}
+
+/// Returns the last entry that the checkpoint record covers, if the log ends before it.
+pub(crate) fn covered_beyond_log(log: &Log, catalog: &Catalog) -> Option<LogId> {
+    let state = log.state();
+    let last = state.last.max(state.purged).map(|last| last.index);
+    catalog.recorded().last.filter(|covered| last < Some(covered.index))
+}

@@ -1,0 +1,307 @@
+//! Opens the log of a node that starts, and repairs it with entries from peers if it is damaged.
+//! [`quire_store::log::repair`] decides what may be replaced.
+//!
+//! The node waits without a time limit for peers that do not answer, because they may have the
+//! entries. If no peer can help, the node waits until a leader has removed its vote, and then
+//! starts with an empty log. While the node waits, it sends its readable entries to peers that ask.
+//! If only the log's end is lost, the node continues without the lost entries, as a silent member.
+//!
+//! *Invariant*: this node gives no vote and no acknowledgement before [`open_log`] returns.
+//! Consensus does not run yet, and peers can only ask for log entries.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+
+use crate::member::membership::{JoinAnswer, Past};
+use crate::raft::calls::{CallClient, CallError};
+use crate::raft::connection::Identity;
+use crate::raft::messages::{PeerRequest, Question};
+use crate::server::Listener;
+use crate::tls::Tls;
+use quire_base::{Env, NodeId, limits};
+use quire_disk::Disk;
+use quire_store::log::repair::{self, Examined, Gap, Repaired};
+use quire_store::log::{self, Entry, Log, LogError, LogOptions};
+use quire_store::pages::Catalog;
+
+use super::identity::StoredIdentity;
+use crate::node::calls::{self, Joined, decode_entries, encode_entries_wanted};
+use crate::node::recovery::silence;
+use crate::node::{Config, NodeError, REJOIN_ADVICE};
+use quire_client::Dial;
+
+/// Largest number of repairs of the log during one start.
+const DAMAGES_MAX: usize = 100;
+
+const PAUSE: Duration = Duration::from_millis(500);
+
+const ANSWER_MAX: Duration = Duration::from_secs(5);
+
+/// Opens the log, and repairs it if necessary.
+pub(crate) async fn open_log(
+    listener: &mut Listener,
+    tls: Option<&Tls>,
+    disk: &Arc<dyn Disk>,
+    config: &Config,
+    stored: &mut StoredIdentity,
+    dialer: &Arc<dyn Dial>,
+    env: &Env,
+) -> Result<Log, NodeError> {
+    let failed = |error: LogError| NodeError::Failed(error.to_string());
+    // Ignores an unreadable checkpoint record. A later step of the start reports that error.
+    let covered = Catalog::recorded_on(&**disk).ok().and_then(|(applied, _)| applied.last);
+    silence::accept_loss(&**disk, stored, config)?;
+    for _ in 0..DAMAGES_MAX {
+        let segment_bytes = config.limits.log_segment_bytes;
+        let options = LogOptions { segment_bytes, covered, ..LogOptions::default() };
+        let opened = Log::open(disk.clone(), env.executor, options);
+        let (segment, offset, first_index, last_index) = match opened {
+            Ok(log) => return Ok(log),
+            Err(LogError::Damaged { segment, offset, first_index, last_index }) => {
+                (segment, offset, first_index, last_index)
+            }
+            Err(error @ (LogError::EndLost { .. } | LogError::EndDamaged { .. })) => {
+                let silent = silence::fall_silent(&**disk, stored, config, &error.to_string());
+                match silent {
+                    // `fall_silent` returns a configuration error only if this node knows no other
+                    // voter. Only then can `--accept-loss` start the node without the lost entries.
+                    Err(alone) if alone.is_configuration() && !config.accept_loss => {
+                        return Err(NodeError::Configuration(format!(
+                            "{error}, and this node knows no other voter that may have the lost \
+                             entries. If there is one, name it with --join ADDRESS. If there is \
+                             none, `quire serve --accept-loss` starts the node without the lost \
+                             entries"
+                        )));
+                    }
+                    Err(alone) if alone.is_configuration() => {
+                        tracing::warn!(
+                            "{error}. This node continues without the lost entries (--accept-loss)"
+                        );
+                    }
+                    silent => silent?,
+                }
+                log::forget_end(&**disk).map_err(crate::node::failed("the Raft log"))?;
+                continue;
+            }
+            Err(error) => return Err(failed(error)),
+        };
+        let place = format!("segment {segment:016x} of the Raft log is damaged at byte {offset}");
+        tracing::warn!(first_index, last_index, "{place}");
+        let repaired = match repair::examine(&**disk, segment, offset).map_err(failed)? {
+            Examined::Done(repaired) => Ok(repaired),
+            Examined::Needs(gap) => {
+                let peers = peers(&**disk, config, stored)?;
+                let repair = LogRepair { disk, gap: &gap, place, peers };
+                lending(listener, tls, disk, stored, env, repair.run(stored, dialer)).await?
+            }
+            Examined::Unprovable => {
+                Err(format!("{place}, and the lost entries cannot be reconstructed"))
+            }
+        };
+        let repaired = match repaired {
+            Ok(repaired) => repaired,
+            Err(why) => {
+                silence::fall_silent(&**disk, stored, config, &why)?;
+                // The damaged log may have an acknowledged entry that other members still need. So
+                // the node keeps the log, and sends its entries to peers that ask, until a leader
+                // has removed this node's vote.
+                let giving_up = give_vote_up(&**disk, config, stored, dialer);
+                lending(listener, tls, disk, stored, env, giving_up).await?;
+                // `set_aside` moves the log away, and the members' addresses may be stored only in
+                // the log. So the addresses are saved in `node.toml` first.
+                stored.others = peers(&**disk, config, stored)?.into_keys().collect();
+                stored.store(&**disk).map_err(crate::node::failed("node.toml"))?;
+                repair::set_aside(&**disk).map_err(crate::node::failed("the Raft log"))?;
+                stored.silent = false;
+                stored.store(&**disk).map_err(crate::node::failed("node.toml"))?;
+                continue;
+            }
+        };
+        let Repaired { what, kept } = repaired;
+        tracing::warn!(segment, offset, what, kept, "the Raft log is repaired");
+    }
+    let what =
+        format!("more than {DAMAGES_MAX} places of the Raft log are damaged: {REJOIN_ADVICE}");
+    Err(NodeError::Configuration(what))
+}
+
+/// Runs `work`. Meanwhile sends log entries to peers that ask.
+async fn lending<T>(
+    listener: &mut Listener,
+    tls: Option<&Tls>,
+    disk: &Arc<dyn Disk>,
+    stored: &StoredIdentity,
+    env: &Env,
+    work: impl Future<Output = T>,
+) -> T {
+    let identity = Identity::new(stored.id, stored.cluster_id());
+    let (disk, executor) = (disk.clone(), env.executor);
+    let lend = move |body| -> BoxFuture<'static, _> {
+        let disk = disk.clone();
+        let read = move |wanted| repair::readable(&*disk, wanted, limits::LOG_READ_BYTES_MAX);
+        Box::pin(calls::entries(executor, body, read))
+    };
+    tokio::select! {
+        biased;
+        done = work => done,
+        never = listener.lend_entries(&identity, tls, lend) => match never {},
+    }
+}
+
+/// Asks the other members to remove this node's vote, and retries until a leader has done so. After
+/// that, every acknowledged write is also on other members.
+async fn give_vote_up(
+    disk: &dyn Disk,
+    config: &Config,
+    stored: &StoredIdentity,
+    dialer: &Arc<dyn Dial>,
+) -> Result<(), NodeError> {
+    let identity = Identity::new(stored.id, stored.cluster_id());
+    let peers = peers(disk, config, stored)?;
+    let mut said = String::new();
+    loop {
+        let mut what = "this node knows no other member: name one with --join".to_owned();
+        for address in peers.keys() {
+            let client = CallClient::new(dialer.clone(), identity.clone(), 0, address.clone());
+            let body = calls::encode_join(stored.id, Past::Forgot, &config.listed_address());
+            let request = PeerRequest::of(Question::Join, body);
+            what = match client.ask_patiently(request, limits::JOIN_TIMEOUT).await {
+                Ok(answer) => match calls::decode_joined(&answer) {
+                    Ok(Joined::Answered(JoinAnswer::Member { .. })) => {
+                        tracing::info!("this node's vote was removed until it has caught up");
+                        return Ok(());
+                    }
+                    Ok(Joined::Answered(answer)) => format!("{address}: {answer:?}"),
+                    Ok(Joined::AskLeader(_)) => format!("{address} is not the leader"),
+                    Err(error) => error.to_string(),
+                },
+                Err(error) => format!("{address}: {error}"),
+            };
+        }
+        if said != what {
+            tracing::warn!(what, "this node waits until a leader removes its vote");
+            said = what;
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// Returns the other members' ids by address, from the data directory and the configuration. An
+/// unknown id is 0.
+fn peers(
+    disk: &dyn Disk,
+    config: &Config,
+    stored: &StoredIdentity,
+) -> Result<BTreeMap<String, NodeId>, NodeError> {
+    let members = silence::members(disk)?;
+    let known = [config.known_addresses(), stored.others.clone()].concat();
+    let mut peers: BTreeMap<String, NodeId> = known.into_iter().map(|at| (at, 0)).collect();
+    peers.extend(members.addresses.into_iter().map(|(id, address)| (address, id)));
+    peers.retain(|address, id| *id != stored.id && *address != stored.address);
+    Ok(peers)
+}
+
+enum RepairAttempt {
+    Repaired(Repaired),
+    /// The peer answered, but has no suitable entries.
+    CannotHelp,
+    NoAnswer(CallError),
+}
+
+struct LogRepair<'a> {
+    disk: &'a Arc<dyn Disk>,
+    gap: &'a Gap,
+    place: String,
+    /// Ids by address; 0 for an unknown id.
+    peers: BTreeMap<String, NodeId>,
+}
+
+impl LogRepair<'_> {
+    /// Asks the peers for the lost entries until the log is repaired. If all peers answer but none
+    /// can help, returns `Ok(Err(..))` with a message that names the lost entries.
+    async fn run(
+        &self,
+        stored: &StoredIdentity,
+        dialer: &Arc<dyn Dial>,
+    ) -> Result<Result<Repaired, String>, NodeError> {
+        let identity = Identity::new(stored.id, stored.cluster_id());
+        let clients: Vec<_> = self
+            .peers
+            .iter()
+            .map(|(address, id)| {
+                let client =
+                    CallClient::new(dialer.clone(), identity.clone(), *id, address.clone());
+                (address, client)
+            })
+            .collect();
+        let mut waits_for = BTreeSet::new();
+        loop {
+            let (mut silent, mut why) = (BTreeSet::new(), Vec::new());
+            for (address, client) in &clients {
+                match self.ask(client).await? {
+                    RepairAttempt::Repaired(repaired) => return Ok(Ok(repaired)),
+                    RepairAttempt::CannotHelp => {}
+                    RepairAttempt::NoAnswer(error) => {
+                        silent.insert((*address).clone());
+                        why.push(format!("{address}: {error}"));
+                    }
+                }
+            }
+            if silent.is_empty() {
+                return Ok(Err(self.why_not_repaired()));
+            }
+            if waits_for != silent {
+                let (first, end) = (self.gap.needs().start, self.gap.needs().end);
+                let entries = format!("{first} to {}", end - 1);
+                tracing::warn!(
+                    entries,
+                    asked = why.join("; "),
+                    "this node waits for a member that has the lost log entries; until then it \
+                     neither votes nor accepts entries"
+                );
+                waits_for = silent;
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    fn why_not_repaired(&self) -> String {
+        let Range { start, end } = self.gap.needs();
+        let asked = match self.peers.is_empty() {
+            true => "this node knows no other member to ask".to_owned(),
+            false => {
+                let asked: Vec<&str> = self.peers.keys().map(String::as_str).collect();
+                format!("none of {} has them", asked.join(", "))
+            }
+        };
+        format!("{}, entries {start} to {} are lost, and {asked}", self.place, end - 1)
+    }
+
+    async fn ask(&self, client: &CallClient) -> Result<RepairAttempt, NodeError> {
+        let mut entries: Vec<Entry> = Vec::new();
+        let (mut wanted, mut bytes) = (self.gap.needs(), 0);
+        while !wanted.is_empty() && bytes < self.gap.bytes_lost() {
+            let body = encode_entries_wanted(&wanted);
+            let asked = client.ask(PeerRequest::of(Question::Entries, body), ANSWER_MAX).await;
+            let some = match asked {
+                Ok(answer) => decode_entries(answer).unwrap_or_default(),
+                Err(error) => return Ok(RepairAttempt::NoAnswer(error)),
+            };
+            if some.is_empty() {
+                break;
+            }
+            wanted.start += some.len() as u64;
+            bytes += some.iter().map(|entry| entry.payload.len()).sum::<usize>();
+            entries.extend(some);
+        }
+        let repaired = self.gap.repair(&**self.disk, &entries);
+        match repaired.map_err(|error| NodeError::Failed(format!("the Raft log: {error}")))? {
+            Some(repaired) => Ok(RepairAttempt::Repaired(repaired)),
+            None => Ok(RepairAttempt::CannotHelp),
+        }
+    }
+}

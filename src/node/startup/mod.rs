@@ -1,0 +1,10 @@
+//! Steps of a start: the node checks its directory and its identity, opens its log, and founds or
+//! joins a cluster.
+
+pub(super) mod checks;
+pub(super) mod founding;
+pub(super) mod identity;
+pub(super) mod log_repair;
+pub(super) mod registration;
+pub(super) mod stamp;
+pub(super) mod unsure;

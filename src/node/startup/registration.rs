@@ -1,0 +1,293 @@
+//! Brings a node into its cluster: the node founds a cluster ([`super::founding`]), joins one, or
+//! waits until it is added. After that, the node makes sure that the membership lists its current
+//! address.
+//!
+//! To find the leader, a node asks every address that it knows. Each question includes the node's
+//! own address, and every receiver notes that address. So members that restart at new addresses can
+//! find each other before there is a leader.
+//!
+//! Here `node.toml` is the file in the data directory in which the node stores its identity. It is
+//! not the configuration file.
+//!
+//! *Invariant*: a node that was removed from the cluster does not join again automatically.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use crate::member::Member;
+use crate::member::membership::{JoinAnswer, Past};
+use crate::raft::Core;
+use crate::raft::connection::Identity;
+use crate::raft::messages::Question;
+use crate::raft::network::Network;
+use quire_base::{Env, NodeId, limits};
+use quire_store::log::Log;
+
+use super::founding::Founding;
+use crate::node::calls::{self, Hooks, Joined};
+use crate::node::config::Config;
+use crate::node::{NodeError, failed};
+
+/// Interval at which a listed member checks that the leader still lists it.
+const LOOK: Duration = Duration::from_secs(10);
+
+/// Founds a cluster of this node alone, if `bootstrap` is set, `join` is empty, and the node was
+/// never a member.
+pub(crate) async fn found(
+    config: &Config,
+    core: &Core,
+    hooks: &Hooks,
+    identity: &Identity,
+    env: &Env,
+) -> Result<(), NodeError> {
+    // `node.toml` says if the node was ever a member. An empty log does not show that the node is
+    // new, because a damaged log is replaced by an empty log.
+    let has_belonged =
+        hooks.has_joined() || identity.cluster() != 0 && hooks.entries_needed().is_some();
+    if !config.bootstrap || !config.join.is_empty() || has_belonged {
+        return Ok(());
+    }
+    if identity.cluster() == 0 {
+        let cluster = env.random.next_u64().max(1);
+        hooks.found_alone(cluster).map_err(failed("node.toml"))?;
+        identity.join(cluster);
+    }
+    let alone = [(identity.node(), config.listed_address())].into();
+    core.begin_cluster(&alone).await.map_err(NodeError::Failed)
+}
+
+/// State of the task that keeps this node listed in its cluster.
+pub(crate) struct Belonging {
+    pub id: NodeId,
+    /// This node's address for the membership.
+    pub address: String,
+    /// Other nodes' addresses, from the configuration and `node.toml`.
+    pub known: Vec<String>,
+    /// True if `bootstrap` is set and the configuration names no other node. If such a node lost
+    /// its data directory, it would found a second cluster. Set to false after the node has warned
+    /// of this risk.
+    pub would_found: bool,
+    pub founding: Arc<Founding>,
+    pub member: Arc<Member>,
+    pub hooks: Arc<Hooks>,
+    pub network: Network,
+    pub log: Log,
+}
+
+impl Belonging {
+    pub(crate) async fn keep(mut self, mut stopping: watch::Receiver<bool>) {
+        let network = self.network.clone();
+        let promises = network.promises();
+        let mut said = String::new();
+        let mut listed = self.past().await == Past::Member;
+        loop {
+            let is_silent = promises.is_silent();
+            if is_silent && let Err(error) = self.hooks.remember_silence(true).await {
+                tracing::warn!(%error, "cannot store in node.toml that this node is silent");
+            }
+            let pause = match self.attempt().await {
+                Ok(()) => {
+                    if !listed {
+                        tracing::info!(node = self.id, "this node has joined the cluster");
+                    }
+                    self.warn_of_bootstrap();
+                    (listed, said) = (true, String::new());
+                    LOOK
+                }
+                Err(what) => {
+                    if said != what {
+                        match listed {
+                            true => {
+                                tracing::info!(%what, "waiting for a leader that lists this node")
+                            }
+                            false => tracing::info!(%what, "waiting to join"),
+                        }
+                        said = what;
+                    }
+                    if self.member.is_removed() { LOOK } else { limits::JOIN_PAUSE }
+                }
+            };
+            tokio::select! {
+                biased;
+                _ = stopping.wait_for(|stopping| *stopping) => return,
+                () = promises.wait_until_silent(), if !is_silent => {}
+                () = self.catch_up(), if self.hooks.entries_needed().is_some() => {}
+                () = tokio::time::sleep(pause) => {}
+            }
+        }
+    }
+
+    /// Warns once if `bootstrap` is still set although the cluster has other members.
+    fn warn_of_bootstrap(&mut self) {
+        if self.would_found && self.member.core().view().members.len() > 1 {
+            self.would_found = false;
+            tracing::warn!(
+                "`bootstrap` is still set, so this node would found a second cluster if it lost its \
+                 directory: replace it by `cluster` with the addresses of all members"
+            );
+        }
+    }
+
+    /// A node that is new or has lost log entries must apply [`Hooks::entries_needed`] entries
+    /// before it may campaign. Waits until they are applied, and notes that in `node.toml`.
+    async fn catch_up(&self) {
+        while let Some(entries) = self.hooks.entries_needed() {
+            let last = entries.saturating_sub(1);
+            if !self.member.core().wait_applied(last, LOOK).await {
+                continue;
+            }
+            match self.hooks.note_caught_up().await {
+                Ok(()) => return,
+                Err(error) => {
+                    tracing::warn!(%error, "cannot store in node.toml that this node has caught up")
+                }
+            }
+            tokio::time::sleep(LOOK).await;
+        }
+    }
+
+    /// Asks the leader to list this node in the membership, at its current address. An error says
+    /// why the node is not listed yet.
+    async fn attempt(&self) -> Result<(), String> {
+        if self.member.leading_term().is_ok() {
+            return match self.network.promises().is_silent() {
+                true => self.stop_leading(),
+                false => self.list_self().await,
+            };
+        }
+        if self.member.leadership().leader.is_none() {
+            self.founding.attempt().await?;
+        }
+        let mut what = "no leader has added this node to the cluster yet".to_owned();
+        let mut ask = self.addresses();
+        let mut redirects = ask.len();
+        while let Some(next) = ask.pop() {
+            let past = self.past().await;
+            let body = calls::encode_join(self.id, past, &self.address);
+            let answer = self
+                .network
+                .call_patiently(&next, Question::Join, body, limits::JOIN_TIMEOUT)
+                .await;
+            what = match answer.as_deref().map(calls::decode_joined) {
+                Ok(Ok(Joined::AskLeader(leader))) if leader != next && redirects > 0 => {
+                    redirects -= 1;
+                    if !leader.is_empty() {
+                        ask.push(leader);
+                        continue;
+                    }
+                    format!("{next} knows no leader")
+                }
+                Ok(Ok(Joined::AskLeader(_))) => format!("{next} knows no leader"),
+                Ok(Ok(Joined::Answered(answer))) => return self.handle_answer(past, answer).await,
+                Ok(Err(error)) => error.to_string(),
+                Err(_) if next == self.address => {
+                    "the others have not elected a new leader yet".to_owned()
+                }
+                Err(error) => error.to_string(),
+            };
+        }
+        Err(what)
+    }
+
+    /// Handles the leader's answer. `past` is what this node said in its question.
+    async fn handle_answer(&self, past: Past, answer: JoinAnswer) -> Result<(), String> {
+        match answer {
+            JoinAnswer::Member { entries } => {
+                self.member.note_removed(false);
+                // A silent node may take part again only after the leader has removed its vote. The
+                // leader does that if `past` is `Forgot`, `Fresh` or `Told`. With another `past`,
+                // the node became silent after it had asked, so it must ask again.
+                let has_no_vote = matches!(past, Past::Forgot | Past::Fresh | Past::Told);
+                if self.network.promises().is_silent() && has_no_vote {
+                    let noted = self.hooks.remember_silence(false).await;
+                    noted.map_err(|error| format!("cannot write node.toml: {error}"))?;
+                    self.network.promises().end_silence();
+                    tracing::info!("this node's vote was removed until it has caught up");
+                }
+                let kept = self.hooks.remember_joined(entries).await;
+                kept.map_err(|error| format!("cannot write node.toml: {error}"))
+            }
+            JoinAnswer::Removed => {
+                self.member.note_removed(true);
+                Err("this node was removed from the cluster".to_owned())
+            }
+            JoinAnswer::Refused(why) => Err(why),
+            JoinAnswer::Runs(at) => {
+                self.network.promises().fall_silent();
+                let why = format!(
+                    "node {} already runs at {at}, and this is a copy of its data directory: stop \
+                     one of them; for a new member, empty the directory and choose another --id",
+                    self.id
+                );
+                self.member.catalog().node_end().fail(&why);
+                Err(why)
+            }
+        }
+    }
+
+    /// Handles the case that this node leads and is silent. If its membership has no other voter,
+    /// ends the node: a peer remembers a newer log, so this data directory is an old copy.
+    /// Otherwise returns an error until another voter leads.
+    fn stop_leading(&self) -> Result<(), String> {
+        let members = self.member.leadership().members;
+        if members.iter().any(|member| member.votes() && member.id != self.id) {
+            return Err(
+                "this silent node still leads: it waits until another voter takes over".to_owned()
+            );
+        }
+        let why = "this data directory is from a time when its node was the only voter, and the \
+                   cluster has newer data: move the directory away, and start the node with an \
+                   empty one and --join";
+        self.member.catalog().node_end().fail(why);
+        Err(why.to_owned())
+    }
+
+    /// Corrects this node's own address in the membership. Called on the leader.
+    async fn list_self(&self) -> Result<(), String> {
+        let members = self.member.leadership().members;
+        let here = |address: &str| address == self.address;
+        if members.iter().any(|member| member.id == self.id && !here(&member.address)) {
+            let moved = self.member.move_self(&self.address).await;
+            moved.map_err(|failure| failure.to_string())?;
+            tracing::info!(address = self.address, "this node is listed at its new address");
+        }
+        let kept = self.hooks.remember_joined(0).await;
+        kept.map_err(|error| format!("cannot write node.toml: {error}"))
+    }
+
+    /// Returns the addresses at which to ask for the leader. The caller asks them in reverse order.
+    /// The most recent leader is at the end of the list, so it is asked first.
+    fn addresses(&self) -> Vec<String> {
+        let leadership = self.member.leadership();
+        // Members that reported a new address are asked there.
+        let now = |id, listed| self.network.address_of(id).unwrap_or(listed);
+        let leader = leadership.leader.map(|(id, listed)| now(id, listed));
+        let members = leadership.members.into_iter().filter(|member| member.id != self.id);
+        let mut all: Vec<String> = members.map(|member| now(member.id, member.address)).collect();
+        all.extend(self.known.iter().cloned());
+        all.extend(leader);
+        all.retain(|address| *address != self.address);
+        let mut seen = std::collections::BTreeSet::new();
+        all.reverse();
+        all.retain(|address| seen.insert(address.clone()));
+        all.reverse();
+        all
+    }
+
+    async fn past(&self) -> Past {
+        let seen = self.member.has_applied(self.id).await;
+        let empty = self.log.state().is_empty();
+        let is_silent = self.network.promises().is_silent();
+        match (seen, self.hooks.has_joined(), empty) {
+            (false, false, true) => Past::Fresh,
+            _ if is_silent => Past::Forgot,
+            (false, false, false) => Past::Unknown,
+            // A leader has said that this node is a member, but the log is empty. This can happen
+            // while the node receives its first snapshot.
+            (false, true, true) => Past::Told,
+            (true, _, _) | (false, true, false) => Past::Member,
+        }
+    }
+}

@@ -1,0 +1,267 @@
+//! Start from a data directory that may be an older copy: asks all voters how far they are
+//! ([`crate::raft::trust`]). Afterwards keeps the directory's stamp new ([`super::stamp`]).
+//!
+//! If a voter does not answer but a leader has a quorum, the node becomes silent instead. The
+//! leader then removes its vote. Without either, the node waits and says for whom.
+//!
+//! *Invariant*: the stamp is renewed only after the log has durably reached the floor, or after the
+//! vote of this node was removed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::member::{Member, wait_durable};
+use crate::raft::membership::Members;
+use crate::raft::messages::{Inquiry, Question};
+use crate::raft::promises::{Promise, Promises};
+use crate::raft::trust::{Certainty, Floor, Progress};
+use quire_base::NodeId;
+use quire_disk::Disk;
+use quire_store::log::Log;
+
+use super::stamp;
+use crate::node::calls::Hooks;
+use crate::node::config::Config;
+
+const ANSWER_MAX: Duration = Duration::from_secs(1);
+
+/// Pause between two rounds of questions.
+const ASK_PAUSE: Duration = Duration::from_millis(200);
+
+/// Interval between two checks of the own log.
+const LOOK: Duration = Duration::from_millis(20);
+
+/// Time that the node waits for a voter before it gives its vote up. The voter may be starting too.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// Interval at which the stamp is renewed while the log changes.
+const RENEW_EVERY: Duration = Duration::from_secs(1);
+
+/// Most addresses that are asked. Answers name further addresses.
+const ADDRESSES_MAX: usize = 1024;
+
+const COPY: &str = "its data directory is a copy, and may lack acknowledged writes";
+const ALWAYS: &str = "`member.wait_for_voters` is set";
+
+/// Decides at the start if the node is sure of its directory. Returns the reason if it is not.
+pub(crate) fn examine(
+    disk: &dyn Disk,
+    config: &Config,
+    log: &Log,
+    promises: &Promises,
+) -> io::Result<Option<&'static str>> {
+    let cause = match stamp::is_copy(disk)? {
+        true => Some(COPY),
+        false => config.member.wait_for_voters.then_some(ALWAYS),
+    };
+    // The other members notice a voter without a log.
+    let cause = cause.filter(|_| !log.state().is_empty());
+    if let Some(cause) = cause {
+        let waits = format!("{cause}: it neither votes nor acknowledges until all voters answer");
+        match cause {
+            COPY => tracing::warn!("this node waits, because {waits}"),
+            _ => tracing::info!("this node waits, because {waits}"),
+        }
+        promises.trust().set(Certainty::Unsure, Some(waits));
+    }
+    Ok(cause)
+}
+
+/// Renews the stamp. A failure leaves the old stamp, which is still valid.
+pub(crate) fn renew_stamp(disk: &dyn Disk) -> bool {
+    stamp::renew(disk).unwrap_or_else(|error| {
+        tracing::debug!(%error, "cannot renew the file `stamp`");
+        true
+    })
+}
+
+pub(crate) struct Verification {
+    /// Result of [`examine`].
+    pub cause: Option<&'static str>,
+    /// Other nodes' addresses from the configuration.
+    pub known: Vec<String>,
+    /// Time that the only voter waits for calls. Its cluster may have grown since the copy.
+    pub listen: Duration,
+    pub member: Arc<Member>,
+    pub hooks: Arc<Hooks>,
+    pub disk: Arc<dyn Disk>,
+    pub log: Log,
+}
+
+impl Verification {
+    pub(crate) async fn keep(self, mut stopping: watch::Receiver<bool>) {
+        let mut stamped = Some(Promise::of(&self.log.state()));
+        if let Some(cause) = self.cause {
+            if let Some(floor) = self.find_floor(cause).await {
+                self.reach(floor, cause).await;
+            }
+            self.member.core().set_unsure(false);
+            stamped = None;
+        }
+        loop {
+            let now = Some(Promise::of(&self.log.state()));
+            if stamped != now {
+                let (disk, log, is_first) =
+                    (self.disk.clone(), self.log.clone(), stamped.is_none());
+                let renew = move || match is_first && wait_durable(&log).is_err() {
+                    true => false,
+                    false => renew_stamp(&*disk),
+                };
+                if self.member.env().executor.blocking(renew).await != Some(true) {
+                    return;
+                }
+                stamped = now;
+            }
+            if *stopping.borrow() {
+                return;
+            }
+            // A stop ends the pause, so that the last changes get a stamp too.
+            let stop = timeout(RENEW_EVERY, stopping.wait_for(|stopping| *stopping)).await;
+            if stop.is_ok_and(|stop| stop.is_err()) {
+                // The node was dropped without a stop.
+                return;
+            }
+        }
+    }
+
+    fn promises(&self) -> &Promises {
+        self.member.network().promises()
+    }
+
+    /// Asks until all voters answer in one round. `None` if this node's vote was removed instead.
+    async fn find_floor(&self, cause: &str) -> Option<Floor> {
+        let (began, trust) = (Instant::now(), self.promises().trust());
+        let (mut addresses, mut said) = (BTreeSet::from_iter(self.known.clone()), String::new());
+        while !trust.is_sure() {
+            let own = self.member.progress().await?;
+            self.add_addresses(&mut addresses, &own.members);
+            if self.promises().is_silent() {
+                self.end_if_alone(&addresses);
+                sleep(ASK_PAUSE).await;
+                continue;
+            }
+            let (mut answers, troubles) = self.ask(&addresses).await;
+            answers.iter().for_each(|answer| self.add_addresses(&mut addresses, &answer.members));
+            answers.push(own);
+            let missing = match Floor::of(&answers) {
+                _ if self.promises().is_silent() => continue,
+                Ok(_) if answers.len() == 1 && began.elapsed() < self.listen => None,
+                Ok(floor) => return Some(floor),
+                Err(missing) => Some(missing),
+            };
+            if let Some(missing) = missing {
+                let waits = waits_for(cause, &missing, &troubles);
+                if said != waits {
+                    tracing::warn!("this node waits, because {waits}");
+                    said.clone_from(&waits);
+                }
+                trust.advance(Certainty::Unsure, Some(waits));
+                if began.elapsed() > PATIENCE && self.has_leader(&addresses).await {
+                    self.fall_silent().await;
+                }
+            }
+            sleep(ASK_PAUSE).await;
+        }
+        None
+    }
+
+    fn add_addresses(&self, addresses: &mut BTreeSet<String>, members: &Members) {
+        for (id, listed) in members.addresses.iter().filter(|(id, _)| **id != self.member.id()) {
+            if addresses.len() < ADDRESSES_MAX {
+                addresses.insert(listed.clone());
+                addresses.extend(self.member.network().address_of(*id));
+            }
+        }
+    }
+
+    /// Returns the answers, and for each other address the reason why there is none.
+    async fn ask(&self, addresses: &BTreeSet<String>) -> (Vec<Progress>, BTreeMap<String, String>) {
+        let network = self.member.network();
+        let asked = addresses
+            .iter()
+            .map(|at| network.inquire_at(0, at, Inquiry::Progress, Bytes::new(), ANSWER_MAX));
+        let (mut answers, mut troubles) = (Vec::new(), BTreeMap::new());
+        for (address, answer) in addresses.iter().zip(join_all(asked).await) {
+            let answer = answer.map_err(|error| error.to_string());
+            match answer.and_then(|it| Progress::decode(it).map_err(|error| error.to_string())) {
+                Ok(progress) => answers.push(progress),
+                Err(trouble) => drop(troubles.insert(address.clone(), trouble)),
+            }
+        }
+        (answers, troubles)
+    }
+
+    /// True if a quorum confirms a leader. This node is no part of that quorum.
+    async fn has_leader(&self, addresses: &BTreeSet<String>) -> bool {
+        let network = self.member.network();
+        let asked = addresses
+            .iter()
+            .map(|at| network.call_address(0, at, Question::ReadIndex, Bytes::new(), ANSWER_MAX));
+        join_all(asked).await.iter().any(Result::is_ok)
+    }
+
+    async fn fall_silent(&self) {
+        match self.hooks.remember_silence(true).await {
+            Ok(()) => self.promises().fall_silent(),
+            Err(error) => {
+                tracing::warn!(%error, "cannot store in node.toml that this node is silent")
+            }
+        }
+    }
+
+    /// Ends a silent node that knows no other node, because no leader can hear of it.
+    fn end_if_alone(&self, addresses: &BTreeSet<String>) {
+        if addresses.is_empty() {
+            self.member.catalog().node_end().fail(
+                "this data directory is from a time when its node was the only member, and the \
+                 cluster has newer data: start the node with --join and a member's address",
+            );
+        }
+    }
+
+    /// Acts within the floor until the own log has reached it.
+    async fn reach(&self, floor: Floor, cause: &str) {
+        let trust = self.promises().trust();
+        let last = floor.last.map(|last| last.index);
+        match cause {
+            COPY => tracing::warn!(
+                last,
+                "all voters have answered, so this copy takes part. If a majority of them was \
+                 restored, the writes since their copies may be lost"
+            ),
+            _ => tracing::info!(last, "all voters have answered, so this node takes part"),
+        }
+        while !trust.is_sure() {
+            let state = self.log.state();
+            if floor.is_reached(&state) {
+                return trust.set(Certainty::Sure, None);
+            }
+            let is_behind = state.last < floor.last;
+            let waits = "another member has newer log entries than its data directory: it waits \
+                         for a leader that has them. If none is elected, see `quire cluster recover`";
+            trust.advance(Certainty::Above(floor), is_behind.then(|| waits.to_owned()));
+            self.member.core().set_unsure(is_behind);
+            sleep(LOOK).await;
+        }
+    }
+}
+
+fn waits_for(cause: &str, missing: &Members, troubles: &BTreeMap<String, String>) -> String {
+    let name = |(id, address): (&NodeId, &String)| match troubles.get(address) {
+        Some(trouble) => format!("node {id} ({trouble})"),
+        None => format!("node {id} ({address})"),
+    };
+    let names: Vec<String> = missing.addresses.iter().map(name).collect();
+    let names = if names.is_empty() { "any member".to_owned() } else { names.join(", ") };
+    format!(
+        "{cause}: it neither votes nor acknowledges until all voters answer. No answer yet from \
+         {names}. Start the missing voters; if they are gone for good, see `quire cluster recover`"
+    )
+}

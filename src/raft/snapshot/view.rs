@@ -1,0 +1,175 @@
+//! Adapters that let the page store send and receive snapshots.
+//!
+//! [`ViewSource`] sends a *view*: all databases at one log index. [`IncomingSink`] receives it.
+//!
+//! *Invariant*: until a `ViewSource` is dropped, it keeps its view and the log entries after the
+//! view's index ([`PurgeHold`]).
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::holds::PurgeHold;
+use super::{
+    DatabaseOffer, PageHash, PageRange, ReadySnapshot, SnapshotOffer, SnapshotSink, SnapshotSource,
+};
+use crate::raft::machine::{applied_of, io_error};
+use quire_base::DatabaseId;
+use quire_base::codec::Reader;
+use quire_store::log::LogId;
+use quire_store::pages::{
+    Catalog, DatabaseDescription, Incoming, PagesError, Scope, View, ViewedDatabase,
+};
+
+pub(crate) struct ViewSource {
+    view: View,
+    _log_behind: PurgeHold,
+}
+
+impl ViewSource {
+    /// Creates a source that sends `view`. `log_behind` keeps the log entries after the view.
+    pub(crate) fn new(view: View, log_behind: PurgeHold) -> ViewSource {
+        ViewSource { view, _log_behind: log_behind }
+    }
+
+    fn viewed(&self, database: DatabaseId) -> io::Result<&ViewedDatabase> {
+        let none = || io::Error::other("the snapshot has no such database");
+        self.view.by_id(database).ok_or_else(none)
+    }
+}
+
+/// Describes a database for a receiver. A snapshot of all databases adds `last_change`, the log
+/// entry of the last change of the catalog.
+pub(crate) fn offer_of(
+    described: &DatabaseDescription,
+    last_change: Option<LogId>,
+) -> DatabaseOffer {
+    let mut about = described.encode_name_and_position();
+    about.extend(last_change.iter().flat_map(|it| [it.term, it.index]).flat_map(u64::to_le_bytes));
+    DatabaseOffer {
+        id: described.id,
+        // A page is at most 65,536 bytes long.
+        page_bytes: u32::try_from(described.page_size).unwrap_or(0),
+        page_count: described.folded.point.page_count,
+        about: Bytes::from(about),
+    }
+}
+
+/// Decodes the arguments of [`offer_of`]. Fails if the page count in the description differs from
+/// `offer.page_count`.
+pub(crate) fn described_of(
+    offer: &DatabaseOffer,
+) -> io::Result<(DatabaseDescription, Option<LogId>)> {
+    let page_size = usize::try_from(offer.page_bytes).unwrap_or(0);
+    let mut reader = Reader::new(&offer.about);
+    let described = DatabaseDescription::read_name_and_position(offer.id, page_size, &mut reader)?;
+    let last_change = match reader.rest().is_empty() {
+        true => None,
+        false => Some(LogId { term: reader.u64()?, index: reader.u64()? }),
+    };
+    reader.finish()?;
+    if described.folded.point.page_count == offer.page_count {
+        Ok((described, last_change))
+    } else {
+        Err(io::Error::other("the snapshot offer has two different page counts for a database"))
+    }
+}
+
+impl SnapshotSource for ViewSource {
+    fn databases(&self) -> Vec<DatabaseOffer> {
+        let offer = |viewed: &ViewedDatabase| offer_of(viewed.described(), self.view.last_change());
+        self.view.databases().iter().map(offer).collect()
+    }
+
+    fn hashes(&self, database: DatabaseId, pages: PageRange) -> io::Result<Vec<PageHash>> {
+        self.viewed(database)?.hashes(pages.first, pages.count).map_err(io_error)
+    }
+
+    fn read(&self, database: DatabaseId, pages: PageRange, out: &mut Vec<u8>) -> io::Result<()> {
+        self.viewed(database)?.read(pages.first, pages.count, out).map_err(io_error)
+    }
+}
+
+/// Sink that receives a snapshot of all databases into this node's page store.
+pub(crate) struct IncomingSink {
+    catalog: Arc<Catalog>,
+    incoming: Option<Incoming>,
+}
+
+impl IncomingSink {
+    pub(crate) fn new(catalog: Arc<Catalog>) -> IncomingSink {
+        IncomingSink { catalog, incoming: None }
+    }
+
+    fn incoming(&mut self) -> io::Result<&mut Incoming> {
+        let none = || io::Error::other("received pages before the offer of a snapshot");
+        self.incoming.as_mut().ok_or_else(none)
+    }
+}
+
+/// Joins consecutive page numbers into ranges.
+pub(crate) fn ranges(pages: &[u32]) -> Vec<PageRange> {
+    let mut ranges: Vec<PageRange> = Vec::new();
+    for page in pages {
+        match ranges.last_mut() {
+            Some(range) if range.first + range.count == *page => range.count += 1,
+            _ => ranges.push(PageRange { first: *page, count: 1 }),
+        }
+    }
+    ranges
+}
+
+impl SnapshotSink for IncomingSink {
+    fn begin(&mut self, offer: &SnapshotOffer) -> io::Result<()> {
+        let described = offer.databases.iter().map(described_of);
+        let (databases, changes): (Vec<_>, Vec<_>) = described.collect::<io::Result<_>>()?;
+        // A snapshot without databases names no change. That is safe: it has no unfinished delta,
+        // so its receiver replays no entry that the snapshot includes.
+        let last_change = changes.into_iter().flatten().max();
+        let pages: u64 = offer.databases.iter().map(|offer| u64::from(offer.page_count)).sum();
+        tracing::info!(
+            from = offer.from,
+            databases = databases.len(),
+            pages,
+            "this node is too far behind the log and receives a snapshot"
+        );
+        let scope = Scope::Whole { applied: applied_of(&offer.meta), last_change };
+        let incoming = Incoming::begin(&self.catalog, scope, databases).map_err(refusal)?;
+        self.incoming = Some(incoming);
+        Ok(())
+    }
+
+    fn missing(
+        &mut self,
+        database: DatabaseId,
+        first: u32,
+        hashes: &[PageHash],
+    ) -> io::Result<Vec<PageRange>> {
+        let missing = self.incoming()?.missing(database, first, hashes).map_err(refusal)?;
+        Ok(ranges(&missing))
+    }
+
+    fn receive(&mut self, database: DatabaseId, first: u32, pages: &[u8]) -> io::Result<()> {
+        self.incoming()?.receive(database, first, pages).map_err(refusal)
+    }
+
+    fn finish(mut self: Box<Self>) -> io::Result<ReadySnapshot> {
+        let none = || io::Error::other("received the end of a snapshot before its offer");
+        let incoming = self.incoming.take().ok_or_else(none)?;
+        let count = incoming.page_count();
+        let ready = incoming.finish().map_err(refusal)?;
+        tracing::info!(
+            received = count.received,
+            found = count.found,
+            "the snapshot is complete and is being installed"
+        );
+        Ok(ReadySnapshot(Box::new(ready)))
+    }
+}
+
+fn refusal(error: PagesError) -> io::Error {
+    let error = io_error(error);
+    tracing::warn!(%error, "cannot receive a snapshot; the sender will try again");
+    error
+}

@@ -1,0 +1,213 @@
+//! Client for requests to one peer: votes, leader transfers, and the requests that other modules
+//! send (`Question`). Many tasks share one connection. Answers come in any order, and each names
+//! the id of its request.
+//!
+//! One task owns the connection and opens it when there is a request. The task tries once to
+//! connect. If that fails, all waiting requests fail. The next request starts a new attempt.
+//!
+//! *Invariant*: each request gets one answer or one error. After an error with unknown outcome the
+//! peer may have executed the request.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+use super::connection::{ConnectError, Identity, PeerAddress, PeerConnection, connect};
+use crate::raft::codec::frames::{Channel, kind};
+use crate::raft::codec::messages::{
+    PeerRefusal, PeerRequest, Question, decode_answer, encode_request,
+};
+use quire_base::{Fate, limits};
+use quire_client::Dial;
+
+#[derive(Debug, thiserror::Error)]
+pub enum CallError {
+    /// The peer was not reached, so it has done nothing.
+    #[error("{0}")]
+    Unreachable(Arc<ConnectError>),
+    #[error("refused: {0}")]
+    Refused(PeerRefusal),
+    /// The connection broke before the answer arrived.
+    #[error("the connection broke before the answer arrived")]
+    Lost,
+    #[error("the answer did not arrive in time")]
+    Late,
+}
+
+impl CallError {
+    pub fn fate(&self) -> Fate {
+        match self {
+            CallError::Unreachable(_) => Fate::RetryElsewhere,
+            CallError::Refused(refusal) => refusal.fate,
+            CallError::Lost | CallError::Late => Fate::OutcomeUnknown,
+        }
+    }
+}
+
+struct PendingCall {
+    request: PeerRequest,
+    answer: Caller,
+}
+
+struct Caller {
+    tell: oneshot::Sender<Result<Bytes, CallError>>,
+    deadline: Instant,
+}
+
+impl Caller {
+    fn tell(self, result: Result<Bytes, CallError>) {
+        // The caller may have stopped waiting.
+        let _ = self.tell.send(result);
+    }
+}
+
+/// Client that sends requests to one peer. It opens its connection when there is a request. The
+/// connection closes when the last clone of this client is dropped.
+#[derive(Clone)]
+pub struct CallClient {
+    asked: mpsc::Sender<PendingCall>,
+}
+
+impl CallClient {
+    /// Creates a client of node `target` at `address`. If `target` is 0, any node may answer. Must
+    /// be called on the asynchronous runtime.
+    pub fn new(
+        dialer: Arc<dyn Dial>,
+        identity: Arc<Identity>,
+        target: u64,
+        address: impl Into<PeerAddress>,
+    ) -> CallClient {
+        let address = address.into();
+        let (asked, questions) = mpsc::channel(limits::PEER_REQUESTS_IN_FLIGHT_MAX);
+        tokio::spawn(async move {
+            let mut questions = questions;
+            while let Some(first) = questions.recv().await {
+                let to = connect(&dialer, &identity, target, &address.get(), Channel::Requests);
+                match to.await {
+                    Ok(connection) => ask(connection, first, &mut questions).await,
+                    Err(error) => fail(&Arc::new(error), first, &mut questions),
+                }
+            }
+        });
+        CallClient { asked }
+    }
+
+    pub async fn ask(&self, request: PeerRequest, limit: Duration) -> Result<Bytes, CallError> {
+        let deadline = Instant::now() + limit;
+        let (tell, receiver) = oneshot::channel();
+        let asked = PendingCall { request, answer: Caller { tell, deadline } };
+        let answer = async {
+            if self.asked.send(asked).await.is_err() {
+                // This node is stopping.
+                return Err(CallError::Lost);
+            }
+            receiver.await.unwrap_or(Err(CallError::Lost))
+        };
+        tokio::time::timeout_at(deadline, answer).await.unwrap_or(Err(CallError::Late))
+    }
+
+    /// Sends a request that may take long. Also fails when the peer stops answering pings, for
+    /// example because its machine was switched off.
+    pub async fn ask_patiently(
+        &self,
+        request: PeerRequest,
+        limit: Duration,
+    ) -> Result<Bytes, CallError> {
+        let is_gone = async {
+            loop {
+                tokio::time::sleep(limits::PEER_SILENCE_MAX).await;
+                let there = PeerRequest::of(Question::Ping, Bytes::new());
+                match self.ask(there, limits::PEER_SILENCE_MAX).await {
+                    Ok(_) | Err(CallError::Refused(_)) => {}
+                    Err(error) => return error,
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            answer = self.ask(request, limit) => answer,
+            error = is_gone => Err(error),
+        }
+    }
+}
+
+/// Fails all waiting requests, because the peer was not reached.
+fn fail(
+    error: &Arc<ConnectError>,
+    first: PendingCall,
+    questions: &mut mpsc::Receiver<PendingCall>,
+) {
+    let mut next = Some(first);
+    while let Some(asked) = next {
+        asked.answer.tell(Err(CallError::Unreachable(error.clone())));
+        next = questions.try_recv().ok();
+    }
+}
+
+/// Sends requests over a connection until it breaks or all clients are dropped.
+async fn ask(
+    connection: PeerConnection,
+    first: PendingCall,
+    questions: &mut mpsc::Receiver<PendingCall>,
+) {
+    let mut waiting = BTreeMap::new();
+    if let Err(error) = exchange(connection, first, questions, &mut waiting).await {
+        tracing::debug!(%error, "the connection for requests to a peer ended");
+    }
+    for (_, answer) in waiting {
+        let answer: Caller = answer;
+        answer.tell(Err(CallError::Lost));
+    }
+}
+
+async fn exchange(
+    mut connection: PeerConnection,
+    first: PendingCall,
+    questions: &mut mpsc::Receiver<PendingCall>,
+    waiting: &mut BTreeMap<u64, Caller>,
+) -> io::Result<()> {
+    let mut next_id = 0;
+    let mut heard = Instant::now();
+    let mut alarm = tokio::time::interval(limits::PEER_SILENCE_MAX / 3);
+    let mut next = Some(first);
+    loop {
+        if let Some(PendingCall { request, answer }) = next.take() {
+            connection.writer.push(encode_request(next_id, &request));
+            waiting.insert(next_id, answer);
+            next_id += 1;
+        }
+        let room = waiting.len() < limits::PEER_REQUESTS_IN_FLIGHT_MAX
+            && connection.writer.queued_bytes() < limits::PEER_QUEUE_BYTES_MAX;
+        tokio::select! {
+            biased;
+            frame = connection.reader.next() => {
+                heard = Instant::now();
+                let (id, answer) = match frame? {
+                    Some((kind::ANSWER, body)) => decode_answer(body)?,
+                    Some(_) => return Err(io::ErrorKind::InvalidData.into()),
+                    None => return Err(io::ErrorKind::UnexpectedEof.into()),
+                };
+                if let Some(waiting) = waiting.remove(&id) {
+                    waiting.tell(answer.map_err(CallError::Refused));
+                }
+            }
+            asked = questions.recv(), if room => match asked {
+                Some(asked) => next = Some(asked),
+                None => return Ok(()),
+            },
+            written = connection.writer.write_some() => written?,
+            now = alarm.tick() => {
+                let late = waiting.values().any(|waiting| waiting.deadline <= now);
+                waiting.retain(|_, waiting| waiting.deadline > now);
+                if late && heard + limits::PEER_SILENCE_MAX <= now {
+                    return Err(io::ErrorKind::TimedOut.into());
+                }
+            }
+        }
+    }
+}

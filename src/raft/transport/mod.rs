@@ -1,0 +1,11 @@
+//! Traffic between nodes. `network` sends requests through `append` and `calls`, and `peers`
+//! answers them. Both sides run on a `connection`.
+
+pub(crate) mod append;
+pub(crate) mod calls;
+pub(crate) mod clusters;
+pub mod connection;
+pub(crate) mod network;
+pub(crate) mod peers;
+pub(crate) mod reversion;
+pub(crate) mod terms;

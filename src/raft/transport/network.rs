@@ -1,0 +1,458 @@
+//! openraft's network. Appends use pipelined connections ([`super::append`]). Votes and leadership
+//! transfers use the shared request connection of each peer ([`super::calls`]). Each snapshot uses
+//! its own connection ([`crate::raft::snapshot::transfer`]). Heartbeats and replication have separate append
+//! connections, so a large batch cannot delay the heartbeats that renew the leader's lease.
+//!
+//! This module never retries. It reports a peer that it cannot reach as `Unreachable`, and openraft
+//! tries again after a pause.
+//!
+//! *Invariant*: after a restart, this node asks for no vote until any lease that it granted before
+//! has expired ([`crate::raft::lease`]). The node also asks for no vote while it is silent
+//! ([`crate::raft::promises`]).
+
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use futures::{Stream, StreamExt};
+use openraft::OptionalSend;
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
+use openraft::raft::{SnapshotResponse, StreamAppendError};
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
+
+use super::append::{AppendClient, AppendError, AppendResult};
+use super::calls::{CallClient, CallError};
+use super::connection::{Identity, PeerAddress, connect};
+use super::reversion::Reversions;
+use crate::raft::codec::frames::Channel;
+use crate::raft::codec::messages::{
+    Inquiry, PeerRequest, Question, decode_transfer_answer, decode_vote_answer,
+};
+use crate::raft::lease::LeaseGuard;
+use crate::raft::promises::Promises;
+use crate::raft::snapshot::SnapshotHandle;
+use crate::raft::snapshot::transfer;
+use crate::raft::types::{
+    AppendAnswer, AppendRequest, Peer, RaftVote, Snapshot, TransferAnswer, TransferRequest,
+    TypeConfig, VoteAnswer, VoteRequest,
+};
+use quire_base::{Executor, MemberInfo, NodeId};
+use quire_client::Dial;
+
+type RpcError = RPCError<TypeConfig>;
+type RpcFailure = StreamingError<TypeConfig>;
+type Answers<'s> = BoxStream<'s, Result<AppendResult, RpcError>>;
+
+/// Pauses between attempts to reach a peer, in milliseconds. All further attempts use the last
+/// value.
+const PAUSES_MS: [u64; 4] = [50, 100, 200, 400];
+
+/// Connections of this node to its peers. Clones share everything.
+#[derive(Clone)]
+pub struct Network {
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    dialer: Arc<dyn Dial>,
+    identity: Arc<Identity>,
+    lease: Arc<LeaseGuard>,
+    executor: Executor,
+    /// Runtime of all connections to peers.
+    runtime: Handle,
+    peers: Mutex<BTreeMap<NodeId, PeerState>>,
+    right_to_pause: Arc<Semaphore>,
+    /// Highest commit index that this node has put into an append request.
+    announced_commit: AtomicU64,
+}
+
+/// State of a peer that is kept when openraft replaces the peer's [`PeerClient`].
+#[derive(Clone)]
+struct PeerState {
+    /// Address in the last known membership.
+    listed: String,
+    /// Address that is dialed. It differs from `listed` after the peer has reported a new address.
+    address: PeerAddress,
+    calls: CallClient,
+    room_bytes: Arc<AtomicU64>,
+    reversions: Arc<Reversions>,
+}
+
+impl Network {
+    /// Creates the network of the node `identity`. Its connections run on the current runtime.
+    pub fn new(
+        dialer: Arc<dyn Dial>,
+        identity: Arc<Identity>,
+        lease: Arc<LeaseGuard>,
+        executor: Executor,
+    ) -> Network {
+        let (runtime, peers) = (Handle::current(), Mutex::new(BTreeMap::new()));
+        let right_to_pause = Arc::new(Semaphore::new(1));
+        let announced_commit = AtomicU64::new(0);
+        let shared = Shared {
+            dialer,
+            identity,
+            lease,
+            executor,
+            runtime,
+            peers,
+            right_to_pause,
+            announced_commit,
+        };
+        Network { shared: Arc::new(shared) }
+    }
+
+    /// Sends a request that is not part of Raft (a [`Question`]) to the peer `target`.
+    pub async fn call(
+        &self,
+        target: NodeId,
+        address: &str,
+        question: Question,
+        body: Bytes,
+        limit: Duration,
+    ) -> Result<Bytes, CallError> {
+        let known = self.shared.known(target, address);
+        known.calls.ask(PeerRequest::of(question, body), limit).await
+    }
+
+    /// Sends a request to node `target` at exactly this address. If `target` is 0, any node may
+    /// answer: a joining node knows no ids yet.
+    pub async fn call_address(
+        &self,
+        target: NodeId,
+        address: &str,
+        question: Question,
+        body: Bytes,
+        limit: Duration,
+    ) -> Result<Bytes, CallError> {
+        let calls = self.shared.new_calls(target, address.to_owned().into());
+        calls.ask(PeerRequest::of(question, body), limit).await
+    }
+
+    /// Like [`Network::call`], for an [`Inquiry`] without a body.
+    pub(crate) async fn inquire(
+        &self,
+        target: NodeId,
+        address: &str,
+        inquiry: Inquiry,
+        limit: Duration,
+    ) -> Result<Bytes, CallError> {
+        let request = PeerRequest::Call { kind: inquiry as u8, body: Bytes::new() };
+        self.shared.known(target, address).calls.ask(request, limit).await
+    }
+
+    /// Like [`Network::call_address`], for an [`Inquiry`].
+    pub(crate) async fn inquire_at(
+        &self,
+        target: NodeId,
+        address: &str,
+        inquiry: Inquiry,
+        body: Bytes,
+        limit: Duration,
+    ) -> Result<Bytes, CallError> {
+        let calls = self.shared.new_calls(target, address.to_owned().into());
+        calls.ask(PeerRequest::Call { kind: inquiry as u8, body }, limit).await
+    }
+
+    /// Sends a request to any node at `address`. The answer may take long: see
+    /// [`CallClient::ask_patiently`].
+    pub async fn call_patiently(
+        &self,
+        address: &str,
+        question: Question,
+        body: Bytes,
+        limit: Duration,
+    ) -> Result<Bytes, CallError> {
+        let calls = self.shared.new_calls(0, address.to_owned().into());
+        calls.ask_patiently(PeerRequest::of(question, body), limit).await
+    }
+
+    /// Makes a client for requests to the member `target`. The client has its own connection, which
+    /// runs on the caller's runtime. Returns `None` if `target` is not a known peer.
+    pub fn new_calls(&self, target: NodeId) -> Option<CallClient> {
+        let Shared { dialer, identity, peers, .. } = &*self.shared;
+        let address = peers.lock().get(&target)?.address.clone();
+        Some(CallClient::new(dialer.clone(), identity.clone(), target, address))
+    }
+
+    /// Highest commit index that this node may have sent to a follower.
+    pub fn announced_commit(&self) -> u64 {
+        self.shared.announced_commit.load(Ordering::Acquire)
+    }
+
+    /// True while this node may have forgotten a promise.
+    pub fn is_silent(&self) -> bool {
+        self.promises().check(self.shared.identity.node()).is_err()
+    }
+
+    /// Copies the addresses from the membership, and forgets removed members.
+    pub fn learn(&self, members: &[MemberInfo]) {
+        self.shared.identity.learn(members);
+        self.shared.peers.lock().retain(|id, _| members.iter().any(|member| member.id == *id));
+        for member in members.iter().filter(|member| member.id != self.shared.identity.node()) {
+            self.shared.known(member.id, &member.address);
+        }
+    }
+
+    /// Id of this node's cluster; 0 until the node joins a cluster.
+    pub(crate) fn cluster(&self) -> u64 {
+        self.shared.identity.cluster()
+    }
+
+    pub fn promises(&self) -> &Promises {
+        self.shared.identity.promises()
+    }
+
+    pub(crate) fn identity(&self) -> &Identity {
+        &self.shared.identity
+    }
+
+    pub fn shortest_lease(&self) -> Option<Duration> {
+        self.shared.identity.shortest_lease()
+    }
+
+    /// Stores the new `address` that the member `target` has reported. New connections use
+    /// `address` as long as the membership still has the old address, `listed`.
+    pub fn moved(&self, target: NodeId, listed: &str, address: &str) {
+        self.shared.known(target, listed).address.set(address);
+    }
+
+    pub fn address_of(&self, target: NodeId) -> Option<String> {
+        self.shared.peers.lock().get(&target).map(|known| known.address.get())
+    }
+
+    /// Free disk space that `target` reported in its last acknowledgement. `None` if `target` has
+    /// acknowledged nothing yet.
+    pub fn room_bytes(&self, target: NodeId) -> Option<u64> {
+        let room = self.shared.peers.lock().get(&target)?.room_bytes.load(Ordering::Relaxed);
+        (room != u64::MAX).then_some(room)
+    }
+}
+
+impl Shared {
+    fn note_sending(&self, request: &AppendRequest) {
+        let committed = request.leader_commit.as_ref().map_or(0, |id| id.index);
+        self.announced_commit.fetch_max(committed, Ordering::Release);
+    }
+
+    fn new_calls(&self, target: NodeId, address: PeerAddress) -> CallClient {
+        let _runtime = self.runtime.enter();
+        CallClient::new(self.dialer.clone(), self.identity.clone(), target, address)
+    }
+
+    fn known(&self, target: NodeId, listed: &str) -> PeerState {
+        let mut peers = self.peers.lock();
+        let known = peers.entry(target).or_insert_with(|| {
+            let address = PeerAddress::from(listed.to_owned());
+            PeerState {
+                listed: listed.to_owned(),
+                calls: self.new_calls(target, address.clone()),
+                address,
+                room_bytes: Arc::new(AtomicU64::new(u64::MAX)),
+                reversions: Arc::default(),
+            }
+        });
+        if known.listed != listed {
+            known.listed = listed.to_owned();
+            known.address.set(listed);
+        }
+        known.clone()
+    }
+}
+
+impl RaftNetworkFactory<TypeConfig> for Network {
+    type Network = PeerClient;
+
+    async fn new_client(&mut self, target: NodeId, peer: &Peer) -> PeerClient {
+        let known = self.shared.known(target, &peer.address);
+        let append = AppendClient::new(
+            self.shared.dialer.clone(),
+            self.shared.identity.clone(),
+            target,
+            known.address.clone(),
+            known.room_bytes.clone(),
+            self.shared.right_to_pause.clone(),
+        );
+        PeerClient { shared: self.shared.clone(), target, known, append, failures: 0 }
+    }
+}
+
+pub struct PeerClient {
+    shared: Arc<Shared>,
+    target: NodeId,
+    known: PeerState,
+    append: AppendClient,
+    /// Number of consecutive failures to begin a replication stream.
+    failures: usize,
+}
+
+/// Pause after a replication stream failed to begin. `failures`: number of earlier failures.
+fn pause_after(failures: usize) -> Duration {
+    let last = PAUSES_MS[PAUSES_MS.len() - 1];
+    Duration::from_millis(PAUSES_MS.get(failures).copied().unwrap_or(last))
+}
+
+fn unreachable(error: impl ToString) -> Unreachable<TypeConfig> {
+    Unreachable::from_string(error)
+}
+
+fn append_error(error: AppendError) -> RpcError {
+    unreachable(error).into()
+}
+
+/// Passes on the answer of an exchange that began after `began` reversions, unless it is outdated.
+fn screen(
+    reversions: &Reversions,
+    began: u64,
+    answer: Result<AppendResult, AppendError>,
+) -> Result<AppendResult, RpcError> {
+    let answer = answer.map_err(append_error)?;
+    match &answer {
+        Ok(last) => reversions.note_success(began, *last).map_err(unreachable)?,
+        Err(StreamAppendError::Conflict(missing)) => reversions.note_conflict(*missing),
+        Err(StreamAppendError::HigherVote(_)) => {}
+    }
+    Ok(answer)
+}
+
+impl PeerClient {
+    /// Sends a request that belongs to an election.
+    async fn ask(&self, request: PeerRequest, option: &RPCOption) -> Result<Bytes, RpcError> {
+        let identity = &self.shared.identity;
+        identity.promises().check(identity.node()).map_err(NetworkError::from_string)?;
+        identity.promises().trust().check_election(&request).map_err(NetworkError::from_string)?;
+        self.shared.lease.check().map_err(NetworkError::from_string)?;
+        self.known.calls.ask(request, option.soft_ttl()).await.map_err(|error| match error {
+            CallError::Unreachable(_) => unreachable(error).into(),
+            other => NetworkError::from_string(other).into(),
+        })
+    }
+
+    async fn send_snapshot(
+        &self,
+        vote: RaftVote,
+        snapshot: Snapshot,
+    ) -> Result<SnapshotResponse<TypeConfig>, RpcFailure> {
+        let SnapshotHandle::Source(source) = snapshot.snapshot else {
+            return Err(unreachable("the databases could not be read for the snapshot").into());
+        };
+        let Shared { dialer, identity, executor, .. } = &*self.shared;
+        let address = self.known.address.get();
+        let (began, last) = (self.known.reversions.count(), snapshot.meta.last_log_id);
+        let dial = connect(dialer, identity, self.target, &address, Channel::Snapshot);
+        let mut connection = dial.await.map_err(unreachable)?;
+        let from = identity.node();
+        let sent =
+            transfer::send(&mut connection, from, &vote, snapshot.meta, source, *executor).await;
+        let answer = sent.map_err(unreachable)?;
+        if answer == vote {
+            self.known.reversions.note_success(began, last).map_err(unreachable)?;
+        }
+        Ok(SnapshotResponse::new(answer))
+    }
+}
+
+impl RaftNetworkV2<TypeConfig> for PeerClient {
+    type SnapshotData = SnapshotHandle;
+
+    async fn append_entries(
+        &mut self,
+        request: AppendRequest,
+        _option: RPCOption,
+    ) -> Result<AppendAnswer, RpcError> {
+        self.shared.note_sending(&request);
+        let (input, began) = (futures::stream::iter([request]), self.known.reversions.count());
+        let mut answers = Box::pin(self.append.session(input).await.map_err(append_error)?);
+        match answers.next().await {
+            Some(answer) => Ok(screen(&self.known.reversions, began, answer)?.into()),
+            None => Err(unreachable("no answer").into()),
+        }
+    }
+
+    /// Sends a stream of appends. Ignores the time limit in `_option`: that limit is meant for a
+    /// heartbeat, and is too short for a sync on the peer's disk. [`super::append`] has its own
+    /// timeout.
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        _option: RPCOption,
+    ) -> BoxFuture<'s, Result<Answers<'s>, RpcError>>
+    where
+        S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
+    {
+        Box::pin(async move {
+            let (failures, shared) = (self.failures, self.shared.clone());
+            let input = input.inspect(move |request| shared.note_sending(request));
+            let (reversions, began) = (&self.known.reversions, self.known.reversions.count());
+            match self.append.session(input).await {
+                Ok(answers) => {
+                    self.failures = 0;
+                    Ok(answers.map(move |answer| screen(reversions, began, answer)).boxed())
+                }
+                Err(error) => {
+                    // openraft's own pause between attempts runs inside the stream `input`. This
+                    // attempt failed before it polled `input`, so that pause did not run. Without a
+                    // pause here, openraft would dial the peer again at once.
+                    self.failures = failures.saturating_add(1);
+                    tokio::time::sleep(pause_after(failures)).await;
+                    Err(append_error(error))
+                }
+            }
+        })
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest,
+        option: RPCOption,
+    ) -> Result<VoteAnswer, RpcError> {
+        let answer = self.ask(PeerRequest::Vote(request), &option).await?;
+        Ok(decode_vote_answer(answer).map_err(NetworkError::from_string)?)
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest,
+        option: RPCOption,
+    ) -> Result<VoteAnswer, RpcError> {
+        let answer = self.ask(PeerRequest::PreVote(request), &option).await?;
+        Ok(decode_vote_answer(answer).map_err(NetworkError::from_string)?)
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferRequest,
+        option: RPCOption,
+    ) -> Result<TransferAnswer, RpcError> {
+        let answer = self.ask(PeerRequest::Transfer(request), &option).await?;
+        Ok(decode_transfer_answer(answer).map_err(NetworkError::from_string)?)
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: RaftVote,
+        snapshot: Snapshot,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse<TypeConfig>, RpcFailure> {
+        tokio::select! {
+            biased;
+            sent = self.send_snapshot(vote, snapshot) => sent,
+            closed = cancel => Err(closed.into()),
+        }
+    }
+
+    fn backoff(&self) -> Option<Backoff> {
+        let last = PAUSES_MS[PAUSES_MS.len() - 1];
+        let pauses = PAUSES_MS.into_iter().chain(std::iter::repeat(last));
+        Some(Backoff::new(pauses.map(Duration::from_millis)))
+    }
+}

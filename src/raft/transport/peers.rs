@@ -1,0 +1,577 @@
+//! Answers the requests of other nodes. The listener recognizes a peer by its first eight bytes
+//! ([`crate::raft::codec::frames::PREAMBLE`]) and passes the rest of the stream to [`serve`].
+//!
+//! Appends go to consensus as they arrive, without waiting for earlier ones. They are answered in
+//! order, each when its entries are on disk. Other requests are answered in any order. This node
+//! refuses votes, pre-votes and leadership transfers while a lease that it granted before its
+//! restart may still be valid. While the node is silent ([`crate::raft::promises`]), it refuses these
+//! three kinds of request too, and acknowledges no append. [`crate::raft::trust`] has the rules for a
+//! node that may run on an older copy.
+//!
+//! *Invariant*: requests reach consensus only from connections that passed the handshake and sent
+//! the cluster's id in it. No request for a vote reaches consensus while this node belongs to no
+//! cluster. Each connection has a bounded number of running requests.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+use std::task::Poll;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::stream::{FuturesUnordered, StreamExt};
+use openraft::EntryPayload;
+use openraft::storage::RaftStateMachine;
+use parking_lot::Mutex;
+
+use super::connection::{
+    Identity, PeerConnection, admit, lost_its_data, not_listed_yet, read_hello,
+};
+use crate::raft::codec::frames::{Admission, Cause, Channel, Hello, Rejection, Standing, kind};
+use crate::raft::codec::messages::{
+    PeerRefusal, PeerRequest, Question, decode_append, decode_request, encode_answer,
+    encode_appended, encode_transfer_answer, encode_vote_answer,
+};
+use crate::raft::lease::LeaseGuard;
+use crate::raft::promises::{Promise, Silent};
+use crate::raft::snapshot::transfer::{self, TransferError};
+use crate::raft::snapshot::{SnapshotHandle, SnapshotSink};
+use crate::raft::types::{
+    AppendAnswer, AppendRequest, Command, RaftOf, RaftVote, Snapshot, TransferAnswer,
+    TransferRequest, TypeConfig, VoteAnswer, VoteRequest, log_vote,
+};
+use quire_base::{Executor, NodeId, limits};
+use quire_client::Stream;
+
+/// Error: consensus has stopped on this node permanently. The text gives the reason.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("consensus has stopped: {0}")]
+pub struct Stopped(pub String);
+
+fn stopped(error: impl ToString) -> Stopped {
+    Stopped(error.to_string())
+}
+
+/// Consensus, as peers use it. Every [`RaftOf`] implements it.
+pub trait PeerRaft: Send + Sync + 'static {
+    /// Appends entries. The first poll of the future passes the request to consensus. So the caller
+    /// keeps requests in order by polling each future once, in order. The answer comes when the
+    /// entries are on disk.
+    fn append(&self, request: AppendRequest) -> BoxFuture<'static, Result<AppendAnswer, Stopped>>;
+
+    fn vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>>;
+
+    /// Returns the answer that [`PeerRaft::vote`] would give, without casting the vote.
+    fn pre_vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>>;
+
+    /// Handles the leader's request to transfer leadership. If this node is the target, it starts
+    /// an election. Otherwise it gets ready to vote for the target.
+    fn transfer(
+        &self,
+        request: TransferRequest,
+    ) -> BoxFuture<'static, Result<TransferAnswer, Stopped>>;
+
+    /// Installs a received snapshot and returns this node's vote.
+    fn install(
+        &self,
+        vote: RaftVote,
+        snapshot: Snapshot,
+    ) -> BoxFuture<'static, Result<RaftVote, Stopped>>;
+}
+
+impl<M> PeerRaft for RaftOf<M>
+where
+    M: RaftStateMachine<TypeConfig, SnapshotData = SnapshotHandle>,
+{
+    fn append(&self, request: AppendRequest) -> BoxFuture<'static, Result<AppendAnswer, Stopped>> {
+        let raft = self.clone();
+        Box::pin(async move { raft.append_entries(request).await.map_err(stopped) })
+    }
+
+    fn vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>> {
+        let raft = self.clone();
+        Box::pin(async move { raft.vote(request).await.map_err(stopped) })
+    }
+
+    fn pre_vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>> {
+        let raft = self.clone();
+        Box::pin(async move { raft.pre_vote(request).await.map_err(stopped) })
+    }
+
+    fn transfer(
+        &self,
+        request: TransferRequest,
+    ) -> BoxFuture<'static, Result<TransferAnswer, Stopped>> {
+        let raft = self.clone();
+        Box::pin(async move { raft.handle_transfer_leader(request).await.map_err(stopped) })
+    }
+
+    fn install(
+        &self,
+        vote: RaftVote,
+        snapshot: Snapshot,
+    ) -> BoxFuture<'static, Result<RaftVote, Stopped>> {
+        let raft = self.clone();
+        Box::pin(async move {
+            let installed = raft.install_full_snapshot(vote, snapshot).await;
+            installed.map(|answer| answer.vote).map_err(stopped)
+        })
+    }
+}
+
+/// Functions of higher layers that this node needs to answer its peers.
+pub trait PeerHooks: Send + Sync + 'static {
+    /// Answers a call of node `from`; see [`super::network::Network::call`].
+    fn call(
+        &self,
+        from: NodeId,
+        kind: u8,
+        body: Bytes,
+    ) -> BoxFuture<'static, Result<Bytes, PeerRefusal>>;
+
+    /// Opens a sink for a snapshot that node `from` is about to send. May block.
+    fn open_sink(&self, from: NodeId) -> io::Result<Box<dyn SnapshotSink>>;
+
+    /// True when this node may take over leadership. False, for example, while a database is
+    /// damaged on this node.
+    fn may_lead(&self) -> bool {
+        true
+    }
+
+    /// True when this build can apply `command`. An unknown command must not enter the log. The
+    /// node would exit when it tries to apply the command, and again after each restart. Must be
+    /// cheap.
+    fn knows(&self, command: &Command) -> bool {
+        let _ = command;
+        true
+    }
+
+    /// Notes that an append of the leader `from` was accepted. Must be cheap.
+    fn heard_leader(&self, from: NodeId) {
+        let _ = from;
+    }
+
+    /// True when this node's log has a vote or an entry. Purged entries count too. Must be cheap.
+    fn has_history(&self) -> bool {
+        true
+    }
+
+    /// True while this node takes part in founding a cluster.
+    fn is_founding(&self) -> bool {
+        false
+    }
+
+    /// Durably stores `cluster` as the id of this node's cluster. Called when this node belongs to
+    /// no cluster yet, and a member of `cluster` connects to send data. After an error the node
+    /// still belongs to no cluster. May block.
+    fn join_cluster(&self, cluster: u64) -> io::Result<()>;
+
+    /// True when the disk has enough space for more log entries. Must be cheap.
+    fn has_room(&self) -> bool {
+        true
+    }
+
+    /// Free space of this node's disk. Each acknowledgement reports this number to the leader. Must
+    /// be cheap.
+    fn room_bytes(&self) -> u64;
+}
+
+pub struct PeerHandler {
+    pub raft: Arc<dyn PeerRaft>,
+    pub identity: Arc<Identity>,
+    pub lease: Arc<LeaseGuard>,
+    pub hooks: Arc<dyn PeerHooks>,
+    /// Runs blocking calls.
+    pub executor: Executor,
+    /// Reason of the last refusal, so that a repeated reason is logged once.
+    pub refused: Mutex<String>,
+}
+
+/// Serves one connection until the peer closes it (`Ok`) or an error occurs. `screen` may refuse
+/// the peer's hello. Calls `admitted` after the handshake, with the channel (the purpose of the
+/// connection). Returns the stream if the peer is going to use a client's protocol.
+pub(crate) async fn serve(
+    stream: impl Stream,
+    handler: Arc<PeerHandler>,
+    screen: impl FnOnce(&Hello) -> Result<(), String>,
+    admitted: impl FnOnce(Channel),
+) -> Result<Option<Box<dyn Stream>>, TransferError> {
+    let mut connection = PeerConnection::new(Box::new(stream));
+    let handshake = admit_peer(&mut connection, &handler, screen);
+    let limited = tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, handshake).await;
+    let peer = limited.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
+    let Some((hello, channel)) = peer else { return Ok(None) };
+    let from = hello.from;
+    admitted(channel);
+    match channel {
+        Channel::Append => serve_appends(connection, &handler, from).await?,
+        Channel::Requests => serve_requests(connection, &handler, &hello).await?,
+        Channel::Snapshot => serve_snapshots(connection, &handler, from).await?,
+        Channel::Client => return Ok(Some(connection.into_stream()?)),
+    }
+    Ok(None)
+}
+
+/// Reads the peer's first frame, the [`Hello`], and admits or refuses the peer. Returns `None` if
+/// the peer was refused.
+async fn admit_peer(
+    connection: &mut PeerConnection,
+    handler: &PeerHandler,
+    screen: impl FnOnce(&Hello) -> Result<(), String>,
+) -> io::Result<Option<(Hello, Channel)>> {
+    let hello = read_hello(connection).await?;
+    let identity = &handler.identity;
+    let entered = match screen(&hello) {
+        Ok(()) => enter(handler, &hello).await,
+        Err(reason) => Err(reason.into()),
+    };
+    match entered {
+        Ok(channel) => {
+            // Only members may know the cluster's id. So the answer contains the id only if the
+            // peer has sent the id itself.
+            let cluster = if hello.cluster == 0 { 0 } else { identity.cluster() };
+            let node = identity.node();
+            let promise = identity.promises().of(hello.from);
+            let lease_ms = identity.lease_ms();
+            let admitted = Admission::Admitted { cluster, node, promise, lease_ms };
+            let is_leader = matches!(channel, Channel::Append | Channel::Snapshot);
+            let claim = identity.history().filter(|_| is_leader).map(|history| history.claim());
+            connection.send(admitted.encode_with_claim(&claim.unwrap_or_default())).await?;
+            match channel {
+                Channel::Requests => connection.admit_up_to(limits::PEER_REQUEST_BYTES_MAX),
+                _ => connection.admit(),
+            }
+            Ok(Some((hello, channel)))
+        }
+        Err(rejection) => {
+            if rejection.cause != Cause::NotListedYet {
+                handler.note_refused(hello.from, &rejection.reason);
+            }
+            connection.send(Admission::Refused(rejection).encode()).await?;
+            Ok(None)
+        }
+    }
+}
+
+impl PeerHandler {
+    fn check_not_silent(&self) -> Result<(), Silent> {
+        self.identity.promises().check(self.identity.node())
+    }
+
+    fn check_term(&self, from: NodeId, vote: &RaftVote) -> io::Result<()> {
+        self.identity.promises().check_term(log_vote(vote).term).map_err(|error| {
+            self.note_refused(from, &error.to_string());
+            io::Error::other(error)
+        })
+    }
+
+    /// Checks that this node may follow the leader with this vote.
+    fn check_leader(&self, from: NodeId, vote: &RaftVote) -> io::Result<()> {
+        self.check_term(from, vote)?;
+        self.identity.promises().trust().check_leader(log_vote(vote).term).map_err(io::Error::other)
+    }
+
+    /// Checks that this node can take the entries of `request`. A node with a full disk still takes
+    /// entries without a command, such as a new leader's first entry. Otherwise no node could lead
+    /// while most disks are full.
+    fn check_entries(&self, from: NodeId, request: &AppendRequest) -> io::Result<()> {
+        let commands = || {
+            request.entries.iter().filter_map(|entry| match &entry.payload {
+                EntryPayload::Normal(command) => Some(command),
+                EntryPayload::Blank | EntryPayload::Membership(_) => None,
+            })
+        };
+        if !self.hooks.has_room() && commands().next().is_some() {
+            // This error closes only this connection. Heartbeats still arrive, because they use a
+            // separate connection.
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        if commands().all(|command| self.hooks.knows(command)) {
+            return Ok(());
+        }
+        let reason =
+            "the leader sends a command that this build does not know: start a newer quire here";
+        self.note_refused(from, reason);
+        Err(io::Error::other(reason))
+    }
+
+    fn note_refused(&self, from: NodeId, reason: &str) {
+        // A node connects to itself if its `join` or `cluster` setting has its own address in
+        // another spelling. That refusal needs no warning.
+        if from == self.identity.node() {
+            return tracing::debug!(from, reason, "refused a connection from another node");
+        }
+        let mut last = self.refused.lock();
+        if *last != reason {
+            tracing::warn!(from, reason, "refused a connection from another node");
+            reason.clone_into(&mut last);
+        }
+    }
+}
+
+async fn enter(handler: &PeerHandler, hello: &Hello) -> Result<Channel, Rejection> {
+    let channel = admit(&handler.identity, hello)?;
+    // A new member stores the cluster's id and gets log entries before it becomes a voter. So if
+    // the peer lists this node as a voter, but the id or the log is missing, this node has lost its
+    // data. The exception is a node that is still founding the cluster.
+    let is_empty = handler.identity.cluster() == 0 || !handler.hooks.has_history();
+    if hello.standing == Standing::Votes && is_empty {
+        if handler.hooks.is_founding() {
+            return Err(not_listed_yet());
+        }
+        return Err(lost_its_data(handler.identity.node()).into());
+    }
+    if channel != Channel::Requests && handler.identity.cluster() == 0 {
+        let (hooks, cluster) = (handler.hooks.clone(), hello.cluster);
+        let joined = handler.executor.blocking(move || hooks.join_cluster(cluster)).await;
+        match joined {
+            Some(Ok(())) if handler.identity.join(cluster) => {}
+            Some(Err(error)) => {
+                return Err(format!("this node cannot join a cluster now: {error}").into());
+            }
+            _ => return Err("this node cannot join a cluster now".to_owned().into()),
+        }
+    }
+    Ok(channel)
+}
+
+enum AppendSlot {
+    Done(AppendAnswer),
+    Running(BoxFuture<'static, Result<AppendAnswer, Stopped>>),
+}
+
+/// Running appends, oldest first: sequence number, size of the frame, state.
+#[derive(Default)]
+struct Appends {
+    slots: VecDeque<(u64, usize, AppendSlot)>,
+    bytes: usize,
+}
+
+impl Appends {
+    /// True if another request may be read. The running appends must fit into `free_bytes`, the
+    /// free disk space. So on a full disk only one append runs at a time. Without this rule, the
+    /// node would accept many entries before its log notices that they do not fit.
+    fn has_room(&self, free_bytes: u64) -> bool {
+        self.slots.len() < limits::PEER_APPENDS_IN_FLIGHT_MAX
+            && self.bytes as u64 <= free_bytes
+            && self.bytes < limits::PEER_APPEND_BYTES_IN_FLIGHT_MAX
+    }
+
+    /// Hands a request to consensus immediately.
+    async fn push(
+        &mut self,
+        sequence: u64,
+        bytes: usize,
+        mut append: BoxFuture<'static, Result<AppendAnswer, Stopped>>,
+    ) -> io::Result<()> {
+        let slot = match futures::poll!(append.as_mut()) {
+            Poll::Ready(answer) => AppendSlot::Done(answer.map_err(io::Error::other)?),
+            Poll::Pending => AppendSlot::Running(append),
+        };
+        self.bytes += bytes;
+        self.slots.push_back((sequence, bytes, slot));
+        Ok(())
+    }
+
+    /// Returns the answer to the oldest append. Stays pending if no append is running. Dropping the
+    /// future loses no answer.
+    async fn next(&mut self) -> io::Result<(u64, AppendAnswer)> {
+        let Some((sequence, bytes, slot)) = self.slots.front_mut() else {
+            return std::future::pending().await;
+        };
+        let answer = match slot {
+            AppendSlot::Done(answer) => answer.clone(),
+            AppendSlot::Running(append) => append.await.map_err(io::Error::other)?,
+        };
+        let answer = (*sequence, answer);
+        self.bytes -= *bytes;
+        self.slots.pop_front();
+        Ok(answer)
+    }
+}
+
+async fn serve_appends(
+    mut connection: PeerConnection,
+    handler: &PeerHandler,
+    from: NodeId,
+) -> io::Result<()> {
+    let mut appends = Appends::default();
+    loop {
+        let room = appends.has_room(handler.hooks.room_bytes());
+        // Writing to the socket has the lowest priority. So finished answers collect in the writer,
+        // and one system call sends several of them.
+        tokio::select! {
+            biased;
+            answer = appends.next() => {
+                let (sequence, answer) = answer?;
+                handler.check_not_silent().map_err(io::Error::other)?;
+                if !matches!(answer, AppendAnswer::HigherVote(_)) {
+                    handler.hooks.heard_leader(from);
+                }
+                let room_bytes = handler.hooks.room_bytes();
+                connection.writer.push(encode_appended(sequence, room_bytes, &answer));
+            }
+            frame = connection.reader.next(), if room => match frame? {
+                Some((kind::APPEND, body)) => {
+                    let bytes = body.len();
+                    let (sequence, request) = decode_append(body)?;
+                    handler.check_leader(from, &request.vote)?;
+                    handler.check_entries(from, &request)?;
+                    appends.push(sequence, bytes, handler.raft.append(request)).await?;
+                }
+                Some(_) => return Err(io::ErrorKind::InvalidData.into()),
+                None => return Ok(()),
+            },
+            written = connection.writer.write_some() => written?,
+        }
+    }
+}
+
+/// True for the requests that a node needs before it belongs to a cluster.
+fn is_open_to_all(request: &PeerRequest) -> bool {
+    let open = [Question::Join, Question::Found, Question::Ping];
+    matches!(request, PeerRequest::Call { kind, .. } if open.iter().any(|it| *it as u8 == *kind))
+}
+
+async fn serve_requests(
+    mut connection: PeerConnection,
+    handler: &Arc<PeerHandler>,
+    hello: &Hello,
+) -> io::Result<()> {
+    let (from, names_cluster) = (hello.from, hello.cluster != 0);
+    let mut at_work = FuturesUnordered::new();
+    loop {
+        let room = at_work.len() < limits::PEER_REQUESTS_IN_FLIGHT_MAX
+            && connection.writer.queued_bytes() < limits::PEER_QUEUE_BYTES_MAX;
+        tokio::select! {
+            biased;
+            Some((id, answer)) = at_work.next() => {
+                connection.writer.push(encode_answer(id, &answer));
+            }
+            frame = connection.reader.next(), if room => match frame? {
+                Some((kind::REQUEST, body)) => {
+                    let (id, request) = decode_request(body)?;
+                    if !names_cluster && !is_open_to_all(&request) {
+                        // The error closes the connection. If the peer has joined since it
+                        // connected, it connects again and sends the cluster's id.
+                        return Err(io::Error::other("only members may send this request"));
+                    }
+                    let handler = handler.clone();
+                    at_work.push(async move { (id, answer(&handler, from, request).await) });
+                }
+                Some(_) => return Err(io::ErrorKind::InvalidData.into()),
+                None => return Ok(()),
+            },
+            written = connection.writer.write_some() => written?,
+        }
+    }
+}
+
+/// Serves one connection while this node repairs its log and has no consensus yet. Answers only
+/// requests for log entries, which come from other members that repair their logs. The caller has
+/// already read the first eight bytes (the preamble) from `stream`.
+pub(crate) async fn lend_entries(
+    stream: Box<dyn Stream>,
+    identity: &Identity,
+    read: impl Fn(Bytes) -> BoxFuture<'static, Result<Bytes, PeerRefusal>>,
+) -> io::Result<()> {
+    let mut connection = PeerConnection::new(stream);
+    let hello = read_hello(&mut connection).await?;
+    if hello.cluster != identity.cluster() || hello.channel() != Some(Channel::Requests) {
+        let reason =
+            "this node repairs its log and only lends log entries: try again later".to_owned();
+        return connection.send(Admission::Refused(reason.into()).encode()).await;
+    }
+    let (cluster, node) = (identity.cluster(), identity.node());
+    let promise = Promise::default();
+    let admitted = Admission::Admitted { cluster, node, promise, lease_ms: identity.lease_ms() };
+    connection.send(admitted.encode()).await?;
+    connection.admit_up_to(limits::PEER_REQUEST_BYTES_MAX);
+    while let Some((kind::REQUEST, body)) = connection.reader.next().await? {
+        let (id, request) = decode_request(body)?;
+        let answer = match request {
+            PeerRequest::Call { kind, body } if kind == Question::Entries as u8 => read(body).await,
+            _ => Err(PeerRefusal::new("this node repairs its log: try again later")),
+        };
+        connection.send(encode_answer(id, &answer)).await?;
+    }
+    Ok(())
+}
+
+async fn answer(
+    handler: &PeerHandler,
+    from: NodeId,
+    request: PeerRequest,
+) -> Result<Bytes, PeerRefusal> {
+    if let PeerRequest::Call { kind, body } = request {
+        let answer = handler.hooks.call(from, kind, body).await?;
+        if answer.len() + 64 > limits::PEER_FRAME_BYTES_MAX {
+            return Err(PeerRefusal::new("the answer is too large"));
+        }
+        return Ok(answer);
+    }
+    if handler.identity.cluster() == 0 {
+        return Err(PeerRefusal::new("this node belongs to no cluster yet"));
+    }
+    if !handler.hooks.has_history() {
+        return Err(PeerRefusal::new("this node has no log yet"));
+    }
+    handler.check_not_silent().map_err(PeerRefusal::new)?;
+    handler.identity.promises().trust().check_election(&request).map_err(PeerRefusal::new)?;
+    handler.lease.check().map_err(PeerRefusal::new)?;
+    let vote = match &request {
+        PeerRequest::Vote(asked) | PeerRequest::PreVote(asked) => Some(&asked.vote),
+        PeerRequest::Transfer(asked) => Some(asked.from_leader()),
+        PeerRequest::Call { .. } => None,
+    };
+    vote.map_or(Ok(()), |vote| handler.check_term(from, vote)).map_err(PeerRefusal::new)?;
+    let answer = match request {
+        PeerRequest::Vote(vote) => handler.raft.vote(vote).await.map(|a| encode_vote_answer(&a)),
+        PeerRequest::PreVote(vote) => {
+            handler.raft.pre_vote(vote).await.map(|a| encode_vote_answer(&a))
+        }
+        PeerRequest::Transfer(transfer)
+            if *transfer.to_node_id() == handler.identity.node() && !handler.hooks.may_lead() =>
+        {
+            return Err(PeerRefusal::new("a database is damaged on this node"));
+        }
+        PeerRequest::Transfer(transfer) => {
+            handler.raft.transfer(transfer).await.map(|a| encode_transfer_answer(&a))
+        }
+        PeerRequest::Call { .. } => unreachable!("answered above"),
+    };
+    answer.map_err(PeerRefusal::new)
+}
+
+async fn serve_snapshots(
+    mut connection: PeerConnection,
+    handler: &PeerHandler,
+    from: NodeId,
+) -> Result<(), TransferError> {
+    loop {
+        let hooks = handler.hooks.clone();
+        let open = move || hooks.open_sink(from);
+        let install = |vote, meta, ready| install(handler, from, vote, meta, ready);
+        let received =
+            transfer::receive(&mut connection, from, handler.executor, open, install).await?;
+        if !received {
+            return Ok(());
+        }
+    }
+}
+
+async fn install(
+    handler: &PeerHandler,
+    from: NodeId,
+    vote: RaftVote,
+    meta: crate::raft::types::SnapshotMeta,
+    ready: crate::raft::snapshot::ReadySnapshot,
+) -> io::Result<RaftVote> {
+    handler.check_leader(from, &vote)?;
+    let snapshot = Snapshot { meta, snapshot: SnapshotHandle::Ready(ready) };
+    let vote = handler.raft.install(vote, snapshot).await.map_err(io::Error::other)?;
+    // openraft answers at once if the log has the snapshot's entries already, even if they are not
+    // durable yet. The leader counts the answer as an acknowledgement of them.
+    handler.identity.promises().wait_durable().await?;
+    Ok(vote)
+}
