@@ -29,6 +29,7 @@ use quire_store::pages::{PagesError, Store};
 mod batch;
 mod changes;
 mod counters;
+mod cursor;
 mod error;
 mod imported;
 pub(crate) mod keys;
@@ -40,12 +41,13 @@ mod whole;
 use super::guard::{Guard, Notes, defines_reserved};
 use super::heap::{self, Heap};
 use super::link::{Link, Published, Seen, View};
-use super::query::{OpenQuery, Prepared, Row, Statement, StatementCache};
+use super::query::{Prepared, Statement, StatementCache};
 use super::stop::{Cancel, STEPS_BETWEEN_CHECKS, Stop, TimeLimit};
 use super::temp::TempSpace;
 use super::{functions, pragma, vfs};
 use changes::Recorder;
 use counters::SeededCounters;
+use cursor::QueryProgress;
 use error::{rewound, timed_out, with_cause};
 use rows::{RefusalNotingSink, step_all, step_rows, tell_columns};
 
@@ -115,15 +117,6 @@ pub struct ConnectionOptions {
     /// Time limit of a statement. `None`: no limit.
     pub time_limit: Option<TimeLimit>,
     pub requests: Arc<RequestClock>,
-}
-
-struct QueryProgress {
-    query: OpenQuery,
-    /// True when the sink has received the columns.
-    has_columns: bool,
-    rows: u64,
-    /// Deadline of all slices together: see [`Stop::deadline`].
-    until: Duration,
 }
 
 pub struct Connection {
@@ -627,78 +620,6 @@ impl Connection {
 
     pub fn is_shared(&self) -> bool {
         self.guard.is_shared()
-    }
-
-    /// Begins a query that [`Connection::read_on`] reads. The statement must only read.
-    pub fn open_query(
-        &self,
-        sql: &str,
-        params: Vec<Value>,
-        surplus: Surplus,
-    ) -> Result<(), SqlError> {
-        let given = params.len();
-        let query = self.prepare(sql).and_then(|Prepared { statement, .. }| {
-            if surplus == Surplus::Refused && given > statement.parameters() {
-                return Err(SqlError::new(ffi::SQLITE_ERROR, "bind parameters"));
-            }
-            OpenQuery::new(statement, params)
-        });
-        let query = query.map_err(|error| self.explain(error))?;
-        *self.query.borrow_mut() =
-            Some(QueryProgress { query, has_columns: false, rows: 0, until: self.stop.deadline() });
-        Ok(())
-    }
-
-    /// Reads the open query until the sink is full. Returns `None` when more rows follow.
-    pub fn read_on(
-        &self,
-        cancel: &Cancel,
-        sink: &mut dyn RowSink,
-    ) -> Result<Option<Ran>, SqlError> {
-        let Some(mut reading) = self.query.borrow_mut().take() else {
-            return Err(SqlError::new(ffi::SQLITE_MISUSE, "there is no open query"));
-        };
-        self.enter();
-        note_blocking();
-        let until = reading.until;
-        let slice = || self.read_slice(&mut reading, sink);
-        let read = self.stop.watch_until(until, cancel, slice);
-        let read = self.within_time(read.map_err(|error| self.explain(error)))?;
-        if read.is_none() {
-            *self.query.borrow_mut() = Some(reading);
-            // The connection now waits for the client to read the rows. Many connections may wait
-            // like this, each with a page cache. So the cache is freed if memory is scarce.
-            if self.heap.is_scarce() {
-                self.release_cache();
-            }
-        }
-        Ok(read)
-    }
-
-    fn read_slice(
-        &self,
-        reading: &mut QueryProgress,
-        sink: &mut dyn RowSink,
-    ) -> Result<Option<Ran>, SqlError> {
-        let QueryProgress { query, has_columns, rows, .. } = reading;
-        let statement = query.statement();
-        loop {
-            let found = statement.step()?;
-            if !std::mem::replace(has_columns, true) {
-                tell_columns(statement, sink)?;
-            }
-            if !found {
-                let parameters = statement.parameters();
-                return Ok(Some(Ran { parameters, rows: *rows, ..Ran::default() }));
-            }
-            let mut row = Row::new();
-            statement.read_row(&mut row)?;
-            sink.row(&row)?;
-            *rows += 1;
-            if sink.is_full() {
-                return Ok(None);
-            }
-        }
     }
 
     /// Steps a statement that writes and returns rows. Undoes the statement if the sink fails or a
