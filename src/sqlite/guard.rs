@@ -21,6 +21,7 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
 use super::pragma;
 use quire_base::Permission;
+use quire_base::sql::lexer::is_any;
 use quire_base::sql::{self, Verb};
 
 /// Findings of the authorizer about the statement that SQLite prepares. A statement from the cache
@@ -93,7 +94,6 @@ pub(crate) fn defines_reserved(sql: &str) -> bool {
     {
         return false;
     }
-    let is_any = |word: &str, of: &[&str]| of.iter().any(|it| it.eq_ignore_ascii_case(word));
     let mut before = "";
     sql::tokens(sql).any(|token| {
         let before = std::mem::replace(&mut before, token);
@@ -201,7 +201,7 @@ fn creates(action: &AuthAction<'_>) -> bool {
 }
 
 fn judge_function(name: &str) -> Verdict {
-    let is = |list: &[&str]| list.iter().any(|known| known.eq_ignore_ascii_case(name));
+    let is = |list: &[&str]| is_any(name, list);
     if is(DENIED_FUNCTIONS) {
         Verdict::Deny(format!("function {name}"))
     } else if is(SESSION_FUNCTIONS) {

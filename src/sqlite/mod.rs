@@ -19,7 +19,6 @@ mod query;
 mod stop;
 mod stored;
 mod temp;
-pub(crate) mod tokens;
 mod vfs;
 
 pub use connection::{
@@ -29,6 +28,7 @@ pub use connection::{
 pub use guard::is_reserved;
 pub use heap::fail_allocation;
 pub use link::{Published, Seen, View};
+pub(crate) use quire_base::sql::lexer as tokens;
 pub use quire_client::wire::{Value, ValueRef};
 pub use stop::{Cancel, TimeLimit};
 pub use stored::Stored;

@@ -15,7 +15,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use super::guard::Verdict;
-use super::tokens::{tokens, unquote};
+use super::tokens::{is_any, tokens, unquote};
 use quire_base::limits;
 use quire_base::sql::{Verb, skip_blank};
 
@@ -107,7 +107,7 @@ fn find<T: Copy>(list: &[(&str, T)], name: &str) -> Option<T> {
 
 /// Returns the authorizer's verdict on a PRAGMA. `shared`: several sessions use the connection.
 pub(super) fn judge(name: &str, value: Option<&str>, shared: bool) -> Verdict {
-    let is = |list: &[&str]| list.iter().any(|known| known.eq_ignore_ascii_case(name));
+    let is = |list: &[&str]| is_any(name, list);
     let deny = || Verdict::Deny(format!("PRAGMA {}", name.to_ascii_lowercase()));
     if is(INFORMING) || is(WRITING) {
         return Verdict::Allow;
@@ -141,7 +141,7 @@ pub(super) fn judge(name: &str, value: Option<&str>, shared: bool) -> Verdict {
 
 /// True when the PRAGMA changes the database's file, or turns off its CHECK constraints.
 pub(super) fn needs_schema_role(name: &str, value: Option<&str>) -> bool {
-    let is = |list: &[&str]| list.iter().any(|known| known.eq_ignore_ascii_case(name));
+    let is = |list: &[&str]| is_any(name, list);
     is(&["optimize", "incremental_vacuum"])
         || value.is_some() && is(&["user_version", "application_id", "auto_vacuum"])
         || is(&["ignore_check_constraints"]) && value.is_some_and(|it| switch(it) != Some(false))

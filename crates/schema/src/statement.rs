@@ -2,7 +2,7 @@
 //!
 //! *Invariant*: the functions are pure, and accept any text. SQLite reports syntax errors.
 
-use quire_client::sql::{self, Verb};
+use quire_client::sql::{self, Verb, lexer};
 
 /// Word, sign, string or quoted name.
 #[derive(Clone, Copy, Debug)]
@@ -13,6 +13,16 @@ struct Token<'a> {
 }
 
 impl Token<'_> {
+    fn new(text: &str) -> Token<'_> {
+        let is_closed = match text.get(..1) {
+            Some("[") => text.ends_with(']'),
+            Some(quote @ ("'" | "\"" | "`")) => text.matches(quote).count().is_multiple_of(2),
+            _ => return Token { text, is_quoted: false },
+        };
+        let end = text.len() - usize::from(is_closed);
+        Token { text: text.get(1..end).unwrap_or_default(), is_quoted: true }
+    }
+
     /// True for a keyword or sign in `any`, a list with spaces between its items.
     fn is(&self, any: &str) -> bool {
         !self.is_quoted && is_listed(self.text, any)
@@ -24,38 +34,9 @@ pub(super) fn is_listed(word: &str, list: &str) -> bool {
     list.split(' ').any(|one| one.eq_ignore_ascii_case(word))
 }
 
-fn is_word(c: char) -> bool {
-    c.is_ascii_alphanumeric() || c == '_' || c == '$' || !c.is_ascii()
-}
-
 /// Returns the tokens of one statement, without comments and semicolons.
 fn tokens(statement: &str) -> Vec<Token<'_>> {
-    let (mut rest, mut found) = (sql::skip_blank(statement), Vec::new());
-    while let Some(first) = rest.chars().next() {
-        let is_quoted = "'\"`[".contains(first);
-        let (text, after) = if is_quoted {
-            split_quoted(rest.get(1..).unwrap_or_default(), if first == '[' { ']' } else { first })
-        } else if is_word(first) {
-            rest.split_at(rest.find(|c| !is_word(c)).unwrap_or(rest.len()))
-        } else {
-            rest.split_at(1)
-        };
-        found.push(Token { text, is_quoted });
-        rest = sql::skip_blank(after);
-    }
-    found
-}
-
-/// Splits a text at its closing quote. A doubled quote does not close the text.
-fn split_quoted(text: &str, close: char) -> (&str, &str) {
-    let mut rest = text;
-    while let Some((_, after)) = rest.split_once(close) {
-        match after.strip_prefix(close).filter(|_| close != ']') {
-            Some(more) => rest = more,
-            None => return (text.get(..text.len() - after.len() - 1).unwrap_or_default(), after),
-        }
-    }
-    (text, "")
+    lexer::tokens(statement).filter(|text| *text != ";").map(Token::new).collect()
 }
 
 /// Returns the name at the start of `tokens`, without its schema, and the tokens after the name.

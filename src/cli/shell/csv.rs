@@ -10,6 +10,7 @@ use std::io::Read;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 
+use quire_base::sql::lexer::quoted;
 use quire_client::{Session, Value, params};
 
 use super::script::BATCH_BYTES;
@@ -99,10 +100,6 @@ async fn insert_all(session: &mut Session, rows: &mut Rows, table: &str) -> Resu
 fn is_header(row: &[String], columns: &[String]) -> bool {
     let is_in_row = |name: &String| row.iter().any(|field| field.eq_ignore_ascii_case(name));
     row.len() == columns.len() && columns.iter().all(is_in_row)
-}
-
-fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 struct Rows {

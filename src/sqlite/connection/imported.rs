@@ -8,6 +8,7 @@ use super::super::guard::{defines_reserved, is_reserved};
 use super::changes::CHANGES_TABLES;
 use super::once::COLUMNS;
 use super::{Cancel, Columns, Connection, RowSink, SqlError, Surplus, Value, ValueRef};
+use quire_base::sql::lexer::quoted;
 
 /// Most problems that one refusal names.
 const PROBLEMS_MAX: usize = 3;
@@ -186,10 +187,6 @@ impl Definition {
         let is_used = is_reserved(&self.name) || is_reserved(&self.table);
         (is_used || defines_reserved(&self.sql)) && !is_own_table && !is_own_index
     }
-}
-
-fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 /// Shortens a text from the file to one line without control characters.

@@ -6,6 +6,12 @@
 //! *Invariant*: splitting gives one `Piece` for each statement. It drops only comments, blanks and
 //! extra semicolons.
 
+// Public only for the other crates of Quire.
+#[doc(hidden)]
+pub mod lexer;
+
+use lexer::{Token, is_any, offset, scan, token};
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Piece<'a> {
     /// Text from the first word up to and including the semicolon. Without a semicolon, it runs to
@@ -17,55 +23,6 @@ pub struct Piece<'a> {
     pub start: usize,
     /// True when the statement ends with a semicolon.
     pub complete: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Token<'a> {
-    Semicolon,
-    /// Blanks and comments. `ended` is false for a `/*` without its `*/`.
-    Blank {
-        ended: bool,
-    },
-    Word(&'a str),
-    /// String or quoted name. `ended` is false when the closing quote is missing.
-    Quoted {
-        ended: bool,
-    },
-    Other,
-}
-
-/// First token of `text` and its length in bytes; `None` at the end.
-#[inline]
-fn token(text: &str) -> Option<(Token<'_>, usize)> {
-    Some(match text.as_bytes() {
-        [] => return None,
-        [b';', ..] => (Token::Semicolon, 1),
-        [b' ' | b'\t'..=b'\r', ..] => (Token::Blank { ended: true }, 1),
-        // SQLite treats a byte order mark as a blank wherever a word could begin.
-        [0xEF, 0xBB, 0xBF, ..] => (Token::Blank { ended: true }, 3),
-        [b'-', b'-', ..] => {
-            (Token::Blank { ended: true }, text.find('\n').map_or(text.len(), |at| at + 1))
-        }
-        [b'/', b'*', ..] => {
-            let end = text.get(2..).and_then(|inner| inner.find("*/"));
-            (Token::Blank { ended: end.is_some() }, end.map_or(text.len(), |at| at + 4))
-        }
-        // A string with a doubled quote is read as two adjacent strings, which cover the same text.
-        [first @ (b'\'' | b'"' | b'`' | b'['), ..] => {
-            let close = if *first == b'[' { ']' } else { char::from(*first) };
-            let end = text.get(1..).and_then(|inner| inner.find(close));
-            (Token::Quoted { ended: end.is_some() }, end.map_or(text.len(), |at| at + 2))
-        }
-        [first, ..] if is_word(*first) => {
-            let len = text.bytes().position(|byte| !is_word(byte)).unwrap_or(text.len());
-            (Token::Word(text.get(..len).unwrap_or_default()), len)
-        }
-        _ => (Token::Other, 1),
-    })
-}
-
-fn is_word(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'$' || !byte.is_ascii()
 }
 
 /// State of the splitter within a statement.
@@ -251,22 +208,15 @@ impl<'a> Iterator for Pieces<'a> {
 
 /// True when every statement, quote and comment in the text is closed.
 pub fn is_complete(text: &str) -> bool {
-    let mut at = 0;
-    while let Some((token, len)) = token(text.get(at..).unwrap_or_default()) {
-        if let Token::Quoted { ended: false } | Token::Blank { ended: false } = token {
-            return false;
-        }
-        at += len;
-    }
-    pieces(text).all(|piece| piece.complete)
+    let is_open =
+        |found| matches!(found, Token::Quoted { ended: false } | Token::Blank { ended: false });
+    !scan(text).any(|(found, _)| is_open(found)) && pieces(text).all(|piece| piece.complete)
 }
 
 /// Fails if a comment hides a part of a script, most likely by mistake. SQLite would skip that part
 /// without an error. The message names the line.
 pub fn check_script(script: &str) -> Result<(), String> {
-    let mut at = 0;
-    while let Some((found, len)) = token(script.get(at..).unwrap_or_default()) {
-        let text = script.get(at..at + len).unwrap_or_default();
+    for (found, text) in scan(script) {
         let mistake = match found {
             Token::Blank { ended: false } => {
                 "is never closed, so the rest of the script would be skipped: add */"
@@ -278,12 +228,11 @@ pub fn check_script(script: &str) -> Result<(), String> {
             _ => "",
         };
         if !mistake.is_empty() {
-            let before = script.get(..at).unwrap_or_default();
+            let before = script.get(..offset(script, text)).unwrap_or_default();
             let ends = before.matches(['\r', '\n']).count() - before.matches("\r\n").count();
             let start = text.get(..2).unwrap_or_default();
             return Err(format!("the {start} comment in line {} {mistake}", ends + 1));
         }
-        at += len;
     }
     Ok(())
 }
@@ -294,34 +243,18 @@ fn hides_line(comment: &str) -> bool {
 }
 
 /// Tokens of a text without blanks and comments: words, strings and names with their quotes, and
-/// single signs.
+/// single signs. A doubled quote begins a new token.
 pub fn tokens(text: &str) -> impl Iterator<Item = &str> {
-    let mut rest = text;
-    std::iter::from_fn(move || {
-        loop {
-            let (found, len) = token(rest)?;
-            let (text, after) = rest.split_at_checked(len)?;
-            rest = after;
-            if !matches!(found, Token::Blank { .. }) {
-                return Some(text);
-            }
-        }
-    })
+    scan(text).filter(|(found, _)| !matches!(found, Token::Blank { .. })).map(|(_, text)| text)
 }
 
 /// Words of a text outside of strings, quoted names and comments. The name of a parameter such as
 /// `:update` is not a word.
 pub fn words(text: &str) -> impl Iterator<Item = &str> {
-    let mut at = 0;
-    std::iter::from_fn(move || {
-        loop {
-            let (token, len) = token(text.get(at..).unwrap_or_default())?;
-            let is_parameter = matches!(text.as_bytes().get(..at), Some([.., b':' | b'@']));
-            at += len;
-            if let (Token::Word(word), false) = (token, is_parameter) {
-                return Some(word);
-            }
-        }
+    scan(text).filter_map(move |(found, word)| {
+        let before = text.as_bytes().get(..offset(text, word));
+        let is_parameter = matches!(before, Some([.., b':' | b'@']));
+        (matches!(found, Token::Word(_)) && !is_parameter).then_some(word)
     })
 }
 
@@ -336,10 +269,6 @@ pub fn calls(statement: &str, function: &str) -> bool {
         last = [last[1], last[2], text.trim_matches(['"', '`', '[', ']'])];
         last[1..] == ["(", ")"] && last[0].eq_ignore_ascii_case(function)
     })
-}
-
-fn is_any(word: &str, of: &[&str]) -> bool {
-    of.iter().any(|expected| expected.eq_ignore_ascii_case(word))
 }
 
 /// True when the words of a statement prove that it only reads.
@@ -504,10 +433,9 @@ pub fn fingerprint(text: &str) -> u64 {
 /// Returns the tokens of a statement in lower case, each followed by a space. Numbers and strings
 /// become `?`, and comments are left out.
 pub fn without_literals(text: &str) -> Vec<u8> {
-    let (mut at, mut kept) = (0, Vec::with_capacity(text.len() + 64));
-    while let Some((found, len)) = token(text.get(at..).unwrap_or_default()) {
-        let piece = text.as_bytes().get(at..at + len).unwrap_or_default();
-        at += len;
+    let mut kept = Vec::with_capacity(text.len() + 64);
+    for (found, piece) in scan(text) {
+        let piece = piece.as_bytes();
         match (found, piece) {
             (Token::Blank { .. }, _) => continue,
             (_, [b'0'..=b'9' | b'\'', ..]) => kept.push(b'?'),
