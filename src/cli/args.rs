@@ -9,6 +9,7 @@ use std::sync::Once;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use toml::Value;
 
 use crate::node::config::{LogFormat, Override};
 use crate::node::{Config, StoredIdentity};
@@ -65,6 +66,11 @@ pub(crate) enum Policy {
     Exit,
 }
 
+/// Returns a flag's value as the user writes it.
+fn name_of(value: Option<impl ValueEnum>) -> Option<String> {
+    Some(value?.to_possible_value()?.get_name().to_owned())
+}
+
 impl LogArgs {
     /// Returns the same settings as flags for another `quire` process.
     pub(crate) fn as_flags(&self) -> Vec<String> {
@@ -72,9 +78,8 @@ impl LogArgs {
         if let Some(level) = &self.log_level {
             flags.extend(["--log-level".to_owned(), level.clone()]);
         }
-        if let Some(format) = self.log_format {
-            let name = if format == Format::Json { "json" } else { "text" };
-            flags.extend(["--log-format".to_owned(), name.to_owned()]);
+        if let Some(format) = name_of(self.log_format) {
+            flags.extend(["--log-format".to_owned(), format]);
         }
         flags
     }
@@ -188,74 +193,38 @@ impl NodeArgs {
         for text in &self.set {
             flags.push(Override::parse(text)?);
         }
-        if let Some(dir) = &self.dir {
-            flags.push(Override::new("--dir", "data_dir", dir.clone()));
-        }
-        if let Some(id) = self.id {
-            flags.push(Override::new("--id", "id", i64::try_from(id).unwrap_or(i64::MAX)));
-        }
-        if let Some(address) = &self.address {
-            flags.push(Override::new("--address", "address", address.clone()));
-        }
-        if let Some(listen) = &self.listen {
-            flags.push(Override::new("--listen", "listen", listen.clone()));
-        }
-        if let Some(clients) = &self.advertise {
-            flags.push(Override::new("--advertise", "advertise", clients.clone()));
-        }
-        if !self.cluster.is_empty() {
-            flags.push(Override::new("--cluster", "cluster", self.cluster.clone()));
-        }
-        if !self.join.is_empty() {
-            flags.push(Override::new("--join", "join", self.join.clone()));
-        }
-        if self.bootstrap {
-            flags.push(Override::new("--bootstrap", "bootstrap", true));
-        }
-        if self.wait {
-            flags.push(Override::new("--wait", "wait", true));
-        }
-        if let Some(domain) = self.failure_domain {
-            flags.push(Override::new("--failure-domain", "member.failure_domain", domain));
-        }
-        if let Some(weight) = self.weight {
-            flags.push(Override::new("--weight", "member.weight", weight));
-        }
-        if let Some(dir) = &self.schema {
-            flags.push(Override::new("--schema", "schema.dir", dir.clone()));
-        }
-        if let Some(updates) = self.schema_baseline {
-            flags.push(Override::new("--schema-baseline", "schema.baseline", i64::from(updates)));
-        }
-        if let Some(name) = &self.schema_database {
-            flags.push(Override::new("--schema-database", "schema.database", name.clone()));
-        }
-        if let Some(policy) = self.when_behind {
-            let name = if policy == Policy::Wait { "wait" } else { "exit" };
-            flags.push(Override::new("--when-behind", "schema.when_behind", name));
-        }
-        if self.insecure {
-            flags.push(Override::new("--insecure", "insecure", true));
-        }
-        for (key, file) in [
-            ("secret_file", &self.secret_file),
-            ("invite_file", &self.invite_file),
-            ("cert_file", &self.cert_file),
-            ("key_file", &self.key_file),
-            ("trusted_ca_file", &self.trusted_ca_file),
-            ("peer_cert_file", &self.peer_cert_file),
-            ("peer_key_file", &self.peer_key_file),
-            ("peer_trusted_ca_file", &self.peer_trusted_ca_file),
+        let text = |text: &Option<String>| text.clone().map(Value::from);
+        let list = |list: &[String]| (!list.is_empty()).then(|| Value::from(list.to_vec()));
+        let switch = |is_on: bool| is_on.then_some(Value::Boolean(true));
+        for (flag, key, value) in [
+            ("--dir", "data_dir", text(&self.dir)),
+            ("--id", "id", self.id.map(|id| i64::try_from(id).unwrap_or(i64::MAX).into())),
+            ("--address", "address", text(&self.address)),
+            ("--listen", "listen", text(&self.listen)),
+            ("--advertise", "advertise", text(&self.advertise)),
+            ("--cluster", "cluster", list(&self.cluster)),
+            ("--join", "join", list(&self.join)),
+            ("--bootstrap", "bootstrap", switch(self.bootstrap)),
+            ("--wait", "wait", switch(self.wait)),
+            ("--failure-domain", "member.failure_domain", self.failure_domain.map(Value::from)),
+            ("--weight", "member.weight", self.weight.map(Value::from)),
+            ("--schema", "schema.dir", text(&self.schema)),
+            ("--schema-baseline", "schema.baseline", self.schema_baseline.map(Value::from)),
+            ("--schema-database", "schema.database", text(&self.schema_database)),
+            ("--when-behind", "schema.when_behind", text(&name_of(self.when_behind))),
+            ("--insecure", "insecure", switch(self.insecure)),
+            ("--secret-file", "secret_file", text(&self.secret_file)),
+            ("--invite-file", "invite_file", text(&self.invite_file)),
+            ("--cert-file", "cert_file", text(&self.cert_file)),
+            ("--key-file", "key_file", text(&self.key_file)),
+            ("--trusted-ca-file", "trusted_ca_file", text(&self.trusted_ca_file)),
+            ("--peer-cert-file", "peer_cert_file", text(&self.peer_cert_file)),
+            ("--peer-key-file", "peer_key_file", text(&self.peer_key_file)),
+            ("--peer-trusted-ca-file", "peer_trusted_ca_file", text(&self.peer_trusted_ca_file)),
+            ("--log-level", "log.level", text(&log.log_level)),
+            ("--log-format", "log.format", text(&name_of(log.log_format))),
         ] {
-            let flag = format!("--{}", key.replace('_', "-"));
-            flags.extend(file.clone().map(|file| Override::new(&flag, key, file)));
-        }
-        if let Some(level) = &log.log_level {
-            flags.push(Override::new("--log-level", "log.level", level.clone()));
-        }
-        if let Some(format) = log.log_format {
-            let name = if format == Format::Json { "json" } else { "text" };
-            flags.push(Override::new("--log-format", "log.format", name));
+            flags.extend(value.map(|value| Override::new(flag, key, value)));
         }
         Ok(flags)
     }

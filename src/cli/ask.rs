@@ -25,7 +25,7 @@ pub use ListedMember as Member;
 ///
 /// The node does not answer in time, or does not use this protocol.
 pub async fn leader(address: &str, within: Duration) -> Result<Option<ListedMember>, DriverError> {
-    let leader = client(address, within)?.leader().await?;
+    let leader = client(address, within, within)?.leader().await?;
     let member = ListedMember { id: leader.id, address: leader.address };
     Ok(Some(member).filter(|member| !member.address.is_empty()))
 }
@@ -36,7 +36,7 @@ pub async fn leader(address: &str, within: Duration) -> Result<Option<ListedMemb
 ///
 /// The node does not answer in time, or does not use this protocol.
 pub async fn status(address: &str, within: Duration) -> Result<Status, DriverError> {
-    client(address, within)?.status().await
+    client(address, within, within)?.status().await
 }
 
 /// Returns the members that the node at `address` knows.
@@ -45,7 +45,7 @@ pub async fn status(address: &str, within: Duration) -> Result<Status, DriverErr
 ///
 /// The node does not answer in time, or does not use this protocol.
 pub async fn members(address: &str, within: Duration) -> Result<Vec<ListedMember>, DriverError> {
-    let nodes = client(address, within)?.cluster().await?;
+    let nodes = client(address, within, within)?.cluster().await?;
     let member = |node: &quire_client::NodeInfo| ListedMember {
         id: node.id,
         address: node.address.to_string(),
@@ -53,10 +53,11 @@ pub async fn members(address: &str, within: Duration) -> Result<Vec<ListedMember
     Ok(nodes.iter().map(member).collect())
 }
 
-fn client(address: &str, within: Duration) -> Result<Client, DriverError> {
+/// Makes a client of one node, with time limits for connecting and for each call.
+pub(super) fn client(address: &str, dial: Duration, call: Duration) -> Result<Client, DriverError> {
     let options = Options {
-        call_timeout: within,
-        dial_timeout: within,
+        call_timeout: call,
+        dial_timeout: dial,
         connections_max: 1,
         ..Options::default()
     };

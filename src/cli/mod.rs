@@ -29,9 +29,9 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 
 use access::{cert, users};
-use cluster::{digest, health, members, sessions, top};
+use cluster::{digest, health, members, recover, sessions, top};
 use data::{backup, database, dump, import, projections, restore, salvage, schema};
-use process::{CommandError, runtime};
+use process::{CommandError, block_on, block_on_detached};
 use run::{config, serve, up};
 
 /// Replicated SQLite: the Raft log is the write-ahead log.
@@ -106,47 +106,42 @@ pub fn main() -> ExitCode {
 
 fn run(cli: Cli) -> Result<ExitCode, CommandError> {
     let log = &cli.log;
-    // A node's environment may name files for the commands that run next to it later.
-    if !matches!(
-        cli.command,
-        Action::Serve(_) | Action::Up(_) | Action::Cert(_) | Action::Config(_)
-    ) {
-        cli.credentials.load()?;
+    match cli.command {
+        // A node's environment may name credentials for the commands that run next to it later.
+        Action::Serve(_) | Action::Cert(_) | Action::Config(_) => {}
+        Action::Up(_) => logging::start_client(log)?,
+        _ => {
+            cli.credentials.load()?;
+            logging::start_client(log)?;
+        }
     }
     match cli.command {
         // The exit code of `sql` depends on the statements.
-        Action::Sql(args) => return sql(args, log),
+        Action::Sql(args) => return Ok(block_on_detached(shell::run(args))??),
         Action::Serve(args) => serve::run(&args, log)?,
         Action::Up(args) => up::run(&args, log)?,
-        Action::Database(args) => database::run(&args, log)?,
-        Action::Projections(args) => projections::run(&args, log)?,
-        Action::Import(args) => import::run(&args, log)?,
-        Action::Backup(args) => backup::run(&args, log)?,
-        Action::Restore(args) => restore::run(&args, log)?,
-        Action::Cluster(command) => members::run(&command, log)?,
-        Action::Schema(command) => schema::run(&command, log)?,
-        Action::Sessions(args) => sessions::run(&args, log)?,
-        Action::Top(args) => top::run(&args, log)?,
-        Action::User(args) => args.run(log, users::user)?,
-        Action::Access(args) => args.run(log, users::access)?,
+        Action::Database(args) => block_on(database::run(&args))??,
+        Action::Projections(args) => block_on(projections::run(&args))??,
+        Action::Import(args) => block_on_detached(import::run(&args))??,
+        Action::Backup(args) => block_on(backup::run(&args))??,
+        Action::Restore(args) => block_on(restore::run(&args))??,
+        Action::Cluster(members::ClusterCommand::Recover(args)) => recover::run(&args)?,
+        Action::Cluster(command) => block_on(members::run(&command))??,
+        Action::Schema(command) => block_on(schema::run(&command))??,
+        Action::Sessions(args) => block_on(sessions::run(&args))??,
+        Action::Top(args) => block_on(top::run(&args))??,
+        Action::User(args) => block_on(args.run(users::user))??,
+        Action::Access(args) => block_on(args.run(users::access))??,
         Action::Cert(command) => cert::run(&command)?,
-        Action::Changes(args) => args.run(log, users::changes)?,
-        Action::Digest(args) => digest::run(&args, log)?,
-        Action::Dump(args) => dump::run(&args, log)?,
-        Action::Salvage(args) => salvage::run(&args, log)?,
+        Action::Changes(args) => block_on(args.run(users::changes))??,
+        Action::Digest(args) => block_on(digest::run(&args))??,
+        Action::Dump(args) => block_on(dump::run(&args))??,
+        Action::Salvage(args) => salvage::run(&args)?,
         Action::Bench(args) => bench::run(&args, log)?,
-        Action::Health(args) => health::run(&args, log)?,
+        Action::Health(args) => block_on(health::run(&args))??,
         Action::Config(args) => config::run(&args, log)?,
     }
     Ok(ExitCode::SUCCESS)
-}
-
-fn sql(args: shell::SqlArgs, log: &args::LogArgs) -> Result<ExitCode, CommandError> {
-    logging::start_client(log)?;
-    let runtime = runtime()?;
-    let outcome = runtime.block_on(shell::run(args));
-    runtime.shutdown_background();
-    Ok(outcome?)
 }
 
 fn finish(outcome: Result<ExitCode, CommandError>) -> ExitCode {

@@ -4,7 +4,7 @@ use std::io::Write;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::node::ConfigError;
+use crate::node::{ConfigError, NodeError};
 
 #[derive(Debug)]
 pub(crate) enum CommandError {
@@ -26,11 +26,25 @@ impl From<ConfigError> for CommandError {
     }
 }
 
+impl From<NodeError> for CommandError {
+    fn from(error: NodeError) -> CommandError {
+        match error.is_configuration() {
+            true => CommandError::Usage(error.to_string()),
+            false => CommandError::Operation(error.into()),
+        }
+    }
+}
+
 /// Prints a line of results. A closed pipe (`quire ... | head -1`) is not an error.
 pub(crate) fn say(line: impl std::fmt::Display) {
     let mut out = std::io::stdout().lock();
     let _ = writeln!(out, "{line}");
     let _ = out.flush();
+}
+
+/// Prints each item as one line of JSON.
+pub(crate) fn say_json(lines: impl IntoIterator<Item: serde::Serialize>) -> anyhow::Result<()> {
+    Ok(lines.into_iter().try_for_each(|line| serde_json::to_string(&line).map(say))?)
 }
 
 /// Returns a progress bar for work on more than 1 MiB. Only a terminal shows the bar, until the bar
@@ -42,7 +56,20 @@ pub(crate) fn progress_bar(bytes: u64) -> ProgressBar {
     }
 }
 
-pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, CommandError> {
+/// Runs `work` on a new runtime.
+pub(crate) fn block_on<F: Future>(work: F) -> Result<F::Output, CommandError> {
+    Ok(runtime()?.block_on(work))
+}
+
+/// Like [`block_on`], but does not wait for threads that still block, for example after Ctrl-C.
+pub(crate) fn block_on_detached<F: Future>(work: F) -> Result<F::Output, CommandError> {
+    let runtime = runtime()?;
+    let outcome = runtime.block_on(work);
+    runtime.shutdown_background();
+    Ok(outcome)
+}
+
+fn runtime() -> Result<tokio::runtime::Runtime, CommandError> {
     tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()

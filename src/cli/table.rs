@@ -19,7 +19,8 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::io::{self, Write};
 
-use comfy_table::{ContentArrangement, Table};
+use anyhow::Result;
+use comfy_table::{Row, Table};
 
 use crate::sqlite::json;
 use quire_client::wire::Value;
@@ -69,16 +70,15 @@ impl<W: Write> Output<W> {
         ResultWriter { output: self, columns, pending, pending_bytes, begun }
     }
 
-    /// Writes a result that is complete already.
-    pub(crate) fn table(
-        &mut self,
-        columns: &[&str],
-        rows: &[impl AsRef<[Value]>],
-    ) -> io::Result<()> {
+    /// Writes a result that is complete already. A closed pipe (`| head`) is not an error.
+    pub(crate) fn table(&mut self, columns: &[&str], rows: &[impl AsRef<[Value]>]) -> Result<()> {
         let mut result =
             self.begin(&columns.iter().map(|&name| name.to_owned()).collect::<Vec<_>>());
-        rows.iter().try_for_each(|row| result.row(row.as_ref()))?;
-        result.finish()
+        let written = rows.iter().try_for_each(|row| result.row(row.as_ref()));
+        match written.and_then(|()| result.finish()) {
+            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error.into()),
+            _ => Ok(()),
+        }
     }
 
     pub(crate) fn line(&mut self, text: &str) -> io::Result<()> {
@@ -130,14 +130,18 @@ impl<W: Write> ResultWriter<'_, W> {
         if self.columns.is_empty() {
             return Ok(());
         }
-        let mut table = Table::new();
-        table.load_style(comfy_table::presets::UTF8_FULL_CONDENSED);
-        table.set_content_arrangement(ContentArrangement::Disabled);
-        table.set_header(self.columns.iter().map(|name| printable(name.as_bytes())));
+        let mut table = with_header(self.columns.iter().map(|name| printable(name.as_bytes())));
         table.add_rows(self.pending.drain(..));
         self.pending_bytes = 0;
         writeln!(self.output.out, "{table}")
     }
+}
+
+/// Returns an empty table in the style of all commands.
+pub(crate) fn with_header(header: impl Into<Row>) -> Table {
+    let mut table = Table::new();
+    table.load_style(comfy_table::presets::UTF8_FULL_CONDENSED).set_header(header);
+    table
 }
 
 /// Adds a number to repeated column names, because a JSON object has each key only once. The new

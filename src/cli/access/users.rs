@@ -17,10 +17,9 @@ use quire_base::{DatabaseName, Permission};
 use quire_client::Value;
 
 use crate::cli::api::{Api, text};
-use crate::cli::args::{LogArgs, parse_timeout};
+use crate::cli::args::parse_timeout;
 use crate::cli::data::database::ClusterArgs;
-use crate::cli::logging;
-use crate::cli::process::{CommandError, runtime, say};
+use crate::cli::process::say;
 use crate::cli::table::{Mode, Output};
 
 #[derive(Clone, Debug, Args)]
@@ -32,13 +31,8 @@ pub(crate) struct Managing<C: Subcommand> {
 }
 
 impl<C: Subcommand> Managing<C> {
-    pub(crate) fn run(
-        &self,
-        log: &LogArgs,
-        perform: impl AsyncFn(&Api, &C) -> Result<()>,
-    ) -> Result<(), CommandError> {
-        logging::start_client(log)?;
-        Ok(runtime()?.block_on(perform(&self.cluster.api(), &self.command))?)
+    pub(crate) async fn run(&self, perform: impl AsyncFn(&Api, &C) -> Result<()>) -> Result<()> {
+        perform(&self.cluster.api(), &self.command).await
     }
 }
 
@@ -222,12 +216,7 @@ fn list(listed: &Json, mode: Mode) -> Result<()> {
         ]
     };
     let rows: Vec<_> = listed["users"].as_array().into_iter().flatten().map(row).collect();
-    match Output::new(std::io::stdout(), mode)
-        .table(&["user", "roles", "password", "tokens"], &rows)
-    {
-        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => Err(error.into()),
-        _ => Ok(()),
-    }
+    Output::new(std::io::stdout(), mode).table(&["user", "roles", "password", "tokens"], &rows)
 }
 
 pub(crate) async fn access(api: &Api, command: &AccessCommand) -> Result<()> {

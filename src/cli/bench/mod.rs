@@ -26,8 +26,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use quire_base::ReadLevel;
 
 use super::args::LogArgs;
-use super::logging;
-use super::process::{CommandError, runtime, say};
+use super::process::{CommandError, block_on_detached, say};
 use super::run::local::{self, LocalCluster};
 use super::run::ports;
 use super::run::serve::StopSignals;
@@ -94,7 +93,6 @@ fn seconds(text: &str) -> Result<f64, String> {
 }
 
 pub(crate) fn run(args: &BenchArgs, log: &LogArgs) -> Result<(), CommandError> {
-    logging::start_client(log)?;
     local::check_settings(&args.set, log)?;
     let base = args.dir.clone().unwrap_or_else(std::env::temp_dir);
     if !base.is_dir() {
@@ -104,10 +102,7 @@ pub(crate) fn run(args: &BenchArgs, log: &LogArgs) -> Result<(), CommandError> {
         )));
     }
     let scratch = Scratch::create(&base)?;
-    let runtime = runtime()?;
-    let outcome = runtime.block_on(until_stopped(args, log, &scratch.path));
-    runtime.shutdown_background();
-    let (outcomes, disk) = outcome?;
+    let (outcomes, disk) = block_on_detached(until_stopped(args, log, &scratch.path))??;
     if disk.p50_us < SYNC_US_LEAST {
         tracing::warn!(p50_us = disk.p50_us, dir = %base.display(), "fdatasync takes no time: is this memory, not a disk?");
     }

@@ -5,13 +5,14 @@
 //!
 //! *Invariant*: `--check` fails if a rate that is needed for a ratio was not measured.
 
-use comfy_table::{Cell, CellAlignment, Table, presets};
+use comfy_table::{Cell, CellAlignment};
 use serde::Serialize;
 
 use quire_base::ReadLevel;
 
 use super::measure::Figures;
 use super::workload::{Case, Workload};
+use crate::cli::table::with_header;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Measurement {
@@ -75,11 +76,9 @@ fn tenth(value: f64) -> f64 {
 }
 
 pub(crate) fn table(outcomes: &[Measurement], disk: Figures) -> String {
-    let mut table = Table::new();
-    table.load_style(presets::UTF8_FULL_CONDENSED);
     let titles =
         ["workload", "clients", "per second", "p50", "p99", "local per second", "ratio", "errors"];
-    table.set_header(titles);
+    let mut table = with_header(titles);
     for outcome in outcomes {
         let workload = match outcome.case.level {
             Some(level) => format!("{} ({})", outcome.case.workload.name(), level.name()),

@@ -11,15 +11,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use clap::Args;
-use comfy_table::{Table, presets};
 use serde::Serialize;
 
 use quire_client::wire::response::DIGEST_HEALTHY;
 use quire_client::{Client, Digest, Options};
 
-use crate::cli::args::{LogArgs, ServerArgs, parse_wait};
-use crate::cli::logging;
-use crate::cli::process::{CommandError, runtime, say};
+use crate::cli::args::{ServerArgs, parse_wait};
+use crate::cli::process::{say, say_json};
+use crate::cli::table::with_header;
 
 /// Time limit for reading every page of a database.
 const DEEP_MAX: Duration = Duration::from_secs(3600);
@@ -44,19 +43,15 @@ pub(crate) struct DigestArgs {
     timeout: Duration,
 }
 
-pub(crate) fn run(args: &DigestArgs, log: &LogArgs) -> Result<(), CommandError> {
-    logging::start_client(log)?;
-    let (answers, verdict) = runtime()?.block_on(compare(args))?;
-    if args.json {
-        for answer in &answers {
-            say(serde_json::to_string(&answer.line()).context("JSON")?);
-        }
-    } else {
-        say(table(&answers));
+pub(crate) async fn run(args: &DigestArgs) -> Result<()> {
+    let (answers, verdict) = compare(args).await?;
+    match args.json {
+        true => say_json(answers.iter().map(MemberDigest::line))?,
+        false => say(table(&answers)),
     }
     match verdict {
         Comparison::Equal => Ok(()),
-        Comparison::Bad(why) => Err(anyhow::anyhow!(why).into()),
+        Comparison::Bad(why) => Err(anyhow::anyhow!(why)),
     }
 }
 
@@ -108,9 +103,7 @@ fn hex(digest: &Digest) -> String {
 }
 
 fn table(answers: &[MemberDigest]) -> String {
-    let mut table = Table::new();
-    table.load_style(presets::UTF8_FULL_CONDENSED);
-    table.set_header(["member", "address", "version", "digest", "pages", ""]);
+    let mut table = with_header(["member", "address", "version", "digest", "pages", ""]);
     for answer in answers {
         let mut notes = Vec::new();
         if answer.leads {

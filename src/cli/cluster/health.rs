@@ -15,9 +15,9 @@ use clap::Args;
 use futures::future::{join, join_all};
 
 use crate::cli::api::Api;
-use crate::cli::args::{LogArgs, ServerArgs, parse_wait};
-use crate::cli::process::{CommandError, runtime, say};
-use crate::cli::{ask, logging};
+use crate::cli::args::{ServerArgs, parse_wait};
+use crate::cli::ask;
+use crate::cli::process::say;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct HealthArgs {
@@ -34,12 +34,7 @@ pub(crate) struct HealthArgs {
     timeout: Duration,
 }
 
-pub(crate) fn run(args: &HealthArgs, log: &LogArgs) -> Result<(), CommandError> {
-    logging::start_client(log)?;
-    Ok(runtime()?.block_on(check(args))?)
-}
-
-async fn check(args: &HealthArgs) -> anyhow::Result<()> {
+pub(crate) async fn run(args: &HealthArgs) -> anyhow::Result<()> {
     let (addresses, within) = (args.server.addresses(), args.timeout);
     let answers = addresses.iter().map(|address| {
         let warnings =
@@ -76,7 +71,7 @@ async fn check(args: &HealthArgs) -> anyhow::Result<()> {
 }
 
 /// Checks one node, and returns the text to print if the node is healthy. Nodes that know the same
-/// leader get the same text, so `check` finds different leaders by comparing the texts.
+/// leader get the same text, so `run` finds different leaders by comparing the texts.
 async fn check_one(address: &str, live: bool, within: Duration) -> anyhow::Result<String> {
     if live {
         ask::leader(address, within).await?;

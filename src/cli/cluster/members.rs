@@ -8,10 +8,9 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Result, anyhow, bail};
 use bytesize::ByteSize;
 use clap::{Args, Subcommand, ValueEnum};
-use comfy_table::{Table, presets};
 use hyper::Method;
 use serde::Serialize;
 
@@ -21,10 +20,10 @@ use quire_client::{self, Client, DriverError, Options};
 
 use super::recover;
 use crate::cli::api::Api;
-use crate::cli::args::{LogArgs, ServerArgs, parse_wait};
+use crate::cli::args::{ServerArgs, parse_wait};
 use crate::cli::data::schema;
-use crate::cli::logging;
-use crate::cli::process::{CommandError, runtime, say};
+use crate::cli::process::{say, say_json};
+use crate::cli::table::with_header;
 
 /// Time that `list` waits for a member to send its failure domain, weight and status.
 const DESCRIBE_MAX: Duration = Duration::from_secs(2);
@@ -135,17 +134,9 @@ impl From<RoleName> for quire_client::Role {
     }
 }
 
-pub(crate) fn run(command: &ClusterCommand, log: &LogArgs) -> Result<(), CommandError> {
-    if let ClusterCommand::Recover(args) = command {
-        return recover::run(args, log);
-    }
-    logging::start_client(log)?;
-    Ok(runtime()?.block_on(perform(command))?)
-}
-
-async fn perform(command: &ClusterCommand) -> Result<()> {
+pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
     match command {
-        // `run` has handled this case.
+        // The caller runs a recovery itself, outside of a runtime.
         ClusterCommand::Recover(_) => Ok(()),
         ClusterCommand::List(asked) => asked.show(&asked.list().await?, table),
         ClusterCommand::Invite(asked) => {
@@ -308,9 +299,7 @@ impl Asked {
 
     fn show<T: Serialize>(&self, lines: &[T], text: impl Fn(&[T]) -> String) -> Result<()> {
         if self.json {
-            for line in lines {
-                say(serde_json::to_string(line).context("JSON")?);
-            }
+            say_json(lines)?;
         } else {
             say(text(lines));
         }
@@ -347,7 +336,7 @@ struct LeaderLine {
     address: String,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 struct MemberLine {
     id: u64,
     address: String,
@@ -373,13 +362,7 @@ impl MemberLine {
             id: member.id,
             address: member.address.to_string(),
             role: role.map_or_else(|| "unknown".to_owned(), |role| role.to_string()),
-            leader: false,
-            failure_domain: None,
-            weight: None,
-            behind: None,
-            room_bytes: None,
-            status: None,
-            trouble: None,
+            ..MemberLine::default()
         }
     }
 
@@ -397,15 +380,13 @@ impl MemberLine {
 }
 
 fn table(lines: &[MemberLine]) -> String {
-    let mut table = Table::new();
-    table.load_style(presets::UTF8_FULL_CONDENSED);
     let gate = lines.iter().any(|line| line.status.is_some());
     let mut header =
         vec!["member", "address", "role", "failure domain", "weight", "behind", "room", ""];
     if gate {
         header.insert(7, "status");
     }
-    table.set_header(header);
+    let mut table = with_header(header);
     let number = |number: Option<u64>| number.map_or_else(String::new, |n| n.to_string());
     for line in lines {
         let note = match (line.leader, line.weight) {

@@ -15,19 +15,16 @@ use std::io::{self, IsTerminal, Write};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::Context;
 use clap::Args;
-use comfy_table::{Table, presets};
 use serde::Serialize;
 
-use crate::node::NodeError;
 use crate::node::offline::Offline;
 use quire_base::address::for_members;
 use quire_base::{Env, NodeId};
 
-use crate::cli::args::{LogArgs, parse_wait};
-use crate::cli::logging;
-use crate::cli::process::{CommandError, runtime, say};
+use crate::cli::args::parse_wait;
+use crate::cli::process::{CommandError, block_on, say, say_json};
+use crate::cli::table::with_header;
 use crate::raft::connection::NodeDial;
 use quire_client::Dial;
 
@@ -68,15 +65,14 @@ struct RecoveryLine<'a> {
     kept: &'a str,
 }
 
-pub(crate) fn run(args: &RecoverArgs, log: &LogArgs) -> Result<(), CommandError> {
-    logging::start_client(log)?;
+pub(crate) fn run(args: &RecoverArgs) -> Result<(), CommandError> {
     let mut found = Vec::new();
     for dir in &args.dirs {
         let name = dir.display().to_string();
         if found.iter().any(|(other, _)| *other == name) {
             return Err(CommandError::Usage(format!("{name} is named twice")));
         }
-        found.push((name, Offline::open(dir).map_err(refused)?));
+        found.push((name, Offline::open(dir)?));
     }
     let clusters: BTreeSet<u64> = found.iter().map(|(_, offline)| offline.cluster()).collect();
     // If several directories are equally new, the first one is chosen.
@@ -87,15 +83,14 @@ pub(crate) fn run(args: &RecoverArgs, log: &LogArgs) -> Result<(), CommandError>
     }
     let (dir, chosen) = found.swap_remove(newest);
     let within = args.timeout;
-    let alive = runtime()?.block_on(alive(&chosen, within));
+    let alive = block_on(alive(&chosen, within))?;
     check_lost(&chosen, &alive)?;
     agree(args, &dir, &chosen)?;
     let (node, address) = (chosen.node(), chosen.address().to_owned());
-    let kept = chosen.take_over(&*Env::real().random).map_err(refused)?;
+    let kept = chosen.take_over(&*Env::real().random)?;
     if args.json {
         let done = RecoveryLine { recovered: &dir, node, address: &address, kept: &kept };
-        say(serde_json::to_string(&done).context("JSON")?);
-        return Ok(());
+        return Ok(say_json([done])?);
     }
     say(format_args!(
         "{dir}: node {node} is now the only member of a new cluster; the old versions of the \
@@ -106,14 +101,6 @@ pub(crate) fn run(args: &RecoverArgs, log: &LogArgs) -> Result<(), CommandError>
          Move every other old directory away: its node must not be started again."
     ));
     Ok(())
-}
-
-pub(crate) fn refused(error: NodeError) -> CommandError {
-    if error.is_configuration() {
-        CommandError::Usage(error.to_string())
-    } else {
-        CommandError::Operation(error.into())
-    }
 }
 
 fn show(found: &[(String, Offline)], newest: usize, json: bool) -> anyhow::Result<()> {
@@ -129,16 +116,11 @@ fn show(found: &[(String, Offline)], newest: usize, json: bool) -> anyhow::Resul
         newest: i == newest,
     });
     if json {
-        for line in lines {
-            say(serde_json::to_string(&line).context("JSON")?);
-        }
-        return Ok(());
+        return say_json(lines);
     }
-    let mut table = Table::new();
-    table.load_style(presets::UTF8_FULL_CONDENSED);
     let header =
         ["directory", "node", "address", "last term", "index", "committed", "databases", ""];
-    table.set_header(header);
+    let mut table = with_header(header);
     let number = |number: Option<u64>| number.map_or("-".to_owned(), |number| number.to_string());
     for line in lines {
         let databases: Vec<String> =

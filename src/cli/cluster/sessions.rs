@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail};
 use clap::{Args, Subcommand};
-use comfy_table::{Table, presets};
 use serde::Serialize;
 
 use quire_client::wire::code;
@@ -19,12 +18,12 @@ use quire_client::wire::sessions::{
     ENDED_CONNECTION, ENDED_STATEMENT, ENDED_TRANSACTION, SESSION_MEMBER, SESSION_NO_TIME_LIMIT,
     SESSION_RUNNING,
 };
-use quire_client::{Client, DriverError, Options, SessionInfo};
+use quire_client::{DriverError, SessionInfo};
 
-use crate::cli::args::{LogArgs, ServerArgs};
+use crate::cli::args::ServerArgs;
 use crate::cli::ask::{self, ListedMember};
-use crate::cli::logging;
-use crate::cli::process::{CommandError, runtime, say};
+use crate::cli::process::{say, say_json};
+use crate::cli::table::with_header;
 
 /// Time limit for connecting to a member, and for its list of members or sessions.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
@@ -85,17 +84,11 @@ impl std::fmt::Display for Name {
     }
 }
 
-pub(crate) fn run(args: &SessionsArgs, log: &LogArgs) -> Result<(), CommandError> {
-    logging::start_client(log)?;
-    let work = async {
-        match &args.command {
-            None => list(args).await,
-            Some(SessionsCommand::End { server, session }) => {
-                end(&server.addresses(), *session).await
-            }
-        }
-    };
-    Ok(runtime()?.block_on(work)?)
+pub(crate) async fn run(args: &SessionsArgs) -> Result<()> {
+    match &args.command {
+        None => list(args).await,
+        Some(SessionsCommand::End { server, session }) => end(&server.addresses(), *session).await,
+    }
 }
 
 /// Asks the servers in order for the cluster's members. Returns the first list that is not empty.
@@ -111,16 +104,6 @@ async fn members(servers: &[String]) -> Result<Vec<ListedMember>> {
     Err(failure)
 }
 
-fn client(address: &str, within: Duration) -> Result<Client, DriverError> {
-    let options = Options {
-        call_timeout: within,
-        dial_timeout: ANSWER_MAX,
-        connections_max: 1,
-        ..Options::default()
-    };
-    Client::new([address], crate::cli::credentials::apply(options))?.at(address)
-}
-
 async fn list(args: &SessionsArgs) -> Result<()> {
     let mut members = members(&args.server.addresses()).await?;
     if let Some(node) = &args.node {
@@ -130,7 +113,8 @@ async fn list(args: &SessionsArgs) -> Result<()> {
         }
     }
     let asked = members.iter().map(async |member| {
-        let reply = async { client(&member.address, ANSWER_MAX)?.sessions().await };
+        let reply =
+            async { ask::client(&member.address, ANSWER_MAX, ANSWER_MAX)?.sessions().await };
         (member, reply.await)
     });
     let (mut found, mut hidden, mut answers) = (Vec::new(), 0, 0);
@@ -154,9 +138,7 @@ async fn list(args: &SessionsArgs) -> Result<()> {
     let lines: Vec<SessionLine> =
         found.iter().map(|(member, reply)| SessionLine::new(*member, reply)).collect();
     if args.json {
-        for line in &lines {
-            say(serde_json::to_string(line)?);
-        }
+        say_json(&lines)?;
     } else if lines.is_empty() {
         say("no client is connected");
     } else {
@@ -172,7 +154,10 @@ async fn end(servers: &[String], session: Name) -> Result<()> {
     let members = members(servers).await?;
     let member = members.iter().find(|member| member.id == session.member);
     let member = member.ok_or_else(|| anyhow!("there is no member {}", session.member))?;
-    let what = match client(&member.address, END_MAX)?.end_session(session.number).await {
+    let what = match ask::client(&member.address, ANSWER_MAX, END_MAX)?
+        .end_session(session.number)
+        .await
+    {
         Ok(ENDED_TRANSACTION) => "its transaction was rolled back; the client gets an error",
         Ok(ENDED_STATEMENT) => "its statement was interrupted; the client gets an error",
         Ok(ENDED_CONNECTION) => "it had no transaction and ran nothing: its connection was closed",
@@ -258,9 +243,7 @@ fn period(ms: u64) -> String {
 }
 
 fn table(lines: &[SessionLine]) -> String {
-    let mut table = Table::new();
-    table.load_style(presets::UTF8_FULL_CONDENSED);
-    table.set_header([
+    let mut table = with_header([
         "session",
         "from",
         "database",

@@ -21,9 +21,8 @@ use quire_events::db::Cluster;
 use quire_events::projections::admin;
 
 use crate::cli::api::{Api, text};
-use crate::cli::args::{LogArgs, ServerArgs, parse_timeout};
-use crate::cli::logging;
-use crate::cli::process::{CommandError, runtime, say};
+use crate::cli::args::{ServerArgs, parse_timeout};
+use crate::cli::process::say;
 use crate::cli::table::{Mode, Output};
 
 const ANSWER_MAX: Duration = Duration::from_secs(2);
@@ -56,12 +55,7 @@ struct Look {
     slow: Json,
 }
 
-pub(crate) fn run(args: &TopArgs, log: &LogArgs) -> Result<(), CommandError> {
-    logging::start_client(log)?;
-    Ok(runtime()?.block_on(show(args))?)
-}
-
-async fn show(args: &TopArgs) -> Result<()> {
+pub(crate) async fn run(args: &TopArgs) -> Result<()> {
     let is_live = !args.once && std::io::stdout().is_terminal();
     let mut api = Api { addresses: args.server.addresses(), timeout: ANSWER_MAX };
     let client = args.server.client(Options {
@@ -187,10 +181,10 @@ fn draw_members(
         names.into_iter().chain(figures).chain([state.to_owned()]).map(Value::from).collect()
     };
     let columns = "node,address,role,lag,reads/s,writes/s,commit ms,sessions,in tx,memory,state";
-    Ok(output.table(
+    output.table(
         &columns.split(',').collect::<Vec<_>>(),
         &members.iter().map(row).collect::<Vec<_>>(),
-    )?)
+    )
 }
 
 fn draw_slow(output: &mut Output<&mut Vec<u8>>, now: &BTreeMap<u64, Look>) -> Result<()> {
@@ -210,7 +204,7 @@ fn draw_slow(output: &mut Output<&mut Vec<u8>>, now: &BTreeMap<u64, Look>) -> Re
     };
     let rows: Vec<_> = all.iter().take(ROWS_MAX).map(row).collect();
     let columns = ["ago", "database", "seconds", "slow statement"];
-    if rows.is_empty() { Ok(()) } else { Ok(output.table(&columns, &rows)?) }
+    if rows.is_empty() { Ok(()) } else { output.table(&columns, &rows) }
 }
 
 /// Returns the projections that lag most. A database without projections answers with an error.

@@ -18,9 +18,8 @@ use quire_store::pages::PAGE_SIZE;
 
 use super::database::{ClusterArgs, explain, look_up};
 use super::import::unless_interrupted;
-use crate::cli::args::{LogArgs, parse_timeout};
-use crate::cli::logging;
-use crate::cli::process::{CommandError, progress_bar, runtime, say};
+use crate::cli::args::parse_timeout;
+use crate::cli::process::{CommandError, progress_bar, say};
 use crate::cli::table::{Mode, Output};
 
 /// Advice for an operator who names the directory of one database.
@@ -121,8 +120,7 @@ impl Which {
     }
 }
 
-pub(crate) fn run(args: &BackupArgs, log: &LogArgs) -> Result<(), CommandError> {
-    logging::start_client(log)?;
+pub(crate) async fn run(args: &BackupArgs) -> Result<(), CommandError> {
     let (database, place) = match &args.command {
         None => args.which.split()?,
         Some(BackupCommand::Schedule(
@@ -142,7 +140,7 @@ pub(crate) fn run(args: &BackupArgs, log: &LogArgs) -> Result<(), CommandError> 
             }
         }
     };
-    Ok(runtime()?.block_on(unless_interrupted(run))?)
+    Ok(unless_interrupted(run).await?)
 }
 
 async fn back_up_all(args: &BackupArgs, database: Option<&str>, destination: &str) -> Result<()> {
@@ -296,16 +294,8 @@ async fn list(archive: &str, with_clusters: bool, mode: Mode) -> Result<()> {
     ensure!(!rows.is_empty(), "there are no backups in {archive}: {LAYOUT}");
     let mut columns = vec!["database", "taken", "version", "bytes", "file"];
     columns.extend(with_clusters.then_some("cluster"));
-    print(Output::new(std::io::stdout(), mode).table(&columns, &rows))?;
+    Output::new(std::io::stdout(), mode).table(&columns, &rows)?;
     unread.map_or(Ok(()), Err)
-}
-
-/// Judges the printing of a table. The reader may close the pipe early (`| head`).
-fn print(printed: std::io::Result<()>) -> Result<()> {
-    match printed {
-        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => Err(error.into()),
-        _ => Ok(()),
-    }
 }
 
 async fn schedule(
@@ -333,7 +323,7 @@ async fn schedule(
             let schedules = client.schedules().await.map_err(explain)?;
             let rows: Vec<_> = schedules.iter().map(schedule_row).collect();
             let columns = ["database", "destination", "every", "keep", "last", "by", "error"];
-            print(Output::new(std::io::stdout(), *mode).table(&columns, &rows))?;
+            Output::new(std::io::stdout(), *mode).table(&columns, &rows)?;
             if let Some(failed) = schedules.iter().find(|it| !it.error.as_bytes().is_empty()) {
                 let Schedule { database, destination, .. } = &failed.schedule;
                 let is_made = failed.error.to_string().contains(NOT_REMOVED);

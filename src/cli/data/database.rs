@@ -13,9 +13,7 @@ use quire_client::wire::code;
 use quire_client::{Client, DriverError, Options, Value};
 
 use crate::cli::api::{Api, text};
-use crate::cli::args::{LogArgs, ServerArgs, parse_wait};
-use crate::cli::logging;
-use crate::cli::process::{CommandError, runtime};
+use crate::cli::args::{ServerArgs, parse_wait};
 use crate::cli::table::{Mode, Output};
 
 /// Time limit and number of the attempts of [`look_up`].
@@ -82,11 +80,9 @@ pub(crate) enum DatabaseCommand {
     },
 }
 
-pub(crate) fn run(args: &DatabaseArgs, log: &LogArgs) -> Result<(), CommandError> {
-    logging::start_client(log)?;
+pub(crate) async fn run(args: &DatabaseArgs) -> Result<()> {
     let mut output = Output::new(std::io::stdout(), args.mode);
-    let run = async { execute(&args.cluster.client()?, &args.command, &mut output).await };
-    Ok(runtime()?.block_on(run)?)
+    execute(&args.cluster.client()?, &args.command, &mut output).await
 }
 
 pub(crate) async fn execute(
@@ -181,10 +177,7 @@ async fn list(client: &Client, output: &mut Output<impl Write>) -> Result<()> {
         let [version, pages] = [digest.version, digest.pages].map(u64::cast_signed);
         rows.push([name.into(), Value::Integer(version), Value::Integer(pages)]);
     }
-    match output.table(&["database", "version", "pages"], &rows) {
-        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => Err(error.into()),
-        _ => Ok(()),
-    }
+    output.table(&["database", "version", "pages"], &rows)
 }
 
 /// Turns the error of a request about whole databases into a sentence for the operator.

@@ -12,9 +12,8 @@ use tokio::io::AsyncWriteExt;
 use quire_client::{Dump, Options};
 
 use super::import::unless_interrupted;
-use crate::cli::args::{LogArgs, ServerArgs};
-use crate::cli::logging;
-use crate::cli::process::{CommandError, runtime, say};
+use crate::cli::args::ServerArgs;
+use crate::cli::process::{CommandError, say};
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct DumpArgs {
@@ -29,13 +28,12 @@ pub(crate) struct DumpArgs {
     file: PathBuf,
 }
 
-pub(crate) fn run(args: &DumpArgs, log: &LogArgs) -> Result<(), CommandError> {
-    logging::start_client(log)?;
+pub(crate) async fn run(args: &DumpArgs) -> Result<(), CommandError> {
     // This check only avoids a useless download. The hard link in `dump` prevents overwriting.
     if args.file.symlink_metadata().is_ok() {
         return Err(exists(&args.file));
     }
-    let bytes = runtime()?.block_on(dump(args))?;
+    let bytes = dump(args).await?;
     say(format_args!("{}: {bytes} bytes", args.file.display()));
     Ok(())
 }

@@ -21,9 +21,7 @@ use quire_base::DatabaseName;
 use quire_client::{Client, DriverError, Import, ImportTarget};
 
 use super::database::{ClusterArgs, explain};
-use crate::cli::args::LogArgs;
-use crate::cli::logging;
-use crate::cli::process::{CommandError, progress_bar, runtime, say};
+use crate::cli::process::{progress_bar, say};
 use source::Source;
 
 #[derive(Clone, Debug, Args)]
@@ -43,16 +41,7 @@ pub(crate) struct ImportArgs {
     file: PathBuf,
 }
 
-pub(crate) fn run(args: &ImportArgs, log: &LogArgs) -> Result<(), CommandError> {
-    logging::start_client(log)?;
-    let runtime = runtime()?;
-    let imported = runtime.block_on(import(args));
-    // After Ctrl-C, a thread may still be preparing the file.
-    runtime.shutdown_background();
-    Ok(imported?)
-}
-
-async fn import(args: &ImportArgs) -> Result<()> {
+pub(crate) async fn run(args: &ImportArgs) -> Result<()> {
     let temporary = tempfile::tempdir().context("cannot create a temporary directory")?;
     let (file, copy) = (args.file.clone(), temporary.path().join("copy.db"));
     let open = tokio::task::spawn_blocking(move || Source::open(&file, &copy));

@@ -16,9 +16,7 @@ use quire_events::projections::Error;
 use quire_events::projections::admin::{self, Generation, Status};
 
 use super::database::ClusterArgs;
-use crate::cli::args::LogArgs;
-use crate::cli::logging;
-use crate::cli::process::{CommandError, runtime, say};
+use crate::cli::process::say;
 use crate::cli::table::{Mode, Output};
 
 /// Pause between two looks at a rebuild.
@@ -71,14 +69,13 @@ enum ProjectionsCommand {
     },
 }
 
-pub(crate) fn run(args: &ProjectionsArgs, log: &LogArgs) -> Result<(), CommandError> {
-    logging::start_client(log)?;
+pub(crate) async fn run(args: &ProjectionsArgs) -> Result<()> {
     // The library's texts begin with the name of its original, which tells an operator nothing.
     let plain = |error: anyhow::Error| match error.downcast_ref::<Error>() {
         Some(error) => anyhow!("{}", error.to_string().trim_start_matches("goengine: ")),
         None => error,
     };
-    Ok(runtime()?.block_on(execute(args)).map_err(plain)?)
+    execute(args).await.map_err(plain)
 }
 
 async fn execute(args: &ProjectionsArgs) -> Result<()> {
@@ -123,13 +120,6 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
     }
 }
 
-fn table(output: &mut Output<Stdout>, columns: &[&str], rows: &[Vec<Value>]) -> Result<()> {
-    match output.table(columns, rows) {
-        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => Err(error.into()),
-        _ => Ok(()),
-    }
-}
-
 fn list(output: &mut Output<Stdout>, all: &[Status]) -> Result<()> {
     let mut rows = Vec::new();
     for Status { name, stream, aggregate_type, head, active, building } in all {
@@ -142,7 +132,7 @@ fn list(output: &mut Output<Stdout>, all: &[Status]) -> Result<()> {
         }
     }
     let columns = "projection stream aggregate generation head position lag failed state";
-    table(output, &columns.split(' ').collect::<Vec<_>>(), &rows)
+    output.table(&columns.split(' ').collect::<Vec<_>>(), &rows)
 }
 
 async fn status(output: &mut Output<Stdout>, db: &dyn Database, name: &str) -> Result<()> {
@@ -154,7 +144,7 @@ async fn status(output: &mut Output<Stdout>, db: &dyn Database, name: &str) -> R
     if rows.is_empty() {
         return Ok(());
     }
-    table(output, &["generation", "aggregate", "position", "error"], &rows)
+    output.table(&["generation", "aggregate", "position", "error"], &rows)
 }
 
 /// Shows a rebuild's progress until the swap. Fails if it makes no progress for `patience`.

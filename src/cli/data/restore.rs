@@ -17,9 +17,7 @@ use quire_client::{Client, ImportTarget};
 use super::backup::{LAYOUT, Which, cluster_name};
 use super::database::{ClusterArgs, granted_on, look_up};
 use super::import::{UNCHANGED, unless_interrupted, upload};
-use crate::cli::args::LogArgs;
-use crate::cli::logging;
-use crate::cli::process::{CommandError, runtime, say};
+use crate::cli::process::{CommandError, say};
 use choice::Candidates;
 
 #[derive(Clone, Debug, Args)]
@@ -40,10 +38,9 @@ pub(crate) struct RestoreArgs {
     which: Which,
 }
 
-pub(crate) fn run(args: &RestoreArgs, log: &LogArgs) -> Result<(), CommandError> {
-    logging::start_client(log)?;
+pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CommandError> {
     let (database, source) = args.which.split()?;
-    Ok(runtime()?.block_on(restore_all(args, database, source))?)
+    Ok(restore_all(args, database, source).await?)
 }
 
 async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -> Result<()> {

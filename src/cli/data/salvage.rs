@@ -16,9 +16,6 @@ use clap::Args;
 
 use crate::node::salvage::{self, Salvaged};
 
-use crate::cli::args::LogArgs;
-use crate::cli::cluster::recover::refused;
-use crate::cli::logging;
 use crate::cli::process::{CommandError, say};
 
 #[derive(Clone, Debug, Args)]
@@ -29,14 +26,13 @@ pub(crate) struct SalvageArgs {
     to: Option<PathBuf>,
 }
 
-pub(crate) fn run(args: &SalvageArgs, log: &LogArgs) -> Result<(), CommandError> {
-    logging::start_client(log)?;
+pub(crate) fn run(args: &SalvageArgs) -> Result<(), CommandError> {
     let to = args.to.clone().unwrap_or_else(|| {
         let mut to = args.dir.components().as_path().as_os_str().to_owned();
         to.push("-salvaged");
         to.into()
     });
-    let databases = salvage::open(&args.dir).map_err(refused)?;
+    let databases = salvage::open(&args.dir)?;
     DirBuilder::new().mode(0o700).create(&to).map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => {
             CommandError::Usage(format!("{} exists: name another directory", to.display()))

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use clap::{Args, Subcommand};
-use comfy_table::{Table, presets};
 use serde::Serialize;
 
 use crate::node::{EXTENSIONS, MODULE, read_extensions, stray_extensions};
@@ -19,9 +18,9 @@ use quire_schema::{
     stray_files,
 };
 
-use crate::cli::args::{LogArgs, ServerArgs};
-use crate::cli::logging;
-use crate::cli::process::{CommandError, runtime, say};
+use crate::cli::args::ServerArgs;
+use crate::cli::process::{say, say_json};
+use crate::cli::table::with_header;
 
 /// Time limit of a member's answer about its gate.
 const ASK_MAX: Duration = Duration::from_secs(2);
@@ -68,12 +67,7 @@ pub(crate) struct Dir {
     dir: PathBuf,
 }
 
-pub(crate) fn run(command: &SchemaCommand, log: &LogArgs) -> Result<(), CommandError> {
-    logging::start_client(log)?;
-    Ok(runtime()?.block_on(perform(command))?)
-}
-
-async fn perform(command: &SchemaCommand) -> Result<()> {
+pub(crate) async fn run(command: &SchemaCommand) -> Result<()> {
     match command {
         SchemaCommand::Status { server, json } => status(&client(server)?, *json).await,
         SchemaCommand::Check(Dir { dir }) => check(dir).await,
@@ -82,11 +76,13 @@ async fn perform(command: &SchemaCommand) -> Result<()> {
             let database = Local::in_memory()?;
             schema.ensure(&database).await?;
             warn_of_rows(&database).await?;
-            print(&schema.dump(&database).await?)
+            say(schema.dump(&database).await?.trim_end());
+            Ok(())
         }
         SchemaCommand::Dump { dir: Dir { dir }, database: Some(name), server } => {
             let database = Replicated::new(client(server)?, name);
-            print(&read(dir)?.dump(&database).await?)
+            say(read(dir)?.dump(&database).await?.trim_end());
+            Ok(())
         }
         SchemaCommand::New { dir: Dir { dir }, name } => new(dir, name),
     }
@@ -94,12 +90,6 @@ async fn perform(command: &SchemaCommand) -> Result<()> {
 
 fn client(server: &ServerArgs) -> Result<Client> {
     Ok(server.client(Options::default())?)
-}
-
-/// Prints `text` with exactly one newline at the end.
-fn print(text: &str) -> Result<()> {
-    say(text.trim_end());
-    Ok(())
 }
 
 fn read(dir: &Path) -> Result<Schema> {
@@ -215,9 +205,7 @@ async fn status(client: &Client, json: bool) -> Result<()> {
         });
     }
     if json {
-        for line in &lines {
-            say(serde_json::to_string(line).context("JSON")?);
-        }
+        say_json(&lines)?;
     } else {
         say(table(&lines));
     }
@@ -259,9 +247,8 @@ async fn ask_migrating(client: &Client, known: &SchemaStatus) -> Option<SchemaSt
 }
 
 fn table(lines: &[LevelLine]) -> String {
-    let mut table = Table::new();
-    table.load_style(presets::UTF8_FULL_CONDENSED);
-    table.set_header(["node", "address", "schema", "API extensions", "status", "its gate"]);
+    let mut table =
+        with_header(["node", "address", "schema", "API extensions", "status", "its gate"]);
     for line in lines {
         table.add_row([
             line.name.clone(),

@@ -19,7 +19,6 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use crate::node::{Config, Node};
 
 use crate::cli::args::{LogArgs, NodeArgs};
-use crate::cli::cluster::recover::refused;
 use crate::cli::logging;
 use crate::cli::process::CommandError;
 
@@ -69,7 +68,7 @@ async fn serve(
     let mut stop = StopSignals::listen(parent_pipe)?;
     let mut reload = on(SignalKind::hangup())?;
     let node = tokio::select! {
-        started = Node::start(config.clone()) => started.map_err(refused)?,
+        started = Node::start(config.clone()) => started?,
         why = stop.requested() => {
             tracing::info!(%why, "stopped before the node had started");
             return Ok(());

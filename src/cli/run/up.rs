@@ -20,8 +20,7 @@ use super::local::{self, LocalCluster};
 use super::ports;
 use super::serve::StopSignals;
 use crate::cli::args::LogArgs;
-use crate::cli::logging;
-use crate::cli::process::{CommandError, runtime, say};
+use crate::cli::process::{CommandError, block_on_detached, say};
 use quire_disk::create_private_dir;
 
 const MARK: &str = "up.toml";
@@ -62,7 +61,6 @@ struct Mark {
 }
 
 pub(crate) fn run(args: &UpArgs, log: &LogArgs) -> Result<(), CommandError> {
-    logging::start_client(log)?;
     local::check_settings(&args.set, log)?;
     let before = look(&args.dir)?;
     let mark = decide(args, before.as_ref().map(|(mark, _)| *mark))?;
@@ -75,10 +73,7 @@ pub(crate) fn run(args: &UpArgs, log: &LogArgs) -> Result<(), CommandError> {
     let addresses: Vec<String> =
         (0..mark.nodes).map(|n| format!("{}:{}", ports::HOST, mark.port + n)).collect();
     let flags = local::flags(&args.set, log);
-    let runtime = runtime()?;
-    let outcome = runtime.block_on(run_cluster(&args.dir, &addresses, &flags));
-    runtime.shutdown_background();
-    outcome
+    block_on_detached(run_cluster(&args.dir, &addresses, &flags))?
 }
 
 async fn run_cluster(
