@@ -35,3 +35,4 @@ pub(crate) mod stream;
 pub use file::{BackupReader, write};
 pub use format::{Header, MAGIC};
 pub use place::Place;
+pub(crate) use place::directory_of;

@@ -16,13 +16,13 @@
 //! *Invariant*: only [`Output`] writes results. It keeps at most one table's rows in memory.
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 use std::io::{self, Write};
 
 use anyhow::Result;
 use comfy_table::{Row, Table};
 
 use crate::sqlite::json;
+use crate::tls::hexadecimal;
 use quire_client::wire::Value;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -155,14 +155,6 @@ fn make_unique(columns: &mut [String]) {
     }
 }
 
-fn hex(blob: &[u8]) -> String {
-    blob.iter().fold(String::with_capacity(blob.len() * 2), |mut text, byte| {
-        // Writing to a String cannot fail.
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
-}
-
 /// Escapes control characters except `\n`, so that stored bytes cannot control the terminal. Also
 /// escapes bytes that are not UTF-8.
 fn printable(text: &[u8]) -> String {
@@ -195,7 +187,7 @@ fn table_cell(value: &Value) -> String {
         Value::Integer(value) | Value::UnixTime(value) => value.to_string(),
         Value::Float(value) => float(*value),
         Value::Text(text) | Value::Iso8601(text) => printable(text.as_bytes()),
-        Value::Blob(blob) => format!("x'{}'", hex(blob)),
+        Value::Blob(blob) => format!("x'{}'", hexadecimal(blob)),
         Value::Boolean(value) => u8::from(*value).to_string(),
     }
 }
@@ -224,7 +216,7 @@ fn json_value(value: &Value) -> String {
             json::put_value(&mut text, value.as_ref());
             String::from_utf8_lossy(&text).into_owned()
         }
-        Value::Blob(blob) => format!("\"{}\"", hex(blob)),
+        Value::Blob(blob) => format!("\"{}\"", hexadecimal(blob)),
         Value::Boolean(value) => value.to_string(),
     }
 }
@@ -239,7 +231,7 @@ fn csv_field(value: &Value) -> Vec<u8> {
         Value::Null => Vec::new(),
         Value::Text(text) | Value::Iso8601(text) => csv_text(text.as_bytes()),
         // An empty field means NULL.
-        Value::Blob(blob) => csv_text(hex(blob).as_bytes()),
+        Value::Blob(blob) => csv_text(hexadecimal(blob).as_bytes()),
         value => table_cell(value).into_bytes(),
     }
 }

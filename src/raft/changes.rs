@@ -154,21 +154,13 @@ impl Core {
         }
         self.in_turn(turn, move |core| async move {
             let member = core.member_without(role, id)?;
-            let only = BTreeSet::from([id]);
             if role == Role::Voter {
                 // The member must also get the entries that the leader has appended while this
                 // change waited for its turn.
                 core.catch_up_to(id, core.leading()?, core.progress().0, SILENCE_MAX).await?;
-                return core.change(Change::AddVoterIds(only), true).await;
+                return core.change(Change::AddVoterIds(BTreeSet::from([id])), true).await;
             }
-            let peer = Peer { address: member.address.clone(), role };
-            let set = Change::SetNodes(BTreeMap::from([(id, peer)]));
-            if !member.votes() {
-                return core.change(set, true).await;
-            }
-            core.check_not_last(id)?;
-            core.check_rest_answers(id).await?;
-            core.change(Change::Batch(vec![set, Change::RemoveVoters(only)]), true).await
+            core.demote(&member, Peer { address: member.address.clone(), role }).await
         })
         .await
     }
@@ -193,6 +185,18 @@ impl Core {
         .await
     }
 
+    /// Lists `member` as `peer`, and removes its vote if it has one.
+    async fn demote(&self, member: &MemberInfo, peer: Peer) -> Changed {
+        let set = Change::SetNodes(BTreeMap::from([(member.id, peer)]));
+        if !member.votes() {
+            return self.change(set, true).await;
+        }
+        self.check_not_last(member.id)?;
+        self.check_rest_answers(member.id).await?;
+        let remove = Change::RemoveVoters(BTreeSet::from([member.id]));
+        self.change(Change::Batch(vec![set, remove]), true).await
+    }
+
     pub async fn remove(&self, id: NodeId, turn: ChangeTurn) -> Changed {
         self.in_turn(turn, move |core| async move {
             let member = core.member(id).ok_or(ChangeFailure::IdNotValid)?;
@@ -215,16 +219,7 @@ impl Core {
         let peer = Peer::spare(address);
         self.in_turn(ChangeTurn::Wait, move |core| async move {
             let member = core.member(id).ok_or(ChangeFailure::IdNotValid)?;
-            let set = Change::SetNodes(BTreeMap::from([(id, peer)]));
-            if member.votes() {
-                core.check_not_last(id)?;
-                core.check_rest_answers(id).await?;
-                let only = BTreeSet::from([id]);
-                return core
-                    .change(Change::Batch(vec![set, Change::RemoveVoters(only)]), true)
-                    .await;
-            }
-            core.change(set, true).await
+            core.demote(&member, peer).await
         })
         .await
     }

@@ -9,6 +9,7 @@ use clap::Args;
 use tokio::fs::{self, File, OpenOptions};
 use tokio::io::AsyncWriteExt;
 
+use crate::backup::directory_of;
 use quire_client::{Dump, Options};
 
 use super::import::unless_interrupted;
@@ -86,10 +87,6 @@ async fn write(dump: &mut Dump, path: &Path) -> Result<()> {
     }
     file.flush().await.with_context(name)?;
     file.sync_all().await.with_context(name)
-}
-
-pub(crate) fn directory_of(file: &Path) -> &Path {
-    file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 /// Syncs the directory of `file`, so that the file's name survives a power loss.

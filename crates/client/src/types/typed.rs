@@ -20,8 +20,8 @@ use std::sync::Arc;
 
 use serde::de::value::{SeqDeserializer, StrDeserializer};
 use serde::de::{
-    self, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Expected, IntoDeserializer,
-    MapAccess, SeqAccess, Unexpected, Visitor,
+    self, DeserializeOwned, DeserializeSeed, Deserializer, Expected, IntoDeserializer, MapAccess,
+    SeqAccess, Unexpected, Visitor,
 };
 use serde::{Deserialize, forward_to_deserialize_any};
 
@@ -204,7 +204,8 @@ impl Rows {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{text}")]
 struct Mismatch {
     text: String,
     /// True when the text names the column.
@@ -238,14 +239,6 @@ fn kind(value: &Value) -> &'static str {
     }
 }
 
-impl fmt::Display for Mismatch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
-    }
-}
-
-impl std::error::Error for Mismatch {}
-
 impl de::Error for Mismatch {
     fn custom<T: fmt::Display>(text: T) -> Mismatch {
         Mismatch::new(text.to_string())
@@ -271,6 +264,14 @@ impl de::Error for Mismatch {
     fn duplicate_field(field: &'static str) -> Mismatch {
         Mismatch::new(format!("there are several columns `{field}`"))
     }
+}
+
+macro_rules! as_i64 {
+    ($($method:ident)*) => {$(
+        fn $method<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
+            self.deserialize_i64(visitor)
+        }
+    )*};
 }
 
 struct ValueDe<'r>(&'r Value);
@@ -306,32 +307,9 @@ impl<'r> Deserializer<'r> for ValueDe<'r> {
         }
     }
 
-    fn deserialize_i8<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
-        self.deserialize_i64(visitor)
-    }
-
-    fn deserialize_i16<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
-        self.deserialize_i64(visitor)
-    }
-
-    fn deserialize_i32<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
-        self.deserialize_i64(visitor)
-    }
-
-    fn deserialize_u8<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
-        self.deserialize_i64(visitor)
-    }
-
-    fn deserialize_u16<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
-        self.deserialize_i64(visitor)
-    }
-
-    fn deserialize_u32<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
-        self.deserialize_i64(visitor)
-    }
-
-    fn deserialize_u64<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
-        self.deserialize_i64(visitor)
+    as_i64! {
+        deserialize_i8 deserialize_i16 deserialize_i32
+        deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64
     }
 
     fn deserialize_option<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
@@ -364,7 +342,9 @@ impl<'r> Deserializer<'r> for ValueDe<'r> {
         visitor: V,
     ) -> Result<V::Value, Mismatch> {
         match self.0 {
-            Value::Text(text) if let Some(name) = text.as_str() => visitor.visit_enum(Unit(name)),
+            Value::Text(text) if let Some(name) = text.as_str() => {
+                visitor.visit_enum(StrDeserializer::new(name))
+            }
             _ => Err(Mismatch::new("expected the name of a variant as TEXT".to_owned())),
         }
     }
@@ -373,22 +353,6 @@ impl<'r> Deserializer<'r> for ValueDe<'r> {
         <V: Visitor<'r>>
         i128 u128 f32 f64 char str string bytes byte_buf unit unit_struct tuple tuple_struct map
         struct identifier ignored_any
-    }
-}
-
-/// The name of a variant without fields.
-struct Unit<'r>(&'r str);
-
-impl<'r> EnumAccess<'r> for Unit<'r> {
-    type Error = Mismatch;
-    type Variant = <StrDeserializer<'r, Mismatch> as EnumAccess<'r>>::Variant;
-
-    fn variant_seed<S: DeserializeSeed<'r>>(
-        self,
-        seed: S,
-    ) -> Result<(S::Value, Self::Variant), Mismatch> {
-        let name: StrDeserializer<'r, Mismatch> = self.0.into_deserializer();
-        name.variant_seed(seed)
     }
 }
 

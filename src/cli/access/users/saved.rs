@@ -16,10 +16,10 @@ use quire_base::limits;
 use quire_client::{Client, Options, Schedule};
 
 use super::warn;
+use crate::backup::directory_of;
 use crate::cli::api::Api;
 use crate::cli::credentials;
 use crate::cli::data::database::explain;
-use crate::cli::data::dump::directory_of;
 use crate::cli::process::say;
 
 const FORMAT: u32 = 1;
