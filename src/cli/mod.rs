@@ -72,7 +72,7 @@ enum Action {
     Schema(schema::SchemaCommand),
     /// List the clients' sessions, or end one
     Sessions(sessions::SessionsArgs),
-    /// Show members, rates, lags and slow statements, live
+    /// Show members, rates, lags and slow statements, live; q ends it
     Top(top::TopArgs),
     /// Add, list and remove users and their tokens
     User(users::Managing<users::UserCommand>),
@@ -129,7 +129,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
         Action::Cluster(command) => block_on(members::run(&command))??,
         Action::Schema(command) => block_on(schema::run(&command))??,
         Action::Sessions(args) => block_on(sessions::run(&args))??,
-        Action::Top(args) => block_on(top::run(&args))??,
+        Action::Top(args) => block_on_detached(top::run(&args))??,
         Action::User(args) => block_on(args.run(users::user))??,
         Action::Access(args) => block_on(args.run(users::access))??,
         Action::Cert(command) => cert::run(&command)?,

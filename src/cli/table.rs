@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 
 use anyhow::Result;
-use comfy_table::{Row, Table};
+use comfy_table::{ContentArrangement, Row, Table};
 
 use crate::sqlite::json;
 use crate::tls::hexadecimal;
@@ -45,6 +45,8 @@ pub(crate) const TABLE_BYTES_MAX: usize = 16 << 20;
 pub(crate) struct Output<W> {
     out: W,
     pub mode: Mode,
+    /// Columns of the terminal, if tables must fit into it. Long cells are then wrapped.
+    pub width: Option<u16>,
 }
 
 pub(crate) struct ResultWriter<'a, W> {
@@ -58,7 +60,7 @@ pub(crate) struct ResultWriter<'a, W> {
 impl<W: Write> Output<W> {
     /// Creates an output to `out`, which should be buffered.
     pub(crate) fn new(out: W, mode: Mode) -> Output<W> {
-        Output { out, mode }
+        Output { out, mode, width: None }
     }
 
     pub(crate) fn begin(&mut self, columns: &[String]) -> ResultWriter<'_, W> {
@@ -131,6 +133,9 @@ impl<W: Write> ResultWriter<'_, W> {
             return Ok(());
         }
         let mut table = with_header(self.columns.iter().map(|name| printable(name.as_bytes())));
+        if let Some(width) = self.output.width {
+            table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width);
+        }
         table.add_rows(self.pending.drain(..));
         self.pending_bytes = 0;
         writeln!(self.output.out, "{table}")

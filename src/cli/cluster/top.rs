@@ -6,7 +6,7 @@
 //! *Invariant*: it only reads. A member that does not answer delays a look by one timeout at most.
 
 use std::collections::BTreeMap;
-use std::io::IsTerminal as _;
+use std::io::{self, IsTerminal as _, Read};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::Result;
@@ -14,7 +14,9 @@ use bytesize::ByteSize;
 use clap::Args;
 use futures::future::join_all;
 use hyper::Method;
+use rustix::termios::{self, LocalModes, OptionalActions, Termios};
 use serde_json::Value as Json;
+use tokio::signal::unix::{SignalKind, signal};
 
 use quire_client::{Client, Options, Value};
 use quire_events::db::Cluster;
@@ -30,6 +32,11 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 /// Limits of the databases that are asked for projections, and of the rows of the two lists.
 const DATABASES_MAX: usize = 20;
 const ROWS_MAX: usize = 10;
+
+/// A narrower terminal shows the members in two tables, which have these columns of the one table.
+const ONE_TABLE_WIDTH_MIN: u16 = 120;
+const STATE_COLUMNS: &[usize] = &[0, 1, 2, 3, 10];
+const LOAD_COLUMNS: &[usize] = &[0, 4, 5, 6, 7, 8, 9];
 
 /// Moves the cursor home, and clears the screen.
 const CLEAR: &str = "\x1b[H\x1b[2J";
@@ -56,7 +63,52 @@ struct Look {
 }
 
 pub(crate) async fn run(args: &TopArgs) -> Result<()> {
-    let is_live = !args.once && std::io::stdout().is_terminal();
+    if args.once || !io::stdout().is_terminal() {
+        return show(args, false).await;
+    }
+    // Signals are caught, so that the terminal gets its settings back.
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let keyboard = Keyboard::take();
+    tokio::select! {
+        shown = show(args, true) => shown,
+        true = wait_for_q(io::stdin()), if keyboard.is_some() => Ok(()),
+        _ = interrupt.recv() => Ok(()),
+        _ = terminate.recv() => Ok(()),
+    }
+}
+
+/// Guard that makes the terminal pass on each key at once, without showing it.
+struct Keyboard(Termios);
+
+impl Keyboard {
+    /// Returns `None` unless this process runs in the foreground of a terminal.
+    fn take() -> Option<Keyboard> {
+        termios::tcgetpgrp(io::stdin())
+            .ok()
+            .filter(|group| *group == rustix::process::getpgrp())?;
+        let before = termios::tcgetattr(io::stdin()).ok()?;
+        let mut keys = before.clone();
+        keys.local_modes.remove(LocalModes::ICANON | LocalModes::ECHO);
+        termios::tcsetattr(io::stdin(), OptionalActions::Now, &keys).ok()?;
+        Some(Keyboard(before))
+    }
+}
+
+impl Drop for Keyboard {
+    fn drop(&mut self) {
+        // This fails only if the terminal is gone.
+        let _ = termios::tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
+    }
+}
+
+/// Returns true when the user types `q`, and false at the end of the input.
+async fn wait_for_q(input: impl Read + Send + 'static) -> bool {
+    let mut keys = io::BufReader::new(input).bytes().map_while(Result::ok);
+    tokio::task::spawn_blocking(move || keys.any(|key| key == b'q')).await.unwrap_or(false)
+}
+
+async fn show(args: &TopArgs, is_live: bool) -> Result<()> {
     let mut api = Api { addresses: args.server.addresses(), timeout: ANSWER_MAX };
     let client = args.server.client(Options {
         call_timeout: ANSWER_MAX,
@@ -72,6 +124,8 @@ pub(crate) async fn run(args: &TopArgs) -> Result<()> {
         let (now, projections) = tokio::join!(look_at_all(&members), projections(&api, &client));
         let mut picture = Vec::new();
         let mut output = Output::new(&mut picture, Mode::Table);
+        let size = termios::tcgetwinsize(io::stdout()).ok();
+        output.width = size.map(|size| size.ws_col).filter(|width| *width > 0);
         draw_members(&mut output, &members, &before, &now)?;
         let columns = ["database", "projection", "lag", "failed"];
         (!projections.is_empty()).then(|| output.table(&columns, &projections)).transpose()?;
@@ -181,10 +235,20 @@ fn draw_members(
         names.into_iter().chain(figures).chain([state.to_owned()]).map(Value::from).collect()
     };
     let columns = "node,address,role,lag,reads/s,writes/s,commit ms,sessions,in tx,memory,state";
-    output.table(
-        &columns.split(',').collect::<Vec<_>>(),
-        &members.iter().map(row).collect::<Vec<_>>(),
-    )
+    let columns: Vec<_> = columns.split(',').collect();
+    let rows: Vec<_> = members.iter().map(row).collect();
+    if output.width.is_none_or(|width| width >= ONE_TABLE_WIDTH_MIN) {
+        return output.table(&columns, &rows);
+    }
+    for part in [STATE_COLUMNS, LOAD_COLUMNS] {
+        let rows: Vec<_> = rows.iter().map(|row| pick(row, part)).collect();
+        output.table(&pick(&columns, part), &rows)?;
+    }
+    Ok(())
+}
+
+fn pick<T: Clone>(row: &[T], columns: &[usize]) -> Vec<T> {
+    columns.iter().filter_map(|at| row.get(*at).cloned()).collect()
 }
 
 fn draw_slow(output: &mut Output<&mut Vec<u8>>, now: &BTreeMap<u64, Look>) -> Result<()> {
@@ -222,4 +286,50 @@ async fn projections(api: &Api, client: &Client) -> Vec<[Value; 4]> {
         [database.into(), it.name.into(), it.active.lag.into(), it.active.failed.into()]
     };
     all.into_iter().take(ROWS_MAX).map(row).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn picture(width: Option<u16>) -> String {
+        let member = |id| json!({ "id": id, "address": "192.168.100.101:9001", "role": "voter" });
+        let long = "a very long text ".repeat(9);
+        let look = Look {
+            at: Instant::now(),
+            cluster: json!({ "leader": 1, "term": 2, "trouble": long }),
+            metrics: [("quire_memory_bytes{used}".to_owned(), 123.0 * 1024.0)].into(),
+            slow: json!({ "statements": [{ "database": "shop", "statement": long }] }),
+        };
+        let now = BTreeMap::from([(1, look)]);
+        let mut picture = Vec::new();
+        let mut output = Output::new(&mut picture, Mode::Table);
+        output.width = width;
+        draw_members(&mut output, &[member(1), member(2)], &BTreeMap::new(), &now).unwrap();
+        draw_slow(&mut output, &now).unwrap();
+        String::from_utf8(picture).unwrap()
+    }
+
+    #[test]
+    fn the_picture_fits_80_columns() {
+        let picture = picture(Some(80));
+        assert!(picture.lines().all(|line| line.chars().count() <= 80), "{picture}");
+        for whole in ["192.168.100.101:9001", "does not answer", "commit ms", "123.0 KiB"] {
+            assert!(picture.contains(whole), "{whole}:\n{picture}");
+        }
+    }
+
+    #[test]
+    fn a_script_gets_one_table_of_members() {
+        let is_whole = |line: &str| line.contains("address") && line.contains("memory");
+        assert!(picture(None).lines().any(is_whole));
+    }
+
+    #[tokio::test]
+    async fn only_q_ends_the_picture() {
+        assert!(wait_for_q("x q".as_bytes()).await);
+        assert!(!wait_for_q("x\n".as_bytes()).await);
+    }
 }
