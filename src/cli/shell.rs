@@ -176,6 +176,18 @@ fn advise(error: &DriverError) -> String {
     format!("{error}{advice}")
 }
 
+/// Returns the message for an unknown dot command, with advice for users of the sqlite3 shell.
+fn unknown(command: &str, line: &str) -> String {
+    let advice = match command {
+        ".dump" => "`quire dump DATABASE FILE` writes an SQLite file, which sqlite3 can .dump",
+        ".open" => "leave with .quit, and run `quire sql DATABASE`",
+        ".indexes" | ".indices" => ".schema TABLE shows a table with its indexes",
+        ".headers" | ".header" => "results always name their columns, and .mode sets the format",
+        _ => ".help lists them",
+    };
+    format!("unknown command {line}; {advice}")
+}
+
 fn is_missing_database(error: &DriverError) -> bool {
     let DriverError::Sqlite { code: code::CANTOPEN, message } = error else { return false };
     message.starts_with(code::MISSING_DATABASE)
@@ -359,7 +371,7 @@ impl<W: Write> Shell<W> {
                         DatabaseCommand::Rename { name: name.into(), to: to.into() }
                     }
                     ["drop", name] => DatabaseCommand::Drop { name: name.into() },
-                    _ => return Err(failed(format!("unknown command {text}; .help lists them"))),
+                    _ => return Err(failed(unknown(command, text))),
                 };
                 let done = database::execute(&self.admin, &command, &mut self.output).await;
                 done.map_err(|error| failed(format!("{error:#}")))
@@ -394,7 +406,7 @@ impl<W: Write> Shell<W> {
                     stop => stop,
                 })
             }
-            _ => Err(failed(format!("unknown command {text}; .help lists them"))),
+            _ => Err(failed(unknown(command, text))),
         }
     }
 

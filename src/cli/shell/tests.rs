@@ -269,6 +269,20 @@ async fn dot_commands() {
     assert!(error.unwrap().1.starts_with("cannot read /nowhere/at/all"));
 }
 
+#[tokio::test]
+async fn a_command_of_sqlite3_points_to_its_replacement() {
+    let server = server();
+    for (command, pointer) in [
+        (".dump", "quire dump"),
+        (".open music", "quire sql"),
+        (".indexes t", ".schema"),
+        (".headers on", ".mode"),
+    ] {
+        let (_, error) = server.run(Mode::Csv, command).await;
+        assert!(error.unwrap().1.contains(pointer), "{command}");
+    }
+}
+
 #[test]
 fn the_command_line() {
     #[derive(clap::Parser)]
