@@ -172,14 +172,20 @@ async fn subprocess_a_node_gets_no_thread() {
     assert!(error.contains("the threads of the node"), "{error}");
 }
 
-/// Counts the threads outside the thread pool for files. That pool grows and shrinks, so the
-/// function only checks that the pool stays within its limit.
-fn threads_outside_the_file_pool() -> usize {
+/// Counts the threads in the nodes' pools for files, and all other threads. A pool grows whenever
+/// jobs overlap. It does not shrink, because the frequent check of free space uses each thread in
+/// turn. So a test can only check that a pool stays within its limit.
+fn file_threads_and_others() -> (usize, usize) {
     let threads = std::fs::read_dir("/proc/self/task").unwrap().flatten();
     let names = threads.filter_map(|task| std::fs::read_to_string(task.path().join("comm")).ok());
     let (pool, others): (Vec<_>, Vec<_>) = names.partition(|name| name.trim() == "quire-files");
-    assert!(pool.len() <= quire_base::limits::FILES_THREADS_MAX);
-    others.len()
+    (pool.len(), others.len())
+}
+
+fn threads_outside_the_file_pool() -> usize {
+    let (pool, others) = file_threads_and_others();
+    assert!(pool <= quire_base::limits::FILES_THREADS_MAX);
+    others
 }
 
 /// Past bug: each database had threads of its own.
@@ -257,7 +263,8 @@ async fn subprocess_a_member_comes_and_goes() {
     let written = Arc::new(AtomicU64::new(0));
     let writing = tokio::spawn(write(client.clone(), written.clone()));
     three.stop().await;
-    let before = used();
+    let (_, threads) = file_threads_and_others();
+    let (_, files) = used();
 
     let random = SplitMix::new(7);
     for round in 0..50 {
@@ -279,9 +286,13 @@ async fn subprocess_a_member_comes_and_goes() {
         let so_far = written.load(Ordering::Relaxed);
         until("a write", || written.load(Ordering::Relaxed) > so_far).await;
         // Allows 3 more threads and descriptors, because nodes 1 and 2 start temporary threads.
-        // They also renew their stamps each second, so each keeps up to 3 more threads for files.
-        // A thread that node 3 leaves in each round of one kind still exceeds that.
-        released((before.0 + 2 * 3, before.1), 3).await;
+        let is_released = || {
+            let (pools, others) = file_threads_and_others();
+            pools <= 2 * quire_base::limits::FILES_THREADS_MAX
+                && others <= threads + 3
+                && used().1 <= files + 3
+        };
+        until("node 3 to release its threads and files", is_released).await;
     }
 
     writing.abort();
