@@ -14,16 +14,15 @@ use tracing::Instrument as _;
 use super::attempt::{AttemptError, Effect, Fault, classify_failure, classify_fault, unexpected};
 use super::op::Op;
 use super::request_id::{RequestId, Sending};
-use crate::error::{DriverError, Outcome};
 use crate::last_writes::LastWrites;
 use crate::metrics::Counters;
-use crate::options::{Options, ReadFrom};
 use crate::transport::background::callers_runtime;
 use crate::transport::connection::Connection;
 use crate::transport::leader::{Backoff, Leaders};
 use crate::transport::pool::{Lent, Pool, Wanted};
 use crate::types::rows::{Collector, Rows};
 use crate::wire::{EXTENSION_VERSION_ONCE, EXTENSION_VERSION_WATCH, Response, Text};
+use crate::{DriverError, Options, Outcome, ReadFrom};
 use quire_base::Freshness;
 
 /// State that the clones of a client share.

@@ -12,13 +12,12 @@ use tokio::time::Instant;
 
 use super::attempt::{Effect, Fault};
 use super::request_id::Sending;
-use crate::error::DriverError;
-use crate::sql;
 use crate::transport::connection::Connection;
 use crate::wire::{
     self, EXTENSION_VERSION_BATCH, Params, Request, Response, RowsDecoder, Step, Text, ValueRef,
     WireError,
 };
+use crate::{DriverError, sql};
 
 /// Start of a batch for an old server. Takes the write lock at once, so that no later statement
 /// fails with SQLITE_BUSY.

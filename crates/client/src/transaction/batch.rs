@@ -2,15 +2,11 @@
 //!
 //! *Invariant*: a batch is committed as a whole or not at all. So it is retried like one write.
 
-use crate::database::Database;
-use crate::error::DriverError;
 use crate::retry::attempt::Effect;
 use crate::retry::op::Op;
-use crate::retry::request_id::RequestId;
-use crate::sql;
 use crate::types::params::{IntoParams, encode};
-use crate::types::rows::{ExecResult, Rows};
 use crate::wire::{self, EXTENSION_VERSION_BATCH, EXTENSION_VERSION_WATCH, Request};
+use crate::{Database, DriverError, ExecResult, RequestId, Rows, sql};
 
 /// A statement of a [`Database::batch`]: its text and its parameters.
 #[derive(Clone, Debug, PartialEq)]

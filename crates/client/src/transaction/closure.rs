@@ -12,9 +12,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{Begin, ClosureTransaction, Transaction};
-use crate::database::Database;
-use crate::error::DriverError;
 use crate::transport::leader::Backoff;
+use crate::{Database, DriverError};
 
 /// Settings of [`Database::transaction_with`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -11,15 +11,12 @@ use tokio::time::Instant;
 
 use super::closure::take;
 use super::{Begin, ClosureTransaction, Transaction};
-use crate::Client;
 use crate::database::{Database, Shape, refuse_control};
-use crate::error::DriverError;
 use crate::retry::attempt::Effect;
 use crate::retry::op::Op;
-use crate::retry::request_id::RequestId;
 use crate::transport::leader::Backoff;
 use crate::types::params::{IntoParams, encode};
-use crate::types::rows::{ExecResult, Rows};
+use crate::{Client, DriverError, ExecResult, RequestId, Rows};
 use quire_base::Fate;
 
 /// Result of [`Database::begin_once`].

@@ -26,9 +26,7 @@ use tokio::time::{Instant, Sleep, sleep_until, timeout_at};
 use super::address::Stream;
 use super::background::callers_runtime;
 use super::polling::Polling;
-use crate::error::Outcome;
 use crate::metrics::{Counters, OpenMark};
-use crate::options::Options;
 use crate::retry::attempt::Fault;
 use crate::retry::request_id::Sending;
 use crate::wire::request::{HELLO_FOLLOWER_READS, HELLO_NO_CREATE, HELLO_NO_TIME_LIMIT};
@@ -36,6 +34,7 @@ use crate::wire::{
     EXTENSION_VERSION, End, Frame, FrameDecoder, Handshake, Request, Response, Text, WireError,
     code,
 };
+use crate::{Options, Outcome};
 use quire_base::{Freshness, limits};
 
 /// A server's answer to the Hello request, which asks for Quire's extension of the dqlite protocol.

@@ -27,11 +27,9 @@ use tracing::Instrument as _;
 use super::background::Background;
 use super::connection::Connection;
 use super::members::Members;
-use crate::Options;
-use crate::error::{DriverError, Outcome};
 use crate::metrics::Counters;
-use crate::store::ServerStore;
 use crate::wire::{Request, Response};
+use crate::{DriverError, Options, Outcome, ServerStore};
 use quire_base::Randomness;
 
 const PROBES_MAX: usize = 10;

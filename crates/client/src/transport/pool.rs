@@ -27,10 +27,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::background::{Background, callers_runtime};
 use super::connection::Connection;
-use crate::Options;
-use crate::error::DriverError;
 use crate::metrics::Counters;
 use crate::retry::attempt::Fault;
+use crate::{DriverError, Options};
 use quire_base::Freshness;
 
 const CONNECTIONS_MAX: usize = 1 << 20;

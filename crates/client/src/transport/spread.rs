@@ -10,13 +10,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::error::DriverError;
-use crate::last_writes;
-use crate::options::ReadFrom;
 use crate::retry::attempt::{AttemptError, Effect};
 use crate::retry::call::{Call, CallAnswer, Inner, Target};
 use crate::retry::op::Op;
 use crate::wire::code;
+use crate::{DriverError, ReadFrom, last_writes};
 use quire_base::ReadLevel;
 
 /// Number of members that a read tries before it goes to the leader.

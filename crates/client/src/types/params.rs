@@ -22,9 +22,8 @@ use std::fmt;
 
 use bytes::Bytes;
 
-use crate::error::DriverError;
-use crate::sql;
 use crate::wire::{Params, Text, Value};
+use crate::{DriverError, sql};
 
 /// Parameters of a statement: `()`, a tuple of up to 16 values, an array, a `Vec<Value>`,
 /// [`params!`](super::params!) or [`named_params!`](crate::named_params).

@@ -19,9 +19,8 @@ use rusqlite::{Connection, OpenFlags, params_from_iter};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::{Answer, Database, Pieces, Tx};
-use crate::error::DatabaseError;
-use crate::foreign_keys::foreign_keys_switch;
 use crate::statement::{Pragma, is_listed};
+use crate::{DatabaseError, foreign_keys_switch};
 use quire_client::wire::code;
 use quire_client::{Rows, Value};
 

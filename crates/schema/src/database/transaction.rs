@@ -9,8 +9,7 @@ use parking_lot::Mutex;
 
 use super::retry::{Deadline, Retries, Sleeper};
 use super::{Answer, Database, Tx, end};
-use crate::error::{DatabaseError, DatabaseErrorKind, Error};
-use crate::old_names::with_present_names;
+use crate::{DatabaseError, DatabaseErrorKind, Error, with_present_names};
 use quire_client::{Rows, Value};
 
 /// Shared cell that gets the transaction back when the closure drops its [`Work`].

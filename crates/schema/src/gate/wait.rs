@@ -16,12 +16,11 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::database::Database;
 use crate::database::query::rows;
 use crate::database::retry::{CALL_TIMEOUT, Deadline, Sleeper};
 use crate::database::transaction::run;
-use crate::error::Error;
 use crate::nodes::NodeRow;
+use crate::{Database, Error};
 use quire_client::params;
 
 /// Longest time between two checks.

@@ -9,8 +9,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::files::parse_name;
 use super::script::Script;
-use crate::database::Tx;
-use crate::error::Error;
+use crate::{Error, Tx};
 
 type Function =
     Arc<dyn for<'t> Fn(&'t mut dyn Tx) -> BoxFuture<'t, Result<(), Error>> + Send + Sync>;

@@ -17,14 +17,11 @@ use quire_client::{
 };
 use tokio::time::sleep;
 
-use crate::db::database::{Begun, Database, Status, WriteId};
-use crate::db::dialect::Dialect;
-use crate::db::error::DbError;
-use crate::db::retry::Retries;
-use crate::db::statement::{Batch, Done, Statement};
-use crate::db::tx::{Access, EngineTx, Tx};
-use crate::db::value::{Row, Value};
 use crate::db::watch::{Feed, Signals, Watch};
+use crate::db::{
+    Access, Batch, Begun, Database, DbError, Dialect, Done, EngineTx, Retries, Row, Statement,
+    Status, Tx, Value, WriteId,
+};
 
 /// Shortest time between two wake-ups. It limits the reads of followers in a busy database.
 const WAKE_PAUSE: Duration = Duration::from_millis(2);

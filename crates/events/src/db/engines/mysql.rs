@@ -13,14 +13,9 @@ use quire_base::sql::Verb;
 
 use super::pool::{Connection, Connector, is_bad_certificate, judge};
 use super::pooled::Pooled;
-use crate::db::database::Database;
 use crate::db::dialect::{Dialect, replace_parameters};
-use crate::db::error::DbError;
-use crate::db::options::PoolOptions;
-use crate::db::statement::{Done, Statement};
-use crate::db::tx::Access;
 use crate::db::url::take_options;
-use crate::db::value::{Row, Value};
+use crate::db::{Access, Database, DbError, Done, PoolOptions, Row, Statement, Value};
 
 /// The last setting exists only in MariaDB. It keeps a paused process from holding its locks.
 const SETTINGS: &str = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED;

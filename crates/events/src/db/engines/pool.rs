@@ -11,13 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-use crate::db::dialect::Dialect;
-use crate::db::error::DbError;
-use crate::db::options::PoolOptions;
-use crate::db::statement::{Done, Statement};
-use crate::db::tx::Access;
-use crate::db::value::Row;
-use crate::db::watch::Signals;
+use crate::db::{Access, DbError, Dialect, Done, PoolOptions, Row, Signals, Statement};
 
 /// Time for which a connection beyond `idle_max` stays. Without it, a busy pool would close a
 /// connection just before the next caller needs one.

@@ -18,15 +18,10 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::pool::{Connector, Lent, Pool};
-use crate::db::database::{Begun, Database, WriteId};
-use crate::db::dialect::Dialect;
-use crate::db::error::DbError;
-use crate::db::options::PoolOptions;
-use crate::db::retry::Retries;
-use crate::db::statement::{Batch, Done, Statement};
-use crate::db::tx::{Access, EngineTx, Tx};
-use crate::db::value::{Row, Value};
-use crate::db::watch::{Signals, Watch};
+use crate::db::{
+    Access, Batch, Begun, Database, DbError, Dialect, Done, EngineTx, PoolOptions, Retries, Row,
+    Signals, Statement, Tx, Value, Watch, WriteId,
+};
 
 /// Age at which an id is deleted, by the server's clock.
 const ID_KEPT: Duration = Duration::from_secs(60 * 60);

@@ -29,14 +29,10 @@ use tokio_postgres::{AsyncMessage, Client, Config, NoTls, RowStream, SimpleQuery
 use super::pool::{Connection, Connector, is_bad_certificate, judge};
 use super::pooled::Pooled;
 use crate::BoxError;
-use crate::db::database::Database;
 use crate::db::dialect::{Dialect, replace_parameters};
-use crate::db::error::DbError;
-use crate::db::options::PoolOptions;
-use crate::db::statement::{Done, Statement};
 use crate::db::url::take_options;
-use crate::db::value::{Row, Value};
 use crate::db::watch::{Feed, Signals};
+use crate::db::{Database, DbError, Done, PoolOptions, Row, Statement, Value};
 
 /// Most prepared statements of a connection.
 const PREPARED_MAX: usize = 256;

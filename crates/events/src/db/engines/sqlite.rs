@@ -12,12 +12,7 @@ use rusqlite::{ErrorCode, ToSql, ffi, params_from_iter};
 
 use super::pool::{Connection, Connector, judge};
 use super::pooled::Pooled;
-use crate::db::database::Database;
-use crate::db::dialect::Dialect;
-use crate::db::error::DbError;
-use crate::db::options::PoolOptions;
-use crate::db::statement::{Done, Statement};
-use crate::db::value::{Row, Value};
+use crate::db::{Database, DbError, Dialect, Done, PoolOptions, Row, Statement, Value};
 
 /// Time for which one attempt waits for a writer of another process.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(1);

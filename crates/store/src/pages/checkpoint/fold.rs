@@ -27,10 +27,9 @@ use quire_disk::{Disk, DiskFile, SqliteLock, read_exact_at};
 
 use super::moves::remove;
 use crate::pages::base_file::{BaseFile, BaseRead};
-use crate::pages::error::PagesError;
 use crate::pages::page::{Image, PageNo, page_hash};
 use crate::pages::position::{DatabaseDescription, FOLDED_BYTES, Folded, Point};
-use crate::pages::store::Store;
+use crate::pages::{PagesError, Store};
 
 pub(crate) const MAGIC: &[u8; 8] = b"QUIRECK1";
 const CHUNK_BYTES: usize = 1 << 20;

@@ -19,12 +19,11 @@ use quire_base::{DatabaseId, DeltaId, limits};
 
 use super::encoded::{Encoded, Parts};
 use super::{ChangedPage, DeltaHeader};
-use crate::pages::error::PagesError;
 use crate::pages::page::{Image, PageNo, page_hash};
-use crate::pages::position::{Applied, Place, Point};
 use crate::pages::spill::Spill;
 use crate::pages::store::snapshot::ALWAYS_VALID;
 use crate::pages::store::{ApplyOutcome, PendingVersion, State, Store, notify_applied};
+use crate::pages::{Applied, PagesError, Place, Point};
 
 /// One part of a delta, as a log entry contains it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

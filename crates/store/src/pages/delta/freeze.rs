@@ -14,13 +14,11 @@ use quire_base::{DeltaId, limits};
 
 use super::encoded::{Encoded, PagesWriter, WrittenPages};
 use crate::pages::delta::{self, DeltaHeader};
-use crate::pages::error::PagesError;
 use crate::pages::overlay::PageMap;
 use crate::pages::page::{Body, Image, PageNo, page_hash};
-use crate::pages::position::Point;
 use crate::pages::spill::{HeapPage, Spill};
-use crate::pages::store::Store;
 use crate::pages::store::snapshot::{Snapshot, StillValid};
+use crate::pages::{PagesError, Point, Store};
 
 /// Free space is checked each time a transaction has grown by this many bytes.
 const ROOM_LOOK_BYTES: u64 = 1 << 20;

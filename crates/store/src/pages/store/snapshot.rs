@@ -10,11 +10,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crate::pages::base_file::BaseRead;
-use crate::pages::error::PagesError;
 use crate::pages::page::{Body, PageNo, page_hash};
 
 use super::Store;
-use crate::pages::position::Point;
+use crate::pages::{PagesError, Point};
 
 /// Callback that returns an error if the version being read is no longer valid.
 pub(in crate::pages) type StillValid<'a> = &'a dyn Fn() -> Result<(), PagesError>;

@@ -26,12 +26,10 @@ use quire_disk::Disk;
 use crate::log::LogId;
 use crate::pages::base::Base;
 use crate::pages::base_file::BaseRead;
-use crate::pages::catalog::Catalog;
 use crate::pages::checkpoint::moves::remove;
-use crate::pages::error::PagesError;
-use crate::pages::page::{PageNo, is_page_size, page_hash};
-use crate::pages::position::{Applied, DatabaseDescription};
-use crate::pages::store::Store;
+use crate::pages::{
+    Applied, Catalog, DatabaseDescription, PageNo, PagesError, Store, is_page_size, page_hash,
+};
 
 /// Directory of the databases that are being received.
 pub(crate) const DIR: &str = "incoming";

@@ -33,15 +33,12 @@ use quire_disk::{self, Disk};
 
 use super::incoming::{DIR, Ready, Scope, staged_path, take_back_staged};
 use crate::pages::base_file::{pages_path, sums_path};
-use crate::pages::catalog::Catalog;
 use crate::pages::checkpoint::fold::{ckpt_path, temporary_path};
 use crate::pages::checkpoint::moves::{StoreMove, remove, stems_on};
 use crate::pages::checkpoint::record::{
     CheckpointRecord, Move, decode_record, encode_record, write_record,
 };
-use crate::pages::error::PagesError;
-use crate::pages::position::{DatabaseDescription, put_name, read_name};
-use crate::pages::store::Store;
+use crate::pages::{Catalog, DatabaseDescription, PagesError, Store, put_name, read_name};
 
 pub(crate) const MAGIC: &[u8; 8] = b"QUIREIN1";
 

@@ -10,12 +10,9 @@ use quire_base::DatabaseId;
 
 use crate::log::LogId;
 use crate::pages::base_file::{BaseFile, BaseRead, pages_path};
-use crate::pages::catalog::Catalog;
-use crate::pages::error::PagesError;
-use crate::pages::page::{PageNo, page_hash};
-use crate::pages::position::{Applied, DatabaseDescription, Folded};
-use crate::pages::store::Store;
-use crate::pages::store::snapshot::Snapshot;
+use crate::pages::{
+    Applied, Catalog, DatabaseDescription, Folded, PageNo, PagesError, Snapshot, Store, page_hash,
+};
 
 /// One database of a view.
 pub struct ViewedDatabase {
