@@ -11,6 +11,7 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | `config` | settings; public as [`node::config`] |
 //! | [`metrics`] | counters, gauges and histograms for Prometheus |
 //! | [`tls`] | certificates and TLS, for clients and peers |
 //! | [`sqlite`] | SQLite over the page store |
@@ -27,6 +28,7 @@
 pub mod access;
 pub mod backup;
 pub mod cli;
+mod config;
 pub mod member;
 pub mod metrics;
 pub mod node;

@@ -13,7 +13,6 @@
 
 mod calls;
 mod checkpoints;
-pub mod config;
 mod error;
 mod gate;
 mod in_process;
@@ -79,6 +78,11 @@ pub use startup::founding::on_this_machine;
 // Public only for tests that edit `node.toml`.
 #[doc(hidden)]
 pub use startup::identity::StoredIdentity;
+
+/// Settings of a node. Values come from a TOML file, then from the environment, then from flags.
+pub mod config {
+    pub use crate::config::*;
+}
 
 /// Time limit in [`Node::stop`] for making another member a voter in place of this node.
 const LEAVE_MAX: Duration = Duration::from_secs(3);

@@ -1,5 +1,6 @@
 //! Configuration of a node: [`Config`]. Values come from a TOML file, then from the environment,
-//! then from flags. Later sources override earlier ones.
+//! then from flags. Later sources override earlier ones. This file has each setting with its
+//! default and its check.
 //!
 //! The key `timeouts.busy` in the file is `QUIRE_TIMEOUTS__BUSY` in the environment and
 //! `--set timeouts.busy=2s` as a flag. `config/node.toml` shows every key with its default.
@@ -8,8 +9,9 @@
 //! from, why it is wrong, and how to fix it. This module writes nothing, and opens only the
 //! configuration file.
 
-mod check;
 mod layers;
+#[cfg(test)]
+mod tests;
 mod text;
 
 use std::path::PathBuf;
@@ -17,7 +19,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use quire_base::{Fate, NodeId, limits};
+use quire_base::{DatabaseName, Fate, NodeId, address, limits};
 
 pub use layers::Override;
 
@@ -429,71 +431,229 @@ impl Default for Log {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
+/// Smallest `limits.frame_bytes`. A client may send frames of this size even before it opens a
+/// database.
+const FRAME_BYTES_MIN: u64 = limits::FRAME_BYTES_BEFORE_OPEN_MAX as u64;
 
-    use super::{Config, ConfigError, Override};
+const SEGMENT_BYTES_MIN: u64 = 64 << 10;
 
-    fn example(path: &str) -> String {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("config").join(path);
-        std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path:?}: {error}"))
+const IDLE_WRITER_TOO_LONG: &str =
+    "timeouts.idle_writer: it must not be more than timeouts.transaction";
+
+type Check = Result<(), ConfigError>;
+
+fn wrong(text: impl Into<String>) -> Check {
+    Err(ConfigError(text.into()))
+}
+
+impl Config {
+    /// Checks the values and their combinations, without using files or the network.
+    ///
+    /// # Errors
+    ///
+    /// One line: the key, the reason, and how to fix it.
+    pub fn validate(&self) -> Result<(), ConfigError> {
+        self.check_identity()?;
+        self.check_addresses()?;
+        self.check_tls()?;
+        self.check_timeouts()?;
+        self.check_limits()?;
+        self.check_roles()?;
+        self.check_schema()?;
+        if !is_log_level(&self.log.level) {
+            return wrong(format!(
+                "log.level: \"{}\" is not a level: use error, warn, info, debug or trace, or \
+                 directives such as info,quire::raft=debug",
+                self.log.level
+            ));
+        }
+        Ok(())
     }
 
-    /// Removes the `#` from every commented key (`#key = value`). Explanations stay comments,
-    /// because they have a space after the `#`.
-    fn uncommented(text: &str) -> String {
-        let line = |line: &str| match line.strip_prefix('#') {
-            Some(key) if key.starts_with(|c: char| c.is_ascii_lowercase()) => key.to_owned(),
-            _ => line.to_owned(),
-        };
-        text.lines().map(line).collect::<Vec<_>>().join("\n")
+    fn check_identity(&self) -> Check {
+        if self.data_dir.as_os_str().is_empty() {
+            return wrong("data_dir: it is empty: name a directory (--dir DIR)");
+        }
+        if self.bootstrap && !self.join.is_empty() {
+            return wrong(
+                "bootstrap: a node founds a cluster or joins one, not both: drop either bootstrap \
+                 or join",
+            );
+        }
+        if self.wait && (self.bootstrap || !self.join.is_empty() || !self.cluster.is_empty()) {
+            return wrong(
+                "wait: a node waits to be added, or founds a cluster, or joins one: drop wait, or \
+                 bootstrap, join and cluster",
+            );
+        }
+        Ok(())
     }
 
-    #[test]
-    fn node_toml_shows_every_key_at_its_default() {
-        let text = example("node.toml");
-        assert_eq!(toml::from_str::<Config>(&text).unwrap(), Config::default());
-        let all: toml::Table = uncommented(&text).parse().unwrap();
-        let defaults: toml::Table = Config::default().to_toml().parse().unwrap();
-        assert_eq!(all, defaults);
+    fn check_addresses(&self) -> Check {
+        check_address("address", &self.address)?;
+        if let Some(clients) = &self.advertise {
+            check_address("advertise", clients)?;
+        }
+        if let Some(listen) = &self.listen {
+            address::check_listen(listen).map_err(|why| ConfigError(format!("listen: {why}")))?;
+        }
+        for (key, list) in [("join", &self.join), ("cluster", &self.cluster)] {
+            for address in list {
+                check_address(key, address)?;
+            }
+        }
+        if let Some(twice) = (1..self.cluster.len()).find_map(|at| {
+            self.cluster[..at].contains(&self.cluster[at]).then(|| &self.cluster[at])
+        }) {
+            return wrong(format!("cluster: {twice} is named twice: name each node once"));
+        }
+        if self.join.contains(&self.address) {
+            return wrong(format!(
+                "join: {} is this node's own address: name other members",
+                self.address
+            ));
+        }
+        Ok(())
     }
 
-    #[test]
-    fn the_example_of_a_cluster_is_one() {
-        let config: Config = toml::from_str(&example("cluster.toml")).unwrap();
-        config.validate().unwrap();
-        assert_eq!(config.cluster.len(), 3);
-        assert_eq!(Config { cluster: vec![], ..config }, Config::default());
-    }
-
-    #[test]
-    fn the_files_of_three_nodes_name_one_cluster() {
-        let shared: Config = toml::from_str(&example("cluster.toml")).unwrap();
-        for (id, address) in (1..).zip(&shared.cluster) {
-            let config: Config = toml::from_str(&example(&format!("cluster/{id}.toml"))).unwrap();
-            config.validate().unwrap();
-            let (data_dir, address) = (format!("quire-data/{id}").into(), address.clone());
-            assert_eq!(config, Config { id: Some(id), data_dir, address, ..shared.clone() });
+    fn check_tls(&self) -> Check {
+        let peers = [&self.peer_cert_file, &self.peer_key_file, &self.peer_trusted_ca_file];
+        if peers.iter().any(|file| file.is_some() != self.peer_cert_file.is_some()) {
+            return wrong(
+                "peer_cert_file, peer_key_file, peer_trusted_ca_file: set all three, or none",
+            );
+        }
+        if self.cert_file.is_some() != self.key_file.is_some() {
+            return wrong("cert_file, key_file: set both, or none");
+        }
+        if self.invite_file.is_some() && self.join.is_empty() {
+            return wrong("invite_file: name a member to ask with --join ADDRESS");
+        }
+        let is_wrong =
+            |name: &&String| rustls::pki_types::ServerName::try_from(name.as_str()).is_err();
+        match self.extra_names.iter().find(is_wrong) {
+            Some(name) => wrong(format!("extra_names: \"{name}\" is no host name or IP address")),
+            None => Ok(()),
         }
     }
 
-    #[test]
-    fn printing_and_reading_gives_the_same() {
-        let mut config = Config { id: Some(7), join: vec!["a:1".into()], ..Config::default() };
-        config.listen = Some("0.0.0.0:1".into());
-        config.timeouts.statement = Some(std::time::Duration::from_millis(1500));
-        config.limits.disk_budget = Some(12_345_678);
-        assert_eq!(toml::from_str::<Config>(&config.to_toml()).unwrap(), config);
+    fn check_schema(&self) -> Check {
+        let name = &self.schema.database;
+        match DatabaseName::new(name) {
+            Ok(_) => Ok(()),
+            Err(_) => wrong(format!(
+                "schema.database: \"{name}\" cannot be a database's name: use letters, digits, _ . -"
+            )),
+        }
     }
 
-    #[test]
-    fn an_error_is_one_line() {
-        let set = Override::parse("timeouts.busy=soon").unwrap();
-        let ConfigError(line) = Config::load(None, [], &[set]).unwrap_err();
-        assert_eq!(
-            line,
-            "--set timeouts.busy: \"soon\" is not a duration: write one such as 500ms or 5s"
-        );
+    fn check_timeouts(&self) -> Check {
+        let t = &self.timeouts;
+        let at_least_1ms = [
+            ("heartbeat", t.heartbeat),
+            ("busy", t.busy),
+            ("idle_writer", t.idle_writer),
+            ("transaction", t.transaction),
+            ("frame", t.frame),
+            ("import", t.import),
+            ("statement", t.statement.unwrap_or(Duration::MAX)),
+        ];
+        for (key, value) in at_least_1ms {
+            if value < Duration::from_millis(1) {
+                return wrong(format!("timeouts.{key}: it must be at least 1ms"));
+            }
+        }
+        if t.election_min / 2 < t.heartbeat {
+            return wrong(
+                "timeouts.election_min: it must be at least twice timeouts.heartbeat, else one \
+                 late heartbeat starts an election",
+            );
+        }
+        if t.election_max <= t.election_min {
+            return wrong(
+                "timeouts.election_max: it must be more than timeouts.election_min, else members \
+                 campaign at the same moment",
+            );
+        }
+        if t.idle_writer >= t.busy {
+            return wrong(
+                "timeouts.idle_writer: it must be less than timeouts.busy, else one idle writer \
+                 makes all waiting writers fail",
+            );
+        }
+        if t.idle_writer > t.transaction_max() {
+            return wrong(IDLE_WRITER_TOO_LONG);
+        }
+        Ok(())
     }
+
+    fn check_roles(&self) -> Check {
+        let r = &self.roles;
+        if r.voters.is_multiple_of(2) {
+            return wrong(format!(
+                "roles.voters: it must be odd: {} voters tolerate no more failures than {}",
+                r.voters,
+                r.voters.saturating_sub(1).max(1)
+            ));
+        }
+        if r.offline_after / 2 < self.timeouts.election_max {
+            return wrong(
+                "roles.offline_after: it must be at least twice timeouts.election_max, else \
+                 every election moves roles",
+            );
+        }
+        Ok(())
+    }
+
+    fn check_limits(&self) -> Check {
+        let l = &self.limits;
+        let at_least_1 = [
+            ("connections", l.connections),
+            ("databases", l.databases),
+            ("run_ahead_transactions", l.run_ahead_transactions),
+        ];
+        if let Some((zero, _)) = at_least_1.iter().find(|(_, value)| *value == 0) {
+            return wrong(format!("limits.{zero}: it must be at least 1"));
+        }
+        if l.connections_per_address > l.connections {
+            return wrong(
+                "limits.connections_per_address: it must not be more than limits.connections; 0 \
+                 means three quarters of that",
+            );
+        }
+        if l.frame_bytes < FRAME_BYTES_MIN || l.frame_bytes > u64::from(u32::MAX) {
+            return wrong("limits.frame_bytes: it must be from 64 KiB to less than 4 GiB");
+        }
+        if l.memory.is_some_and(|bytes| bytes < limits::CLIENTS_MEMORY_BYTES_MIN) {
+            return wrong("limits.memory: it must be at least 16 MiB");
+        }
+        let at_least_1mib = [
+            ("run_ahead_bytes", l.run_ahead_bytes),
+            ("transaction_bytes", l.transaction_bytes),
+            ("overlay_bytes", l.overlay_bytes),
+        ];
+        for (key, bytes) in at_least_1mib {
+            if bytes < 1 << 20 {
+                return wrong(format!("limits.{key}: it must be at least 1 MiB"));
+            }
+        }
+        if !(SEGMENT_BYTES_MIN..=limits::LOG_SEGMENT_BYTES).contains(&l.log_segment_bytes) {
+            return wrong("limits.log_segment_bytes: it must be from 64 KiB to 16 MiB");
+        }
+        Ok(())
+    }
+}
+
+/// True when `text` is a log level (`info`) or a list of `tracing` directives (`info,quire=debug`).
+/// Any other single word is refused: `tracing` would read the word as a module's name, and log
+/// nothing from all other modules.
+fn is_log_level(text: &str) -> bool {
+    let word = !text.contains(['=', ',', ':', '[']);
+    let level = text.parse::<tracing::level_filters::LevelFilter>().is_ok();
+    !text.is_empty() && (level || !word) && tracing_subscriber::EnvFilter::try_new(text).is_ok()
+}
+
+/// Checks that `address` has a form to which a node or a client can connect.
+fn check_address(key: &str, address: &str) -> Check {
+    address::check(address).map_err(|why| ConfigError(format!("{key}: {why}")))
 }

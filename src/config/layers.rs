@@ -10,8 +10,7 @@ use std::path::Path;
 use serde::Deserialize;
 use toml::{Table, Value};
 
-use super::check::IDLE_WRITER_TOO_LONG;
-use super::{Config, ConfigError};
+use super::{Config, ConfigError, IDLE_WRITER_TOO_LONG};
 use quire_base::planted;
 
 const PREFIX: &str = "QUIRE_";
