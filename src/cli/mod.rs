@@ -75,14 +75,14 @@ enum Action {
     /// Show members, rates, lags and slow statements, live; q ends it
     Top(top::TopArgs),
     /// Add, list and remove users and their tokens
-    User(users::Managing<users::UserCommand>),
+    User(users::AdminArgs<users::UserCommand>),
     /// Turn access control on or off
-    Access(users::Managing<users::AccessCommand>),
+    Access(users::AdminArgs<users::AccessCommand>),
     /// Make a cluster's secret, print its CA, or issue a client certificate
     #[command(subcommand)]
     Cert(cert::CertCommand),
     /// Turn the recording of a database's changes on or off
-    Changes(users::Managing<users::ChangesCommand>),
+    Changes(users::AdminArgs<users::ChangesCommand>),
     /// Compare the members' copies of a database
     Digest(digest::DigestArgs),
     /// Copy a database out as a SQLite file

@@ -17,7 +17,7 @@ use quire_store::log::{Log, LogId};
 use super::config::Limits;
 
 /// Interval at which the need for a checkpoint is checked.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Time without writes after which a checkpoint is due.
 const IDLE: Duration = Duration::from_secs(3);
@@ -30,13 +30,13 @@ const RETRY_MAX: Duration = Duration::from_secs(3);
 
 /// Checkpoints in a row that failed, or that another program blocked.
 #[derive(Default)]
-struct Setbacks {
+struct Failures {
     /// Times of the first and of the last one. `None` after a complete checkpoint.
     times: Option<(Duration, Duration)>,
     has_logged: bool,
 }
 
-impl Setbacks {
+impl Failures {
     /// Notes the result of a checkpoint that began at `now`.
     fn note(&mut self, member: &Member, error: Option<&Failure>, now: Duration) {
         let mut changed = member.catalog().changed().into_iter();
@@ -92,7 +92,7 @@ pub(crate) async fn keep(
     mut stopping: watch::Receiver<bool>,
 ) {
     let mut seen = (None, Duration::ZERO);
-    let (mut setbacks, mut rested) = (Setbacks::default(), true);
+    let (mut failures, mut rested) = (Failures::default(), true);
     // Log id of the entry that was applied last before the latest successful checkpoint.
     let mut tried = None;
     let mut clients_peak_bytes = 0;
@@ -101,7 +101,7 @@ pub(crate) async fn keep(
         tokio::select! {
             biased;
             _ = stopping.wait_for(|stop| *stop) => return,
-            () = tokio::time::sleep(LOOK) => {}
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
         // The allocator does not return freed memory to the system by itself. This task returns it
         // after each checkpoint, but a node that only reads makes no checkpoints. So the task also
@@ -129,7 +129,7 @@ pub(crate) async fn keep(
         let short = member.catalog().room().is_short();
         if applied == member.catalog().recorded().last && !short {
             checkpointed = now;
-            setbacks.end(&member);
+            failures.end(&member);
             // No checkpoint is needed, but the log may still be purged: followers may need fewer
             // entries now, or no purge has followed the last checkpoint yet.
             if let Some(recorded) = member.catalog().recorded().last {
@@ -143,11 +143,11 @@ pub(crate) async fn keep(
             continue;
         }
         let old = now.saturating_sub(checkpointed) > limits::CHECKPOINT_EVERY;
-        if !idle && !short && !due && !old && !setbacks.is_retry_due(now) {
+        if !idle && !short && !due && !old && !failures.is_retry_due(now) {
             continue;
         }
         let done = member.checkpoint().await;
-        setbacks.note(&member, done.as_ref().err(), now);
+        failures.note(&member, done.as_ref().err(), now);
         if done.is_ok() {
             tried = applied;
         }

@@ -65,7 +65,7 @@ use startup::checks::{
     check_same_cluster, claim, covered_beyond_log, finish_install, identify, refuse_newer_formats,
 };
 use startup::founding::Founding;
-use startup::registration::Belonging;
+use startup::registration::Registration;
 use startup::unsure::Verification;
 use startup::{founding, log_repair, registration, unsure};
 
@@ -396,7 +396,7 @@ impl Node {
         let telling = ended::tell(hooks.clone(), stored.id, dialer.clone(), stopping.subscribe());
         tasks.push(tokio::spawn(telling));
         let address = config.address.clone();
-        let belonging = Belonging {
+        let registration = Registration {
             id: stored.id,
             known: [config.known_addresses(), stored.others].concat(),
             would_found: config.bootstrap && config.known_addresses().is_empty(),
@@ -407,7 +407,7 @@ impl Node {
             network,
             log: log.clone(),
         };
-        tasks.push(tokio::spawn(belonging.keep(stopping.subscribe())));
+        tasks.push(tokio::spawn(registration.keep(stopping.subscribe())));
         {
             // The tasks of the gate and of the backups query databases. The consensus thread must
             // not do that, so they run on the clients' runtime.

@@ -11,8 +11,8 @@
 //! cluster sends no requests for votes, so the guard does not delay its election.
 //!
 //! *Invariant*: only this module decides if a lease from before the restart may still be valid.
-//! [`super::transport::network`] and [`super::transport::peers`] check the guard before they send or handle a request for
-//! a vote.
+//! [`super::transport::network`] and [`super::transport::peers`] check the guard before they send
+//! or handle a request for a vote.
 
 use std::sync::Arc;
 use std::time::Duration;

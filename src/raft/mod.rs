@@ -8,7 +8,6 @@
 //! | [`machine`] | state machine |
 //! | [`config`] | openraft's settings and its timing |
 //! | [`lease`] | keeps a restarted node out of elections until leases that it granted expire |
-//! | [`terms`] | confirms leadership for reads, by asking voters for their term |
 //! | [`promises`] | promises of members, and silent members |
 //! | [`trust`] | rules for a node that may run on an older copy of its directory |
 //! | [`history`] | finds a member with committed entries that the leader lacks |

@@ -18,7 +18,7 @@
 //! | module | content |
 //! |---|---|
 //! | `options`, `connect` | settings of a client; a database handle from a URL |
-//! | `database`, `session`, `statements` | databases, sessions, and the methods that run statements |
+//! | `database`, `session`, `statements` | handles, and their methods that run statements |
 //! | `transaction` | transactions, savepoints, batches, and writes that are executed once |
 //! | `types` | values, parameters, results, and rows as Rust types |
 //! | `retry` | a call with its attempts, and the decision whether it may be repeated |

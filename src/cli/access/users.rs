@@ -23,14 +23,14 @@ use crate::cli::process::say;
 use crate::cli::table::{Mode, Output};
 
 #[derive(Clone, Debug, Args)]
-pub(crate) struct Managing<C: Subcommand> {
+pub(crate) struct AdminArgs<C: Subcommand> {
     #[command(flatten)]
     cluster: ClusterArgs,
     #[command(subcommand)]
     command: C,
 }
 
-impl<C: Subcommand> Managing<C> {
+impl<C: Subcommand> AdminArgs<C> {
     pub(crate) async fn run(&self, perform: impl AsyncFn(&Api, &C) -> Result<()>) -> Result<()> {
         perform(&self.cluster.api(), &self.command).await
     }

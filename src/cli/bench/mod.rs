@@ -182,7 +182,7 @@ async fn until_stopped(
 
 fn cases(args: &BenchArgs) -> Vec<Case> {
     if args.check && args.workload.is_empty() && args.clients.is_empty() {
-        return report::cases_of_bars();
+        return report::checked_cases();
     }
     let workloads = match &args.workload[..] {
         [] => Workload::value_variants(),

@@ -1,7 +1,7 @@
 //! Formats the results of `quire bench` as a table or JSON, and implements `--check`.
 //!
 //! `--check` divides the cluster's rate by a reference rate, such as the rate of a local SQLite
-//! file. `BARS` lists the checked cases, each with the minimum for that ratio.
+//! file. `THRESHOLDS` lists the checked cases, each with the minimum for that ratio.
 //!
 //! *Invariant*: `--check` fails if a rate that is needed for a ratio was not measured.
 
@@ -115,7 +115,7 @@ fn time(us: f64) -> String {
 
 /// Reference rate with which `--check` compares the cluster's rate.
 #[derive(Clone, Copy, Debug)]
-enum Against {
+enum Baseline {
     /// Rate of the same load on the local file.
     Local,
     /// Rate of empty requests from the same number of clients.
@@ -123,47 +123,48 @@ enum Against {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Bar {
+struct Threshold {
     case: Case,
-    against: Against,
+    baseline: Baseline,
     least: f64,
 }
 
-const BARS: [Bar; 3] = [
-    Bar {
+const THRESHOLDS: [Threshold; 3] = [
+    Threshold {
         case: Case { workload: Workload::Insert, level: None, clients: 64 },
-        against: Against::Local,
+        baseline: Baseline::Local,
         least: 0.5,
     },
-    Bar {
+    Threshold {
         case: Case { workload: Workload::Insert, level: None, clients: 1 },
-        against: Against::Local,
+        baseline: Baseline::Local,
         least: 0.2,
     },
-    Bar {
+    Threshold {
         case: Case { workload: Workload::Select, level: Some(ReadLevel::Lease), clients: 8 },
-        against: Against::Ping,
+        baseline: Baseline::Ping,
         least: 0.5,
     },
 ];
 
 const PING: Case = Case { workload: Workload::Ping, level: None, clients: 8 };
 
-/// Lists the cases that `--check` must measure: the cases of `BARS`, and `PING` as a reference.
-pub(crate) fn cases_of_bars() -> Vec<Case> {
-    BARS.iter().map(|bar| bar.case).chain([PING]).collect()
+/// Lists the cases that `--check` must measure: the cases of `THRESHOLDS`, and `PING` as a
+/// reference.
+pub(crate) fn checked_cases() -> Vec<Case> {
+    THRESHOLDS.iter().map(|bar| bar.case).chain([PING]).collect()
 }
 
-/// Compares `outcomes` with the minimum ratios in `BARS`. Returns a line of text for each minimum,
-/// and true if every minimum is reached.
+/// Compares `outcomes` with the minimum ratios in `THRESHOLDS`. Returns a line of text for each
+/// minimum, and true if every minimum is reached.
 pub(crate) fn check(outcomes: &[Measurement]) -> (Vec<String>, bool) {
     let mut lines = Vec::new();
     let mut passed = true;
-    for Bar { case, against, least } in BARS {
+    for Threshold { case, baseline, least } in THRESHOLDS {
         let find = |case: Case| outcomes.iter().find(|outcome| outcome.case == case);
-        let (ratio, to) = match against {
-            Against::Local => (find(case).and_then(Measurement::ratio), "local SQLite"),
-            Against::Ping => {
+        let (ratio, to) = match baseline {
+            Baseline::Local => (find(case).and_then(Measurement::ratio), "local SQLite"),
+            Baseline::Ping => {
                 let ping = find(Case { clients: case.clients, ..PING });
                 let both = find(case).zip(ping);
                 (both.map(|(o, ping)| o.cluster.rate_per_s / ping.cluster.rate_per_s), "ping")
@@ -184,7 +185,7 @@ pub(crate) fn check(outcomes: &[Measurement]) -> (Vec<String>, bool) {
 
 #[cfg(test)]
 mod tests {
-    use super::{Case, Figures, Measurement, Workload, cases_of_bars, check, json};
+    use super::{Case, Figures, Measurement, Workload, check, checked_cases, json};
 
     fn figures(rate_per_s: f64) -> Figures {
         Figures { rate_per_s, p50_us: 100.04, p99_us: 900.0 }
@@ -197,7 +198,7 @@ mod tests {
             local: (case.workload == Workload::Insert).then(|| figures(local)),
             errors: 0,
         };
-        cases_of_bars().into_iter().map(outcome).collect()
+        checked_cases().into_iter().map(outcome).collect()
     }
 
     #[test]

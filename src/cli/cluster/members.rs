@@ -34,67 +34,67 @@ const PAUSE: Duration = Duration::from_millis(200);
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
     /// List the members with their roles, failure domains and weights
-    List(Asked),
+    List(RequestArgs),
     /// Show the leader
-    Leader(Asked),
+    Leader(RequestArgs),
     /// Add a member as a spare: a node started with --wait (a node with --join adds itself)
     Add {
         #[command(flatten)]
-        asked: Asked,
+        asked: RequestArgs,
         /// Id of the new member
         id: u64,
         /// Address of the new member
         address: String,
     },
     /// Remove a member; the leader hands leadership over first
-    Remove(Named),
+    Remove(MemberArgs),
     /// Make another member a voter, then remove this member
     Replace {
         #[command(flatten)]
-        named: Named,
+        named: MemberArgs,
         /// Id or address of the new voter [default: the best member without a vote]
         new: Option<String>,
     },
     /// Give a member a role; a new voter catches up first
     Assign {
         #[command(flatten)]
-        named: Named,
+        named: MemberArgs,
         /// New role
         role: RoleName,
     },
     /// Hand leadership to a voter
     Transfer {
         #[command(flatten)]
-        asked: Asked,
+        asked: RequestArgs,
         /// Id or address of the new leader [default: any voter]
         member: Option<String>,
     },
     /// Show the failure domain and weight of a member
-    Describe(Named),
+    Describe(MemberArgs),
     /// Set the weight of a member until it stops; lower weights are preferred for voters
     Weight {
         #[command(flatten)]
-        named: Named,
+        named: MemberArgs,
         /// New weight
         weight: u64,
     },
     /// Print an invitation, with which one new node gets the cluster's secret within a day
-    Invite(Asked),
+    Invite(RequestArgs),
     /// Set the DNS name that a member's certificate must have, if you use a CA of your own
     RenameCertificate {
         #[command(flatten)]
-        named: Named,
+        named: MemberArgs,
         /// First DNS name of the member's new certificate
         name: String,
     },
     /// Clear the report of lost writes, after you have saved them with `quire salvage`
-    ClearLoss(Asked),
+    ClearLoss(RequestArgs),
     /// Make a new cluster from a remaining data directory when the quorum is lost for good
     Recover(recover::RecoverArgs),
 }
 
 #[derive(Clone, Debug, Args)]
-pub(crate) struct Asked {
+pub(crate) struct RequestArgs {
     #[command(flatten)]
     server: ServerArgs,
     /// Print JSON, one object on a line
@@ -106,9 +106,9 @@ pub(crate) struct Asked {
 }
 
 #[derive(Clone, Debug, Args)]
-pub(crate) struct Named {
+pub(crate) struct MemberArgs {
     #[command(flatten)]
-    asked: Asked,
+    asked: RequestArgs,
     /// Id or address of the member
     member: String,
 }
@@ -216,7 +216,7 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
     }
 }
 
-impl Asked {
+impl RequestArgs {
     fn api(&self) -> Api {
         Api { addresses: self.server.addresses(), timeout: self.timeout }
     }
@@ -307,7 +307,7 @@ impl Asked {
     }
 }
 
-impl Named {
+impl MemberArgs {
     async fn find(&self) -> Result<quire_client::NodeInfo> {
         find(&self.asked.client()?, &self.member).await
     }

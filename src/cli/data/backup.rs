@@ -37,7 +37,7 @@ pub(crate) struct BackupArgs {
     #[command(subcommand)]
     command: Option<BackupCommand>,
     #[command(flatten)]
-    which: Which,
+    which: Selection,
     /// Copy from this member instead of the leader
     #[arg(long, value_name = "ADDRESS")]
     at: Option<String>,
@@ -77,7 +77,7 @@ enum ScheduleCommand {
     /// Add a schedule, or change one; the first backup is made at once
     Add {
         #[command(flatten)]
-        which: Which,
+        which: Selection,
         /// Time between two backups, such as 1h
         #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
         every: Duration,
@@ -92,12 +92,12 @@ enum ScheduleCommand {
         mode: Mode,
     },
     /// Remove a schedule; its backups stay
-    Remove(Which),
+    Remove(Selection),
 }
 
 // clap cannot leave out the first of two arguments if options may stand between them.
 #[derive(Clone, Debug, Args)]
-pub(crate) struct Which {
+pub(crate) struct Selection {
     /// Every database, instead of a name
     #[arg(long)]
     all: bool,
@@ -107,7 +107,7 @@ pub(crate) struct Which {
     place: Option<String>,
 }
 
-impl Which {
+impl Selection {
     /// Returns the database, or `None` for all, and the place.
     pub(crate) fn split(&self) -> Result<(Option<&str>, &str), CommandError> {
         match (self.all, self.database.as_deref(), self.place.as_deref()) {

@@ -1,4 +1,5 @@
-//! `quire projections`: shows and steers the projections of an application that uses `quire-events`.
+//! `quire projections`: shows and steers the projections of an application that uses
+//! `quire-events`.
 //!
 //! *Invariant*: the command runs no handler. It records a request, and the application's projectors
 //! do the work. So ending the command does not end a rebuild.
@@ -20,7 +21,7 @@ use crate::cli::process::say;
 use crate::cli::table::{Mode, Output};
 
 /// Pause between two looks at a rebuild.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ProjectionsArgs {
@@ -173,6 +174,6 @@ async fn follow(db: &dyn Database, name: &str, generation: u64, patience: Durati
             "no projector builds {name} now: the rebuild goes on when the application runs one"
         );
         // A look at many aggregates is slow. The rebuild gets most of the database's time.
-        tokio::time::sleep(LOOK.max(4 * begun.elapsed())).await;
+        tokio::time::sleep(POLL_INTERVAL.max(4 * begun.elapsed())).await;
     }
 }

@@ -14,7 +14,7 @@ use crate::backup::{BackupReader, Header, Place, archive};
 use quire_base::DatabaseName;
 use quire_client::{Client, ImportTarget};
 
-use super::backup::{LAYOUT, Which, cluster_name};
+use super::backup::{LAYOUT, Selection, cluster_name};
 use super::database::{ClusterArgs, granted_on, look_up};
 use super::import::{UNCHANGED, unless_interrupted, upload};
 use crate::cli::process::{CommandError, say};
@@ -35,7 +35,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long)]
     no_check: bool,
     #[command(flatten)]
-    which: Which,
+    which: Selection,
 }
 
 pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CommandError> {

@@ -1,6 +1,6 @@
 //! Identity of a node: `node.toml` in its data directory. The id is fixed once the node belongs to
-//! a cluster. After that, only a recovery from a lost quorum ([`crate::node::recovery::offline`]) changes the
-//! cluster's id. The stored address is the node's address at its last start.
+//! a cluster. After that, only a recovery from a lost quorum ([`crate::node::recovery::offline`])
+//! changes the cluster's id. The stored address is the node's address at its last start.
 //!
 //! The file's last line is a checksum, because a damaged id would let the node vote in another
 //! node's name. That line is a TOML comment, so that earlier builds can read the file. Files of
@@ -64,7 +64,8 @@ pub struct StoredIdentity {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub founding: bool,
     /// After a recovery on this node: members of the old cluster that were not told yet that their
-    /// cluster has ended ([`crate::node::recovery::ended`]). An entry without an address only names such a cluster.
+    /// cluster has ended ([`crate::node::recovery::ended`]). An entry without an address only names
+    /// such a cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_members: Vec<String>,
     /// Address of the new cluster, if a recovery on another node has replaced this node's cluster.

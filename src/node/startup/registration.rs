@@ -59,7 +59,7 @@ pub(crate) async fn found(
 }
 
 /// State of the task that keeps this node listed in its cluster.
-pub(crate) struct Belonging {
+pub(crate) struct Registration {
     pub id: NodeId,
     /// This node's address for the membership.
     pub address: String,
@@ -76,7 +76,7 @@ pub(crate) struct Belonging {
     pub log: Log,
 }
 
-impl Belonging {
+impl Registration {
     pub(crate) async fn keep(mut self, mut stopping: watch::Receiver<bool>) {
         let network = self.network.clone();
         let promises = network.promises();

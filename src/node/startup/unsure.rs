@@ -36,10 +36,10 @@ const ANSWER_MAX: Duration = Duration::from_secs(1);
 const ASK_PAUSE: Duration = Duration::from_millis(200);
 
 /// Interval between two checks of the own log.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Time that the node waits for a voter before it gives its vote up. The voter may be starting too.
-const PATIENCE: Duration = Duration::from_secs(3);
+const VOTER_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// Interval at which the stamp is renewed while the log changes.
 const RENEW_EVERY: Duration = Duration::from_secs(1);
@@ -163,7 +163,7 @@ impl Verification {
                     said.clone_from(&waits);
                 }
                 trust.advance(Certainty::Unsure, Some(waits));
-                if began.elapsed() > PATIENCE && self.has_leader(&addresses).await {
+                if began.elapsed() > VOTER_WAIT_MAX && self.has_leader(&addresses).await {
                     self.fall_silent().await;
                 }
             }
@@ -248,7 +248,7 @@ impl Verification {
                          for a leader that has them. If none is elected, see `quire cluster recover`";
             trust.advance(Certainty::Above(floor), is_behind.then(|| waits.to_owned()));
             self.member.core().set_unsure(is_behind);
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

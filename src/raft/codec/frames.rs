@@ -2,8 +2,8 @@
 //! of frames to write. The layout is in docs/format.md, "Peer frames".
 //!
 //! A frame is a header of 9 bytes and a body. The header holds the body's length, the kind, and the
-//! CRC32C of kind and body. [`super::messages`] encodes bodies. [`crate::raft::transport::connection`] reads and
-//! writes sockets.
+//! CRC32C of kind and body. [`super::messages`] encodes bodies.
+//! [`crate::raft::transport::connection`] reads and writes sockets.
 //!
 //! *Invariant*: this module does no I/O, and arbitrary bytes never make it panic. A body is used
 //! only after its checksum was verified.
@@ -375,7 +375,8 @@ impl Admission {
         self.encode_with_claim(&[])
     }
 
-    /// Returns the claim ([`crate::raft::history`]) in the body of an admission. Empty if there is none.
+    /// Returns the claim ([`crate::raft::history`]) in the body of an admission. Empty if there is
+    /// none.
     pub(crate) fn claim_in(body: &Bytes) -> Bytes {
         body.slice(ADMITTED_BYTES.min(body.len())..)
     }

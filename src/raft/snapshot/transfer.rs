@@ -1,4 +1,4 @@
-//! Transfers a snapshot over a connection, from a source to a sink of [`super`].
+//! Transfers a snapshot over a connection, from a source to a sink.
 //! docs/format.md shows the exchange under "Peer frames".
 //!
 //! The sender first lists the databases (the *offer*). Then it handles their pages in *blocks* of

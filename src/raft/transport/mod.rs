@@ -1,5 +1,5 @@
 //! Traffic between nodes. `network` sends requests through `append` and `calls`, and `peers`
-//! answers them. Both sides run on a `connection`.
+//! answers them. Both sides run on a `connection`. `terms` confirms leadership for reads.
 
 pub(crate) mod append;
 pub(crate) mod calls;

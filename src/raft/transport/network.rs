@@ -1,7 +1,8 @@
 //! openraft's network. Appends use pipelined connections ([`super::append`]). Votes and leadership
 //! transfers use the shared request connection of each peer ([`super::calls`]). Each snapshot uses
-//! its own connection ([`crate::raft::snapshot::transfer`]). Heartbeats and replication have separate append
-//! connections, so a large batch cannot delay the heartbeats that renew the leader's lease.
+//! its own connection ([`crate::raft::snapshot::transfer`]). Heartbeats and replication have
+//! separate append connections, so a large batch cannot delay the heartbeats that renew the
+//! leader's lease.
 //!
 //! This module never retries. It reports a peer that it cannot reach as `Unreachable`, and openraft
 //! tries again after a pause.

@@ -4,9 +4,9 @@
 //! Appends go to consensus as they arrive, without waiting for earlier ones. They are answered in
 //! order, each when its entries are on disk. Other requests are answered in any order. This node
 //! refuses votes, pre-votes and leadership transfers while a lease that it granted before its
-//! restart may still be valid. While the node is silent ([`crate::raft::promises`]), it refuses these
-//! three kinds of request too, and acknowledges no append. [`crate::raft::trust`] has the rules for a
-//! node that may run on an older copy.
+//! restart may still be valid. While the node is silent ([`crate::raft::promises`]), it refuses
+//! these three kinds of request too, and acknowledges no append. [`crate::raft::trust`] has the
+//! rules for a node that may run on an older copy.
 //!
 //! *Invariant*: requests reach consensus only from connections that passed the handshake and sent
 //! the cluster's id in it. No request for a vote reaches consensus while this node belongs to no

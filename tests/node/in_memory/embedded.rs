@@ -217,11 +217,11 @@ async fn subprocess_a_node_gets_many_databases() {
     node.stop().await;
 }
 
-/// Waits until this process uses at most `more` threads and descriptors above `before`.
-async fn released(before: (usize, usize), more: usize) {
+/// Waits until this process uses no more threads and descriptors than `before`.
+async fn released(before: (usize, usize)) {
     let is_back = || {
         let (threads, files) = used();
-        threads <= before.0 + more && files <= before.1 + more
+        threads <= before.0 && files <= before.1
     };
     until(&format!("threads and files to be {before:?}"), is_back).await;
 }
@@ -361,7 +361,7 @@ async fn subprocess_a_leader_comes_and_goes() {
             disturbing.abort();
             let _ = disturbing.await;
         }
-        released(before, 0).await;
+        released(before).await;
         drop(TcpListener::bind(&address).unwrap());
     }
 

@@ -1,5 +1,5 @@
-//! `quire user export` and `quire user import`: one file with the users, roles, tokens and schedules
-//! of a cluster. Backups hold only databases.
+//! `quire user export` and `quire user import`: one file with the users, roles, tokens and
+//! schedules of a cluster. Backups hold only databases.
 //!
 //! *Invariant*: the file appears whole or not at all, and only its owner can read it. An import
 //! can be repeated.
