@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use super::roles::Targets;
-
 #[derive(Clone, Debug)]
 pub struct MemberOptions {
     /// Longest wait for the write slot.
@@ -43,4 +41,11 @@ pub struct RoleOptions {
     pub targets: Targets,
     /// Time without an answer after which a member counts as offline.
     pub offline_after: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Targets {
+    /// Number of voters, which is odd.
+    pub voters: usize,
+    pub standbys: usize,
 }

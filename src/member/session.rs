@@ -5,27 +5,26 @@
 //! transaction is open. It keeps that connection afterwards if the client has set state on it (a
 //! temp table, `PRAGMA foreign_keys = ..`).
 //!
-//! A version above applied that a statement read or made is a *debt* ([`Debts`]). To *settle* a
-//! debt is to wait until its version is applied. If the version is dropped instead, an error
-//! replaces the answer.
+//! An answer waits until the pending versions that its statements read or made are applied
+//! ([`PendingVersions`]). If such a version is dropped instead, an error replaces the answer.
 //!
 //! A query writes its rows to a *sink* ([`RowSink`]). A large result is read in *slices*, each of
 //! which fills the sink. [`Session::query`] returns [`Answer::More`] when the sink is full, and
 //! [`Session::next_rows`] reads the next slice. Between slices no thread is held.
 //!
-//! *Invariant*: no answer leaves before its debts are settled. After every statement, also a failed
-//! one, SQLite's autocommit flag decides if the session keeps its slot and connection. Only the
-//! holder of the write slot can use the slot's connection.
+//! *Invariant*: no answer leaves before its versions are applied. After every statement, also a
+//! failed one, SQLite's autocommit flag decides if the session keeps its slot and connection. Only
+//! the holder of the write slot can use the slot's connection.
 
-mod aside;
 mod batch;
-mod believed;
-mod debts;
+mod client_transaction;
 mod departure;
 mod describe;
 mod idle;
 mod keys;
+mod offload;
 mod once;
+mod pending;
 mod reader;
 mod route;
 mod slot;
@@ -46,13 +45,13 @@ use quire_base::{Freshness, Permission, limits};
 use quire_client::wire::code;
 
 use super::database::{Borrowed, Database};
-use super::places::Place;
+use super::executor::InlinePermit;
 use super::write::SlotGuard;
 use super::{Failure, Member};
-use believed::{ClientTransaction, leaves_none};
-use debts::Debts;
+use client_transaction::{ClientTransaction, leaves_none};
 use keys::TransactionKeys;
 use once::OnceTransaction;
+use pending::PendingVersions;
 use route::Kind;
 use work::Work;
 
@@ -94,7 +93,7 @@ pub enum Answer<S> {
 
 /// Connection on which a statement runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Where {
+enum Route {
     Reader,
     Slot,
     Own,
@@ -103,7 +102,7 @@ enum Where {
 enum Attempt<S> {
     Answer(Answer<S>),
     /// The statement has not run: SQLite says that it needs another connection.
-    Elsewhere(Where, Work<S>),
+    Elsewhere(Route, Work<S>),
 }
 
 /// A session's own connection. `borrowed` is declared first, so that a drop closes the connection
@@ -136,7 +135,7 @@ pub struct Session {
     /// Set by [`Session::serve_single_request`].
     is_single_request: bool,
     busy_timeout: Duration,
-    believed: ClientTransaction,
+    client_transaction: ClientTransaction,
     /// Set after state of the client (temp tables, pragmas) was lost with its connection.
     state_lost: bool,
     /// Set after a transaction failed with `SQLITE_BUSY_SNAPSHOT`, because another session wrote
@@ -172,7 +171,7 @@ impl Session {
             keys: TransactionKeys::default(),
             is_single_request: false,
             busy_timeout,
-            believed: ClientTransaction::default(),
+            client_transaction: ClientTransaction::default(),
             state_lost: false,
             begins_with_slot: false,
             is_long: false,
@@ -203,7 +202,7 @@ impl Session {
     /// True when the client has begun a transaction and not ended it. The node may have rolled that
     /// transaction back.
     pub fn client_has_transaction(&self) -> bool {
-        !self.believed.is_none()
+        !self.client_transaction.is_none()
     }
 
     /// Returns the name under which the session has opened its database.
@@ -297,7 +296,7 @@ impl Session {
         }
         tracing::warn!(database = %self.database.store().name(),
             "a transaction was rolled back because {why}");
-        self.believed.end(why);
+        self.client_transaction.end(why);
         self.roll_back();
         true
     }
@@ -305,7 +304,7 @@ impl Session {
     /// Sets the reason that the client gets if an operator's interrupt has ended its transaction.
     /// Returns true if the node has ended the transaction.
     pub fn explain_interrupt(&mut self, why: &str) -> bool {
-        self.believed.explain(why)
+        self.client_transaction.explain(why)
     }
 
     /// Runs all statements of `sql` until one fails. Each statement takes as many values from
@@ -317,12 +316,13 @@ impl Session {
         params: Vec<Value>,
         cancel: &Cancel,
     ) -> Result<Ran, Failure> {
-        let (mut debts, outside) = (Debts::default(), self.believed.is_none());
+        let (mut pending, outside) =
+            (PendingVersions::default(), self.client_transaction.is_none());
         let result = match self.check_request(sql) {
-            Ok(()) => self.exec_all(sql, params, cancel, &mut debts).await,
+            Ok(()) => self.exec_all(sql, params, cancel, &mut pending).await,
             Err(failure) => Err(failure),
         };
-        match self.finish(result, debts).await {
+        match self.finish(result, pending).await {
             Ok(ran) => Ok(self.with_counters(ran)),
             Err(failure) => Err(self.after_failure(leaves_none(sql, outside), failure)),
         }
@@ -333,22 +333,16 @@ impl Session {
         sql: &str,
         params: Vec<Value>,
         cancel: &Cancel,
-        debts: &mut Debts,
+        pending: &mut PendingVersions,
     ) -> Result<Ran, Failure> {
         let mut ran = Ran::default();
         if sql::is_blank(sql) && !params.is_empty() {
             return Err(Failure::BindParameters);
         }
         if let Ok(single) = only_statement(sql) {
-            let work = Work::new(
-                single,
-                params,
-                Surplus::Refused,
-                self.request,
-                cancel,
-                NoRows::of(single),
-            );
-            return self.run(work, debts).await.map(|answer| answer.ran());
+            let sink = NoRows::of(single);
+            let work = Work::new(single, params, Surplus::Refused, self.request, cancel, sink);
+            return self.run(work, pending).await.map(|answer| answer.ran());
         }
         let (mut pieces, mut params) = (sql::pieces(sql).peekable(), params.into_iter());
         while let Some(piece) = pieces.next() {
@@ -361,7 +355,7 @@ impl Session {
             if self.is_overdue() {
                 self.expire(WAITED_TOO_LONG);
             }
-            ran = self.run(work, debts).await?.ran();
+            ran = self.run(work, pending).await?.ran();
         }
         Ok(ran)
     }
@@ -374,7 +368,7 @@ impl Session {
         cancel: &Cancel,
         sink: S,
     ) -> Result<Answer<S>, Failure> {
-        let outside = self.believed.is_none();
+        let outside = self.client_transaction.is_none();
         let checked = self.check_query(sql);
         let request = self.request;
         let work = checked.map(|statement| {
@@ -390,12 +384,12 @@ impl Session {
         &mut self,
         work: Result<Work<S>, Failure>,
     ) -> Result<Answer<S>, Failure> {
-        let mut debts = Debts::default();
+        let mut pending = PendingVersions::default();
         let result = match work {
-            Ok(work) => self.run(work, &mut debts).await,
+            Ok(work) => self.run(work, &mut pending).await,
             Err(failure) => Err(failure),
         };
-        self.finish(result, debts).await
+        self.finish(result, pending).await
     }
 
     /// Reads the next slice after [`Answer::More`].
@@ -412,37 +406,36 @@ impl Session {
             },
             None => Err(Failure::Stopped("no query is in progress on this connection".to_owned())),
         };
-        let result = self.finish(result, Debts::default()).await;
+        let result = self.finish(result, PendingVersions::default()).await;
         result.map_err(|failure| self.after_failure(false, failure))
     }
 
-    /// Settles the debts of a result, then returns the result. Returns an error instead if the
-    /// debts cannot be settled.
+    /// Returns `result` once its pending versions are applied, or an error if that wait fails.
     async fn finish<T>(
         &mut self,
         result: Result<T, Failure>,
-        mut debts: Debts,
+        mut pending: PendingVersions,
     ) -> Result<T, Failure> {
         // A request id is valid for one request only.
         self.request = None;
         if let Some(own) = &self.own {
-            // A statement that was only prepared can leave debts, too.
-            debts.add(Debts::of(&own.borrowed.connection));
+            // A statement that was only prepared can see pending versions, too.
+            pending.add(PendingVersions::of(&own.borrowed.connection));
         }
-        let settled = match debts.is_empty() {
+        let applied = match pending.is_empty() {
             true => Ok(()),
-            false => debts.settle(&self.member, self.database.store(), self.level).await,
+            false => pending.wait_applied(&self.member, self.database.store(), self.level).await,
         };
-        self.abandon_unsettled(&settled);
+        self.abandon_unless_applied(&applied);
         self.follow_transaction(result.is_err());
-        settled.and(result).map_err(|failure| debts.for_client(failure))
+        applied.and(result).map_err(|failure| pending.for_client(failure))
     }
 
-    /// Ends the open transaction if its debts could not be settled. The connection reports each
-    /// debt only once. If the transaction stayed open, its later answers would not wait for these
-    /// versions, and could show uncommitted data.
-    fn abandon_unsettled(&mut self, settled: &Result<(), Failure>) {
-        if settled.is_err() && self.in_transaction() {
+    /// Ends the open transaction if the wait for its versions failed. The connection reports each
+    /// version only once. If the transaction stayed open, its later answers would not wait for
+    /// these versions, and could show uncommitted data.
+    fn abandon_unless_applied(&mut self, applied: &Result<(), Failure>) {
+        if applied.is_err() && self.in_transaction() {
             self.drop_own();
         }
     }
@@ -454,7 +447,7 @@ impl Session {
         (self.own, self.keeps, self.once, self.reading) = (None, false, None, None);
         self.is_exempt = false;
         let why = self.database.departure();
-        self.believed.end(why.as_deref().unwrap_or("the leadership changed"));
+        self.client_transaction.end(why.as_deref().unwrap_or("the leadership changed"));
     }
 
     /// Checks that `sql` is one statement, and that it may carry the request id, if any.
@@ -471,36 +464,36 @@ impl Session {
     async fn run<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Work<S>,
-        debts: &mut Debts,
+        pending: &mut PendingVersions,
     ) -> Result<Answer<S>, Failure> {
         self.leave_old_epoch()?;
-        if !self.believed.admit(&work.sql)? {
+        if !self.client_transaction.admit(&work.sql)? {
             return Ok(Answer::Done(Ran::default(), work.sink));
         }
-        let mut place = if self.own.is_some() {
-            Where::Own
+        let mut route = if self.own.is_some() {
+            Route::Own
         } else {
-            self.follow_replacement(debts)?;
+            self.follow_replacement(pending)?;
             match work.kind {
-                Kind::Own => Where::Own,
-                Kind::Write => Where::Slot,
-                Kind::ProbablyRead => Where::Reader,
+                Kind::Own => Route::Own,
+                Kind::Write => Route::Slot,
+                Kind::ProbablyRead => Route::Reader,
             }
         };
         loop {
-            let next = match place {
-                Where::Reader => self.run_on_reader(work, debts).await?,
+            let next = match route {
+                Route::Reader => self.run_on_reader(work, pending).await?,
                 // A reader may write its temporary tables. That needs no slot.
-                Where::Slot if self.permission == Permission::Read => {
-                    Attempt::Elsewhere(Where::Own, work)
+                Route::Slot if self.permission == Permission::Read => {
+                    Attempt::Elsewhere(Route::Own, work)
                 }
                 // These two futures are large. The boxes keep the future of a short read small.
-                Where::Slot => Box::pin(self.run_in_slot(work, debts)).await?,
-                Where::Own => return Box::pin(self.run_following_keys(work, debts)).await,
+                Route::Slot => Box::pin(self.run_in_slot(work, pending)).await?,
+                Route::Own => return Box::pin(self.run_following_keys(work, pending)).await,
             };
             match next {
                 Attempt::Answer(answer) => return Ok(answer),
-                Attempt::Elsewhere(to, back) => (place, work) = (to, back),
+                Attempt::Elsewhere(to, back) => (route, work) = (to, back),
             }
         }
     }
@@ -508,15 +501,15 @@ impl Session {
     async fn run_in_slot<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Work<S>,
-        debts: &mut Debts,
+        pending: &mut PendingVersions,
     ) -> Result<Attempt<S>, Failure> {
-        self.room(&work.cancel).await?;
+        self.wait_for_window(&work.cancel).await?;
         let slot = self.wait_for_slot(&work.cancel).await?;
         let lent = slot.connection(&self.account, self.permission);
         let (epoch, connection) = lent.ok_or(Failure::NotLeader)?;
         connection.set_last_insert_rowid(self.counters.last_insert_rowid);
-        let quick = match self.place_for(&work) {
-            Some(_place) if work.is_small() => {
+        let quick = match self.inline_permit(&work) {
+            Some(_permit) if work.is_small() => {
                 let began = self.member.env().clock.monotonic();
                 let done = work.try_short_write(&connection);
                 self.note_held_up(&work, began);
@@ -538,16 +531,16 @@ impl Session {
                     slot.keep_warm(epoch, connection);
                     (done, (work, clock.monotonic().saturating_sub(began)))
                 };
-                let (done, (work, took)) = self.write_aside(&cancel, write).await?;
+                let (done, (work, took)) = self.offload_write(&cancel, write).await?;
                 self.note_short(took, || work.shape());
                 (work, done)
             }
         };
         self.database.wake_proposer();
         if done.needs_own_connection {
-            return Ok(Attempt::Elsewhere(Where::Own, work));
+            return Ok(Attempt::Elsewhere(Route::Own, work));
         }
-        debts.add(done.debts);
+        pending.add(done.pending);
         self.count(&work.sql, done.ran);
         Ok(Attempt::Answer(Answer::Done(done.result?, work.sink)))
     }
@@ -555,20 +548,20 @@ impl Session {
     async fn run_on_own<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Work<S>,
-        debts: &mut Debts,
+        pending: &mut PendingVersions,
     ) -> Result<Answer<S>, Failure> {
-        let writes = self.prepare_own(&work, debts).await?;
+        let writes = self.prepare_own(&work, pending).await?;
         let (begins, commits) = (work.verb == Verb::Begin, work.verb == Verb::Commit);
         if begins {
-            self.begin_once(debts)?;
+            self.begin_once(pending)?;
         }
         if commits {
             self.remember_transaction()?;
         }
         let Some(own) = self.own.take() else { return Err(Failure::NotLeader) };
         if !writes && work.kind == Kind::ProbablyRead {
-            let quick = match self.member.places.take() {
-                Some(_place) => work.try_short_read(&own.borrowed.connection),
+            let quick = match self.member.executor.try_inline() {
+                Some(_permit) => work.try_short_read(&own.borrowed.connection),
                 None => None,
             };
             let Some(ran) = quick else {
@@ -576,7 +569,7 @@ impl Session {
                 return Box::pin(self.read_own(own, Some(query), &cancel, sink)).await;
             };
             self.own = Some(own);
-            self.after_own(&work.sql, ran.as_ref().err(), debts);
+            self.after_own(&work.sql, ran.as_ref().err(), pending);
             return Ok(Answer::Done(ran?, work.sink));
         }
         work.request = work.request.filter(|_| writes && !begins);
@@ -594,22 +587,22 @@ impl Session {
             let done = work.write(&own.borrowed.connection);
             (done, (own, work, clock.monotonic().saturating_sub(began)))
         };
-        let here = match self.member.places.take().filter(|_| is_quick) {
-            Some(_place) => Ok(write()),
+        let here = match self.member.executor.try_inline().filter(|_| is_quick) {
+            Some(_permit) => Ok(write()),
             None => Err(write),
         };
         let (done, (own, work, took)) = match here {
             Ok(written) => written,
-            Err(write) => self.write_aside(&cancel, write).await?,
+            Err(write) => self.offload_write(&cancel, write).await?,
         };
         self.own = Some(own);
         let was_quick = took <= limits::SHORT_STATEMENT_MAX;
         self.is_long |= !was_quick;
         self.database.note_quick(shape, was_quick && done.result.is_ok());
-        debts.add(done.debts);
+        pending.add(done.pending);
         self.count(&work.sql, done.ran);
         self.after_once(work.request.is_some(), commits);
-        self.after_own(&work.sql, done.result.as_ref().err(), debts);
+        self.after_own(&work.sql, done.result.as_ref().err(), pending);
         if writes && self.own.as_ref().is_some_and(|own| !own.borrowed.connection.is_writing()) {
             // The statement changed only a temp table, or failed early.
             self.give_back_slot();
@@ -617,18 +610,18 @@ impl Session {
         Ok(Answer::Done(done.result?, work.sink))
     }
 
-    /// Updates the session's settings and transaction state, and `debts`, after a statement on the
-    /// own connection.
-    fn after_own(&mut self, sql: &str, error: Option<&SqlError>, debts: &mut Debts) {
+    /// Updates the session's settings and transaction state, and `pending`, after a statement on
+    /// the own connection.
+    fn after_own(&mut self, sql: &str, error: Option<&SqlError>, pending: &mut PendingVersions) {
         self.follow_settings();
         let Some(own) = &self.own else { return };
-        debts.add(Debts::of(&own.borrowed.connection));
-        if debts.any_published() {
+        pending.add(PendingVersions::of(&own.borrowed.connection));
+        if pending.any_published() {
             self.database.wake_proposer();
         }
         let overtaken = error.is_some_and(|error| error.code == ffi::SQLITE_BUSY_SNAPSHOT);
         self.begins_with_slot |= overtaken;
-        self.believed.follow(sql, self.in_transaction(), error);
+        self.client_transaction.follow(sql, self.in_transaction(), error);
         if !self.in_transaction() {
             if error.is_none() && Verb::of(sql) == Verb::Commit {
                 // Return the connection now, so that the next writer can use it while this answer
@@ -690,10 +683,9 @@ impl Session {
             return;
         }
         if !self.in_transaction() {
-            // `believed` is the transaction as the client sees it. After a COMMIT or ROLLBACK,
-            // `after_own` has already closed `believed`. So if `believed` is still open, a failed
-            // statement has ended the transaction.
-            self.believed.end("a statement in it failed");
+            // After a COMMIT or ROLLBACK, `after_own` has already closed the client's transaction.
+            // So if that is still open, a failed statement has ended the transaction.
+            self.client_transaction.end("a statement in it failed");
             self.once = None;
             if self.own.is_some() {
                 self.give_back();
@@ -705,10 +697,14 @@ impl Session {
         }
     }
 
-    /// Takes a place to run `work` on this thread, which also serves sockets. Returns `None` if no
-    /// place is free, or if the statement is marked as slow.
-    fn place_for<S: RowSink>(&self, work: &Work<S>) -> Option<Place<'_>> {
-        if self.database.is_slow(|| work.shape()) { None } else { self.member.places.take() }
+    /// Takes a permit to run `work` on this thread, which also serves sockets. Returns `None` if no
+    /// permit is free, or if the statement is marked as slow.
+    fn inline_permit<S: RowSink>(&self, work: &Work<S>) -> Option<InlinePermit<'_>> {
+        if self.database.is_slow(|| work.shape()) {
+            None
+        } else {
+            self.member.executor.try_inline()
+        }
     }
 
     /// Marks the statement as slow if it blocked this thread for too long. That can happen despite

@@ -216,7 +216,7 @@ fn no_circle_of_imports_has_more_than_four_files() {
     let modules: BTreeSet<&str> = all.0.keys().copied().collect();
     let mut reaches: BTreeMap<&str, BTreeSet<&str>> =
         modules.iter().map(|module| (*module, all.used_by(module))).collect();
-    assert!(reaches["src/member/lead"].contains("src/member"));
+    assert!(reaches["src/member/leader/lead"].contains("src/member/leader"));
     assert!(reaches["src/cli"].contains("src/cli/logging"), "a path without a `use` was missed");
     assert!(reaches["src/server/gateway"].contains("src/server/request"));
     for via in &modules {
@@ -231,4 +231,27 @@ fn no_circle_of_imports_has_more_than_four_files() {
     let large: BTreeSet<Vec<_>> =
         modules.iter().copied().map(circle).filter(|circle: &Vec<_>| circle.len() > 4).collect();
     assert!(large.is_empty(), "{large:#?}");
+}
+
+/// The order of the parts is that of the table in `src/member/mod.rs`.
+#[test]
+fn a_part_of_the_member_uses_only_parts_before_it() {
+    let sources = sources();
+    let all = Modules::of(&sources);
+    let root = sources.iter().find(|source| source.path == "src/member/mod.rs").unwrap();
+    let cells = root.text.lines().filter_map(|line| line.strip_prefix("//! |")?.split('|').next());
+    let parts: Vec<&str> = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();
+    assert!(parts.ends_with(&["facade", "session", "system"]), "only sessions need `Member`");
+    let rank = |module: &str| {
+        let part = module.strip_prefix("src/member/")?.split('/').next()?;
+        let rank = parts.iter().position(|known| *known == part);
+        Some(rank.unwrap_or_else(|| panic!("the table of parts lacks {part}")))
+    };
+    assert!(all.used_by("src/member/session").contains("src/member/facade"));
+    let mut wrong = Vec::new();
+    for module in all.0.keys().filter(|module| rank(module).is_some()) {
+        let later = all.used_by(module).into_iter().filter(|used| rank(used) > rank(module));
+        wrong.extend(later.map(|used| format!("{module} uses {used}")));
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }

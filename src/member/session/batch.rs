@@ -20,7 +20,7 @@ impl Session {
         cancel: &Cancel,
         sink: S,
     ) -> Result<Answer<S>, Failure> {
-        let outside = self.believed.is_none();
+        let outside = self.client_transaction.is_none();
         let checked = self.check_batch(&statements);
         let request = self.request;
         let work = checked.map(|()| Work::batch(statements, request, cancel, sink));

@@ -12,16 +12,16 @@ use rusqlite::ffi;
 use super::super::Failure;
 use super::super::database::Database;
 use super::Session;
-use super::debts::Debts;
+use super::pending::PendingVersions;
 
 impl Session {
     /// Switches to the store that has the session's name now. A snapshot, a repair, an import or a
     /// renaming may have changed it. Must not be called while the session has its own connection.
-    /// `debts` are those of the request's earlier statements.
+    /// `pending` has the versions of the request's earlier statements.
     #[inline]
-    pub(super) fn follow_replacement(&mut self, debts: &Debts) -> Result<(), Failure> {
+    pub(super) fn follow_replacement(&mut self, pending: &PendingVersions) -> Result<(), Failure> {
         if self.database.is_outdated() {
-            if !debts.is_unused() {
+            if !pending.is_unused() {
                 // The statements of one request must not run in two databases.
                 return Err(Failure::NotLeader);
             }
@@ -43,13 +43,13 @@ impl Session {
                         tables";
             return Err(Failure::Refused(text.to_owned()));
         }
-        self.follow_replacement(&Debts::default())?;
+        self.follow_replacement(&PendingVersions::default())?;
         Ok(self.database.clone())
     }
 
     /// Returns true if the session has neither a transaction nor a connection of its own.
     pub fn is_plain(&self) -> bool {
-        self.own.is_none() && self.believed.is_none()
+        self.own.is_none() && self.client_transaction.is_none()
     }
 
     /// Returns true if a statement failed only because its store was replaced while it began.
@@ -67,8 +67,8 @@ impl Session {
         };
         let Some(why) = self.database.departure().filter(|_| is_caused) else { return failure };
         self.drop_own();
-        if !self.believed.is_none() {
-            return Failure::TransactionEnded(super::believed::ended_because(&why));
+        if !self.client_transaction.is_none() {
+            return Failure::TransactionEnded(super::client_transaction::ended_because(&why));
         }
         let has_successor = self.member.catalog().by_name(self.database.name()).is_some();
         match failure {

@@ -1,7 +1,7 @@
 //! Prepares statements without running them, to learn their parameters and whether they write.
 //!
 //! *Invariant*: preparing never blocks all threads that serve clients, although it can take
-//! seconds. It runs on such a thread only with a permit (a *place*), and there are fewer permits
+//! seconds. It runs on such a thread only with an inline permit, and there are fewer permits
 //! than threads. If no permit is free, it runs on a thread for SQL.
 
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use quire_base::sql;
 
 use super::super::Failure;
 use super::super::database::{Borrowed, Database};
-use super::debts::Debts;
+use super::pending::PendingVersions;
 use super::route::{Kind, begins_writing};
 use super::work::Work;
 use super::{Session, only_statement};
@@ -28,7 +28,7 @@ impl Session {
         let (statement, bytes) = (&Arc::from(first.text), first.start + first.text.len());
         self.leave_old_epoch()?;
         if self.own.is_none() {
-            self.follow_replacement(&Debts::default())?;
+            self.follow_replacement(&PendingVersions::default())?;
             let described = match self.describe_on_reader(statement).await {
                 // The error may come from an outdated schema: this node may have lost leadership
                 // without knowing it. So make sure that this node's data is fresh enough for the
@@ -50,11 +50,11 @@ impl Session {
         let described = self.describe_on_own(statement).await?;
         let borrowed = &self.own.as_ref().ok_or(Failure::NotLeader)?.borrowed;
         self.keeps |= borrowed.connection.has_client_state();
-        let mut debts = Debts::of_description(&borrowed.connection);
-        let settled = debts.settle(&self.member, self.database.store(), self.level).await;
-        self.abandon_unsettled(&settled);
-        self.follow_transaction(settled.is_err() || described.is_err());
-        settled?;
+        let mut pending = PendingVersions::of_description(&borrowed.connection);
+        let applied = pending.wait_applied(&self.member, self.database.store(), self.level).await;
+        self.abandon_unless_applied(&applied);
+        self.follow_transaction(applied.is_err() || described.is_err());
+        applied?;
         Ok((described?, bytes))
     }
 
@@ -85,7 +85,7 @@ impl Session {
             let told = borrowed.map(|it| it.connection.describe_columns(&statement, &mut sink));
             (told, sink, own.take(), pooled)
         };
-        let (told, sink, own, pooled) = self.here_or_aside(describe).await?;
+        let (told, sink, own, pooled) = self.inline_or_offload(describe).await?;
         self.own = own.or(self.own.take());
         match pooled {
             Some(pooled) if described.needs_own_connection => self.database.return_own(pooled),
@@ -137,7 +137,7 @@ impl Session {
     async fn describe_on_own(&mut self, statement: &Arc<str>) -> Result<Prepared, Failure> {
         let (own, statement) = (self.own.take().ok_or(Failure::NotLeader)?, statement.clone());
         let describe = move || (own.borrowed.connection.describe(&statement), own);
-        let (described, own) = self.here_or_aside(describe).await?;
+        let (described, own) = self.inline_or_offload(describe).await?;
         self.own = Some(own);
         Ok(described)
     }
@@ -149,15 +149,15 @@ impl Session {
     ) -> Result<(Prepared, Borrowed), Failure> {
         let reader = self.database.reader(&self.account, self.permission)?;
         let statement = statement.clone();
-        self.here_or_aside(move || (reader.connection.describe(&statement), reader)).await
+        self.inline_or_offload(move || (reader.connection.describe(&statement), reader)).await
     }
 
-    async fn here_or_aside<T: Send + 'static>(
+    async fn inline_or_offload<T: Send + 'static>(
         &mut self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Failure> {
-        match self.member.places.take() {
-            Some(_place) => Ok(work()),
+        match self.member.executor.try_inline() {
+            Some(_permit) => Ok(work()),
             None => {
                 // The box keeps the caller's future small for statements that never get here.
                 let done = Box::pin(self.member.env().executor.blocking(work)).await;

@@ -12,7 +12,7 @@ use crate::sqlite::{RowSink, SqlError, pragma};
 use quire_base::sql::Verb;
 
 use super::super::Failure;
-use super::debts::Debts;
+use super::pending::PendingVersions;
 use super::work::Work;
 use super::{Answer, Session};
 
@@ -32,18 +32,18 @@ impl Session {
     pub(super) async fn run_following_keys<S: RowSink + Send + 'static>(
         &mut self,
         work: Work<S>,
-        debts: &mut Debts,
+        pending: &mut PendingVersions,
     ) -> Result<Answer<S>, Failure> {
         if !self.in_transaction() {
             self.resume_keys()?;
             self.keys.has_worked = false;
-            return self.run_on_own(work, debts).await;
+            return self.run_on_own(work, pending).await;
         }
         let is_setting = work.verb == Verb::Pragma && pragma::is_setting(&work.sql);
         self.keys.has_worked |= !is_setting;
         let setting = is_setting.then(|| pragma::setting(&work.sql)).flatten();
         let wanted = setting.filter(|it| it.name() == pragma::FOREIGN_KEYS).map(|it| it.is_on);
-        let answer = self.run_on_own(work, debts).await?;
+        let answer = self.run_on_own(work, pending).await?;
         match wanted {
             // Keys that were off before BEGIN stay off, as in SQLite. Tools rely on that when they
             // run several migrations, each with a closing ON, in one transaction.

@@ -5,7 +5,6 @@
 //! *Invariant*: a request id belongs to the next statement only. A statement that cannot carry the
 //! id is refused and does not run.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::sqlite::{Request, Retention, Stored};
@@ -13,7 +12,7 @@ use quire_base::sql::{self, Verb};
 use quire_base::{Permission, RequestId, limits};
 
 use super::super::Failure;
-use super::debts::Debts;
+use super::pending::PendingVersions;
 use super::route::{Kind, kind_of};
 use super::{Session, only_statement};
 
@@ -53,7 +52,7 @@ impl Session {
             age,
             after,
             now: clock.monotonic(),
-            leads_since: Duration::from_millis(self.member.leads_since_ms.load(Ordering::Acquire)),
+            leads_since: self.member.leader.leads_since(),
             unix: clock.unix(),
             retention: Retention::default(),
         });
@@ -100,11 +99,11 @@ impl Session {
     /// Looks up the request id before BEGIN. If the transaction was already executed, returns an
     /// error with the stored result. The lookup runs outside the transaction, to avoid taking the
     /// transaction's snapshot early. COMMIT detects a duplicate that is committed after the lookup.
-    pub(super) fn begin_once(&mut self, debts: &mut Debts) -> Result<(), Failure> {
+    pub(super) fn begin_once(&mut self, pending: &mut PendingVersions) -> Result<(), Failure> {
         let (Some(request), Some(own)) = (self.request.take(), &self.own) else { return Ok(()) };
         let connection = &own.borrowed.connection;
         let found = connection.keeping_deferral(|| connection.find_request(&request));
-        debts.add(Debts::of(connection));
+        pending.add(PendingVersions::of(connection));
         match found? {
             None => {
                 self.once = Some(OnceTransaction { request, outcome: Some(Vec::new()) });

@@ -8,30 +8,30 @@ use quire_base::sql::Verb;
 
 use super::super::Failure;
 use super::super::database::Borrowed;
-use super::debts::Debts;
+use super::pending::PendingVersions;
 use super::work::Work;
-use super::{Answer, Attempt, Session, Where};
+use super::{Answer, Attempt, Route, Session};
 
 impl Session {
     pub(super) async fn run_on_reader<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Work<S>,
-        debts: &mut Debts,
+        pending: &mut PendingVersions,
     ) -> Result<Attempt<S>, Failure> {
         // A reader sees only applied versions. So wait until the changes of this request's earlier
         // statements are applied.
-        if !debts.is_empty() {
-            debts.settle(&self.member, self.database.store(), self.level).await?;
+        if !pending.is_empty() {
+            pending.wait_applied(&self.member, self.database.store(), self.level).await?;
         }
         self.member.check_level(self.level).await?;
         // While it waited, a follower may have applied a change of the database's name.
-        self.follow_replacement(debts)?;
+        self.follow_replacement(pending)?;
         // A SELECT without a request id is tried at once, because it cannot write. For any other
         // statement, SQLite is first asked if the statement belongs on a reader.
         let is_select = work.verb == Verb::Select && work.request.is_none();
         if is_select {
             let reader = self.database.reader(&self.account, self.permission)?;
-            match self.read_here(&mut work, &reader) {
+            match self.read_inline(&mut work, &reader) {
                 Some(ran) => return self.answer_short(work, reader, ran),
                 None => self.database.return_reader(reader),
             }
@@ -49,23 +49,23 @@ impl Session {
     ) -> Result<Attempt<S>, Failure> {
         let (described, reader) = self.reader_for(&work.sql).await?;
         let belongs = match described {
-            Ok(described) if described.needs_own_connection => Some(Where::Own),
-            Ok(described) if !described.readonly => Some(Where::Slot),
+            Ok(described) if described.needs_own_connection => Some(Route::Own),
+            Ok(described) if !described.readonly => Some(Route::Slot),
             Ok(_) => None,
             // This may be a retry of a request that has changed the schema, so that preparing fails
             // now. The slot's connection looks for the request's stored result before it prepares
             // the statement.
-            Err(_) if work.request.is_some() => Some(Where::Slot),
+            Err(_) if work.request.is_some() => Some(Route::Slot),
             Err(error) => {
                 self.database.return_reader(reader);
                 return Err(error.into());
             }
         };
-        if let Some(place) = belongs {
+        if let Some(route) = belongs {
             self.database.return_reader(reader);
-            return Ok(Attempt::Elsewhere(place, work));
+            return Ok(Attempt::Elsewhere(route, work));
         }
-        if may_be_short && let Some(ran) = self.read_here(&mut work, &reader) {
+        if may_be_short && let Some(ran) = self.read_inline(&mut work, &reader) {
             return self.answer_short(work, reader, ran);
         }
         let (query, cancel, sink) = work.into_query();
@@ -73,20 +73,20 @@ impl Session {
     }
 
     /// Runs the statement on this thread, which also serves sockets. Returns `None`, without any
-    /// effect, if the statement is slow, has many rows, or gets no permit from `place_for`.
-    fn read_here<S: RowSink>(
+    /// effect, if the statement is slow, has many rows, or gets no permit from `inline_permit`.
+    fn read_inline<S: RowSink>(
         &self,
         work: &mut Work<S>,
         reader: &Borrowed,
     ) -> Option<Result<Ran, SqlError>> {
-        let _place = self.place_for(work)?;
+        let _permit = self.inline_permit(work)?;
         let began = self.member.env().clock.monotonic();
         let ran = work.try_short_read(&reader.connection);
         self.note_held_up(work, began);
         ran
     }
 
-    /// Returns the reader to its pool, and turns the result of [`Session::read_here`] into an
+    /// Returns the reader to its pool, and turns the result of [`Session::read_inline`] into an
     /// answer.
     fn answer_short<S>(
         &mut self,
@@ -98,7 +98,7 @@ impl Session {
         self.busy_timeout = notes.busy_timeout.unwrap_or(self.busy_timeout);
         self.database.return_reader(reader);
         if ran.is_err() && notes.needs_own_connection {
-            return Ok(Attempt::Elsewhere(Where::Own, work));
+            return Ok(Attempt::Elsewhere(Route::Own, work));
         }
         Ok(Attempt::Answer(Answer::Done(ran?, work.sink)))
     }

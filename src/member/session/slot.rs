@@ -11,7 +11,7 @@ use quire_base::{Permission, limits};
 use super::super::Failure;
 use super::super::write::SlotGuard;
 use super::Session;
-use super::debts::Debts;
+use super::pending::PendingVersions;
 use super::route::begins_writing;
 use super::work::Work;
 
@@ -21,7 +21,7 @@ impl Session {
     pub(super) async fn prepare_own<S>(
         &mut self,
         work: &Work<S>,
-        debts: &mut Debts,
+        pending: &mut PendingVersions,
     ) -> Result<bool, Failure> {
         let only_reads = self.permission == Permission::Read;
         if only_reads && work.verb == Verb::Begin && begins_writing(&work.sql) {
@@ -30,7 +30,7 @@ impl Session {
         }
         if self.own.is_none() && work.verb == Verb::Begin && begins_writing(&work.sql) {
             self.begins_with_slot = false;
-            return self.take_slot(work.verb, &work.cancel, debts).await.map(|()| true);
+            return self.take_slot(work.verb, &work.cancel, pending).await.map(|()| true);
         }
         self.pin()?;
         let writes = self.will_write(work).await?;
@@ -38,12 +38,12 @@ impl Session {
         let after_refusal = work.verb == Verb::Begin && std::mem::take(&mut self.begins_with_slot);
         // The retry after `SQLITE_BUSY_SNAPSHOT` takes the slot at BEGIN. If the disks are full, it
         // begins without the slot instead of failing, because it might only read.
-        let takes_slot = writes || after_refusal && self.member.check_room().is_ok();
+        let takes_slot = writes || after_refusal && self.member.disk_space.check_writable().is_ok();
         let takes_slot = takes_slot && !only_reads;
         // An overtaken transaction reads a version below the head. SQLite refuses its writes, so
         // waiting for the slot would be useless.
         if takes_slot && own.slot.is_none() && !own.borrowed.connection.link().is_overtaken() {
-            self.take_slot(work.verb, &work.cancel, debts).await?;
+            self.take_slot(work.verb, &work.cancel, pending).await?;
         }
         Ok(writes)
     }
@@ -55,15 +55,15 @@ impl Session {
         &mut self,
         verb: Verb,
         cancel: &Cancel,
-        debts: &mut Debts,
+        pending: &mut PendingVersions,
     ) -> Result<(), Failure> {
-        self.room(cancel).await?;
+        self.wait_for_window(cancel).await?;
         let slot = self.wait_for_slot(cancel);
         // Checking the read level may need an answer from a quorum. The check runs during the wait
         // for the slot, so that it delays other sessions as little as possible.
         let checked = async {
             match verb {
-                Verb::Begin => debts.check_level(&self.member, self.level).await,
+                Verb::Begin => pending.check_level(&self.member, self.level).await,
                 _ => Ok(()),
             }
         };
@@ -97,9 +97,9 @@ impl Session {
         }
     }
 
-    pub(super) async fn room(&mut self, cancel: &Cancel) -> Result<(), Failure> {
+    pub(super) async fn wait_for_window(&mut self, cancel: &Cancel) -> Result<(), Failure> {
         self.member.leading_term()?;
-        self.member.check_room()?;
+        self.member.disk_space.check_writable()?;
         let (store, options) = (self.database.store(), self.member.options());
         loop {
             let (versions, bytes) = store.run_ahead();

@@ -12,7 +12,7 @@ use crate::sqlite::{
 };
 use quire_base::sql::{self, Verb};
 
-use super::debts::Debts;
+use super::pending::PendingVersions;
 use super::route::{Kind, kind_of};
 
 /// A write may run on a thread that serves sockets only if its text and parameters together have at
@@ -60,7 +60,7 @@ pub(crate) struct Done {
     /// Counters such as `changes()` after the statement, even if it failed. `None` if the statement
     /// was read-only or did not run.
     pub ran: Option<Ran>,
-    pub debts: Debts,
+    pub pending: PendingVersions,
     /// Set if the statement has not run, because it needs a connection of the session's own.
     pub needs_own_connection: bool,
 }
@@ -179,11 +179,11 @@ fn done(connection: &Connection, result: Result<Ran, SqlError>) -> Done {
     let needs_own_connection = result.is_err() && connection.notes().needs_own_connection;
     let failed = connection.take_ran();
     let ran = result.as_ref().ok().filter(|ran| ran.wrote).copied().or(failed);
-    let debts = Debts::of(connection);
+    let pending = PendingVersions::of(connection);
     Done {
         result,
         ran,
-        debts,
+        pending,
         needs_own_connection: needs_own_connection && connection.is_shared(),
     }
 }

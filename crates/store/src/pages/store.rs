@@ -468,7 +468,7 @@ impl Store {
     /// earlier log entries. Returns the new epoch.
     pub fn open_slot(&self, term: u64) -> u64 {
         if self.stage.lock().is_some() {
-            // The stage holds an incomplete delta. Tells the proposer (`member/propose.rs`), which
+            // The stage holds an incomplete delta. Tells the proposer (`leader/propose.rs`), which
             // then appends an entry that discards this delta on all members.
             self.note_outgoing();
         }
@@ -680,7 +680,7 @@ impl Store {
         state.wait(version)
     }
 
-    /// Lists this database for the proposer (`member/propose.rs`), which looks for new deltas.
+    /// Lists this database for the proposer (`leader/propose.rs`), which looks for new deltas.
     pub fn note_outgoing(&self) {
         self.node.outgoing.lock().insert(self.id());
     }

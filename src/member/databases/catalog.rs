@@ -1,0 +1,104 @@
+//! On the leader: creates, renames and drops databases. Each change is one log entry.
+//!
+//! *Invariant*: the first change of the catalog is proposed only if no answering member runs an
+//! earlier build, because such a member would refuse the entry and all later ones.
+
+use std::sync::Arc;
+
+use super::Databases;
+use super::database::Database;
+use crate::member::Failure;
+use crate::raft::{Outcome, command};
+use quire_base::DatabaseName;
+use quire_store::pages::{Change, PAGE_SIZE, Store};
+
+fn exists(name: &DatabaseName) -> Failure {
+    Failure::Refused(format!("the database {name} exists already"))
+}
+
+impl Databases {
+    /// Creates an empty database. Fails if the name is in use.
+    pub(crate) async fn create_database(&self, name: &DatabaseName) -> Result<(), Failure> {
+        let term = self.leader.leading_term()?;
+        if self.find_confirmed(name).await?.is_some() {
+            return Err(exists(name));
+        }
+        self.check_database_count()?;
+        match self.leader.propose(command::create(name, PAGE_SIZE), term).await? {
+            Outcome::Exists(_) => return Err(exists(name)),
+            // Lets sessions write that had an earlier database with this name open.
+            _ => drop(self.open_existing(name).await),
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn rename_database(
+        &self,
+        name: &DatabaseName,
+        to: &DatabaseName,
+    ) -> Result<(), Failure> {
+        let id = self.existing(name).await?.id();
+        let rename = Change::Rename { id, from: name.clone(), name: to.clone(), replaces: None };
+        match self.change_catalog(&rename).await? {
+            Outcome::Exists(_) => Err(exists(to)),
+            Outcome::Missing => Err(Failure::NoDatabase(name.clone())),
+            _ => {
+                tracing::info!(database = %name, %to, "a database was renamed");
+                Ok(())
+            }
+        }
+    }
+
+    pub(crate) async fn drop_database(&self, name: &DatabaseName) -> Result<(), Failure> {
+        let id = self.existing(name).await?.id();
+        if self.change_catalog(&Change::Drop { id, name: name.clone() }).await? == Outcome::Missing
+        {
+            return Err(Failure::NoDatabase(name.clone()));
+        }
+        tracing::warn!(database = %name, "a database was dropped");
+        Ok(())
+    }
+
+    /// Opens the node's own database, and creates it if it is missing.
+    pub(crate) async fn open_system_database(&self) -> Result<Arc<Database>, Failure> {
+        let name = DatabaseName::system();
+        if self.shared.catalog.by_name(&name).is_none() {
+            let create = Change::Create { name: Some(name.clone()), page_size: PAGE_SIZE };
+            self.change_catalog(&create).await?;
+        }
+        self.open_existing(&name).await
+    }
+
+    /// Returns the database `name`, or an error that says that it is missing.
+    pub(crate) async fn existing(&self, name: &DatabaseName) -> Result<Arc<Store>, Failure> {
+        self.find_confirmed(name).await?.ok_or_else(|| Failure::NoDatabase(name.clone()))
+    }
+
+    /// Looks a name up after a quorum has confirmed that this node still leads.
+    pub(super) async fn find_confirmed(
+        &self,
+        name: &DatabaseName,
+    ) -> Result<Option<Arc<Store>>, Failure> {
+        self.reads.confirm_by_quorum().await?;
+        Ok(self.shared.catalog.by_name(name))
+    }
+
+    /// Fails if `limits.databases` allows no further database. Only the leader checks the limit,
+    /// before it proposes an entry. So clients that create databases at the same moment may exceed
+    /// the limit by one database each.
+    pub(super) fn check_database_count(&self) -> Result<(), Failure> {
+        let count = self.shared.catalog.count().saturating_sub(self.shared.catalog.hidden().len());
+        match count < self.shared.options.databases_max {
+            true => Ok(()),
+            false => Err(Failure::TooManyDatabases(count)),
+        }
+    }
+
+    pub(super) async fn change_catalog(&self, change: &Change) -> Result<Outcome, Failure> {
+        let term = self.leader.leading_term()?;
+        if self.shared.catalog.last_change().is_none() {
+            self.shared.check_builds(|said| said.changes_catalog).await?;
+        }
+        self.leader.propose(command::change(change), term).await
+    }
+}

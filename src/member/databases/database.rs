@@ -1,0 +1,315 @@
+//! One database on this member: its write slot, and pools of connections that sessions borrow.
+//!
+//! *Invariant*: a connection returns to a pool only without an open transaction and without state
+//! of a session. A connection that works on the head version is reused only in the epoch in which
+//! it was opened.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread::ThreadId;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, FutureExt as _, Shared};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::sqlite::{
+    Cancel, Connection, ConnectionOptions, RequestClock, SqlError, TempSpace, TimeLimit, View,
+};
+use quire_base::memory::Account;
+use quire_base::{DatabaseName, Env, Permission, limits};
+use quire_store::pages::{Removal, Store};
+
+use super::write::{SlotGuard, WriteSlot};
+use crate::member::{Failure, MemberOptions};
+
+/// Set of statement shapes. A shape is the hash of a statement's text without its literals. The set
+/// is a table of fixed size: if two shapes map to the same index, the newer rebuckets the older.
+struct Shapes {
+    buckets: Box<[AtomicU64]>,
+    /// True once any shape was added.
+    any: AtomicBool,
+}
+
+impl Shapes {
+    const COUNT: usize = 1024;
+
+    fn new() -> Shapes {
+        let buckets = (0..Shapes::COUNT).map(|_| AtomicU64::new(0)).collect();
+        Shapes { buckets, any: AtomicBool::new(false) }
+    }
+
+    fn bucket(&self, shape: u64) -> Option<&AtomicU64> {
+        self.buckets.get(usize::try_from(shape % Self::COUNT as u64).unwrap_or(0))
+    }
+
+    fn has(&self, shape: u64) -> bool {
+        self.bucket(shape).is_some_and(|known| known.load(Ordering::Relaxed) == shape)
+    }
+
+    fn set(&self, shape: u64, is_one: bool) {
+        if let Some(known) = self.bucket(shape)
+            && (is_one || known.load(Ordering::Relaxed) == shape)
+        {
+            known.store(if is_one { shape } else { 0 }, Ordering::Relaxed);
+        }
+        self.any.fetch_or(is_one, Ordering::Relaxed);
+    }
+}
+
+pub struct Database {
+    store: Arc<Store>,
+    /// Name under which sessions have opened the database.
+    name: DatabaseName,
+    /// Value of [`Store::names_lost`] while the store has that name.
+    names_lost: u64,
+    slot: WriteSlot,
+    options: ConnectionOptions,
+    readers: Pool,
+    own: Pool,
+    published: Arc<Notify>,
+    /// Shapes of the statements that were fast the last time they ran in a transaction.
+    quick: Shapes,
+    /// Shapes of the statements that ran too long on a thread that serves sockets.
+    slow: Shapes,
+    /// Memory account of the connections that no client uses.
+    idle: Arc<Account>,
+    /// The version that watchers wait for, its epoch, and the one wait that they share.
+    watched: Mutex<Option<((u64, u64), NextVersion)>>,
+}
+
+type NextVersion = Shared<BoxFuture<'static, ()>>;
+
+#[derive(Default)]
+struct Pool {
+    /// Connections in the order of their return, each with the thread that returned it.
+    idle: Mutex<Vec<(ThreadId, Borrowed)>>,
+}
+
+thread_local! {
+    static THIS_THREAD: ThreadId = std::thread::current().id();
+}
+
+impl Pool {
+    /// Takes a connection of `epoch`. Prefers the one that this thread used last, because its
+    /// memory is probably still in this core's cache.
+    fn take(&self, epoch: u64) -> Option<Box<Connection>> {
+        let (mut idle, here) = (self.idle.lock(), THIS_THREAD.with(|id| *id));
+        idle.retain(|(_, borrowed)| borrowed.epoch == epoch);
+        let last = idle.len().checked_sub(1)?;
+        let at = idle.iter().rposition(|(thread, _)| *thread == here).unwrap_or(last);
+        Some(idle.remove(at).1.connection)
+    }
+
+    fn put(&self, borrowed: Borrowed) {
+        let mut idle = self.idle.lock();
+        if idle.len() < limits::IDLE_CONNECTIONS_MAX {
+            idle.push((THIS_THREAD.with(|id| *id), borrowed));
+        }
+    }
+}
+
+pub struct Borrowed {
+    /// Boxed so that moves are cheap: the futures of a request move the connection many times.
+    pub connection: Box<Connection>,
+    /// Epoch in which the connection was opened. A connection on the head version is valid only in
+    /// that epoch. Always 0 for a reader, because a reader is valid in every epoch.
+    pub epoch: u64,
+}
+
+impl Database {
+    pub fn new(
+        store: Arc<Store>,
+        env: &Env,
+        options: &MemberOptions,
+        space: &Arc<TempSpace>,
+        published: &Arc<Notify>,
+        idle: &Arc<Account>,
+        requests: &Arc<RequestClock>,
+    ) -> Arc<Database> {
+        let base = ConnectionOptions {
+            view: View::Head,
+            shared: true,
+            transaction_bytes_max: options.transaction_bytes_max,
+            cache_kib: limits::WRITER_CACHE_KIB.min(idle.cache_kib_max()),
+            space: space.clone(),
+            time_limit: options
+                .statement_max
+                .map(|max| TimeLimit { clock: env.clock.clone(), max }),
+            requests: requests.clone(),
+        };
+        let (of, writer, pays) = (store.clone(), base.clone(), idle.clone());
+        let connect = Box::new(move || match Connection::open(of.clone(), &writer) {
+            Ok(connection) => Some(Box::new(connection.shared_by(&pays))),
+            Err(error) => {
+                tracing::error!(database = %of.name(), %error, "cannot open a connection");
+                None
+            }
+        });
+        // A renaming changes the name before the counter. So the counter must be read first.
+        let (names_lost, name) = (store.names_lost(), store.name());
+        Arc::new(Database {
+            name,
+            names_lost,
+            slot: WriteSlot::new(env.clock.clone(), store.clone(), connect),
+            store,
+            options: ConnectionOptions { cache_kib: limits::CACHE_KIB.min(base.cache_kib), ..base },
+            readers: Pool::default(),
+            own: Pool::default(),
+            published: published.clone(),
+            idle: idle.clone(),
+            quick: Shapes::new(),
+            slow: Shapes::new(),
+            watched: Mutex::default(),
+        })
+    }
+
+    /// Returns true if a session uses the database or its write slot.
+    pub fn is_used(database: &Arc<Database>) -> bool {
+        Arc::strong_count(database) > 1 || database.slot.is_used()
+    }
+
+    pub fn store(&self) -> &Arc<Store> {
+        &self.store
+    }
+
+    pub fn name(&self) -> &DatabaseName {
+        &self.name
+    }
+
+    /// True when sessions must look their database up again, because its name now has another store
+    /// or none.
+    #[inline]
+    pub fn is_outdated(&self) -> bool {
+        self.store.is_retired() || self.store.names_lost() != self.names_lost
+    }
+
+    /// Waits for the write slot. Fails if the database has lost its name meanwhile.
+    pub async fn take_slot(
+        &self,
+        session: u64,
+        timeout: Duration,
+        cancel: &Cancel,
+    ) -> Result<SlotGuard, Failure> {
+        let slot = self.slot.take(session, timeout, cancel).await;
+        if self.is_outdated() { Err(Failure::NotLeader) } else { slot }
+    }
+
+    /// Says what happened, if the database was dropped, replaced or renamed.
+    pub fn departure(&self) -> Option<String> {
+        let what = match self.store.removal() {
+            Some(Removal::Dropped) => "dropped",
+            Some(Removal::Replaced) => "replaced",
+            None if self.store.names_lost() != self.names_lost => "renamed",
+            None => return None,
+        };
+        Some(format!("the database {} was {what}", self.name))
+    }
+
+    /// Returns a future that ends when the next version is applied, or at the next rewind. Callers
+    /// share one wait, so those that give up leave nothing in the store.
+    pub fn next_version(&self) -> NextVersion {
+        let mut watched = self.watched.lock();
+        let next = (self.store.applied().version + 1, self.store.epoch());
+        match &*watched {
+            Some((awaited, wait)) if *awaited == next => wait.clone(),
+            _ => {
+                let wait = self.store.wait_applied(next.0, next.1).resolved().map(drop);
+                watched.insert((next, wait.boxed().shared())).1.clone()
+            }
+        }
+    }
+
+    pub fn slot(&self) -> &WriteSlot {
+        &self.slot
+    }
+
+    /// Returns true if a statement of this shape was fast at its last run in a transaction.
+    pub fn is_quick(&self, shape: u64) -> bool {
+        self.quick.has(shape)
+    }
+
+    /// Returns true if a statement of this shape ran too long on a thread that serves sockets. To
+    /// save work, the closure `shape` is called only if some statement was ever marked as slow.
+    pub fn is_slow(&self, shape: impl FnOnce() -> u64) -> bool {
+        self.slow.any.load(Ordering::Relaxed) && self.slow.has(shape())
+    }
+
+    /// Notes that a statement of this shape is slow, or is slow no longer.
+    pub fn note_slow(&self, shape: u64, slow: bool) {
+        self.slow.set(shape, slow);
+    }
+
+    pub fn note_quick(&self, shape: u64, quick: bool) {
+        self.quick.set(shape, quick);
+    }
+
+    pub fn wake_proposer(&self) {
+        self.published.notify_one();
+    }
+
+    /// Returns a handle with which another thread can wake the proposer, the task that appends
+    /// deltas to the log.
+    pub fn proposer(&self) -> Arc<Notify> {
+        self.published.clone()
+    }
+
+    /// Borrows a connection that reads the applied version. The connection's memory is charged to
+    /// `account` until [`Database::return_reader`].
+    pub fn reader(
+        &self,
+        account: &Arc<Account>,
+        permission: Permission,
+    ) -> Result<Borrowed, SqlError> {
+        // Readers see applied versions only, so they stay valid in every epoch.
+        let options = || ConnectionOptions { view: View::Applied, ..self.options.clone() };
+        self.borrow(&self.readers, 0, options).inspect(|it| it.connection.lend(account, permission))
+    }
+
+    /// Borrows a connection on the head version, for the use of one session alone. The connection's
+    /// memory is charged to `account` until [`Database::return_own`].
+    pub fn own(
+        &self,
+        account: &Arc<Account>,
+        permission: Permission,
+    ) -> Result<Borrowed, SqlError> {
+        let options = || ConnectionOptions { shared: false, ..self.options.clone() };
+        self.borrow(&self.own, self.store.epoch(), options)
+            .inspect(|it| it.connection.lend(account, permission))
+    }
+
+    fn borrow(
+        &self,
+        pool: &Pool,
+        epoch: u64,
+        options: impl FnOnce() -> ConnectionOptions,
+    ) -> Result<Borrowed, SqlError> {
+        let connection = match pool.take(epoch) {
+            Some(connection) => connection,
+            None => Connection::open(self.store.clone(), &options())?.shared_by(&self.idle).into(),
+        };
+        Ok(Borrowed { connection, epoch })
+    }
+
+    pub fn return_reader(&self, borrowed: Borrowed) {
+        borrowed.connection.take_seen();
+        borrowed.connection.put_aside();
+        self.readers.put(borrowed);
+    }
+
+    /// Takes back a connection that [`Database::own`] lent, and rolls back any open transaction.
+    /// The connection must have no other state of its session, such as temporary tables.
+    pub fn return_own(&self, borrowed: Borrowed) {
+        let Borrowed { connection, epoch } = borrowed;
+        connection.roll_back();
+        connection.link().allow_write(false);
+        connection.put_aside();
+        // If the rollback failed, the transaction is still open. The connection then does not go
+        // into the pool: it is dropped, which ends the transaction. Nor may another client get the
+        // settings of this one.
+        let is_clean = connection.is_autocommit() && !connection.has_client_state();
+        if epoch == self.store.epoch() && is_clean {
+            self.own.put(Borrowed { connection, epoch });
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! The databases of this member. `database` has the connections of one database, and `write` its
+//! write slot. `catalog` creates, renames and drops databases, and `import` fills one from a file.
+
+mod catalog;
+pub(crate) mod database;
+pub(super) mod import;
+pub(crate) mod write;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::executor::SqlExecutor;
+use super::{DiskSpace, Failure, Leader, Reads, Shared};
+use crate::raft::command;
+use crate::sqlite::{RequestClock, TempSpace};
+use database::Database;
+use quire_base::memory::Account;
+use quire_base::{DatabaseId, DatabaseName, Freshness, limits};
+use quire_store::pages::PAGE_SIZE;
+use write::SlotUse;
+
+pub(crate) struct Databases {
+    shared: Arc<Shared>,
+    executor: Arc<SqlExecutor>,
+    leader: Arc<Leader>,
+    reads: Arc<Reads>,
+    disk_space: Arc<DiskSpace>,
+    space: Arc<TempSpace>,
+    /// Memory account of the connections that no client uses.
+    idle: Arc<Account>,
+    /// Clock that measures the age of request ids. A client sends such an id with a write, so that
+    /// a retry of the write is not executed twice.
+    requests: Arc<RequestClock>,
+    /// Databases that sessions use now or have used lately. Each database keeps connections open,
+    /// so the unused databases are dropped when the map has too many entries.
+    open: Mutex<BTreeMap<DatabaseId, Arc<Database>>>,
+}
+
+impl Databases {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        executor: Arc<SqlExecutor>,
+        leader: Arc<Leader>,
+        reads: Arc<Reads>,
+        disk_space: Arc<DiskSpace>,
+        space: Arc<TempSpace>,
+    ) -> Arc<Databases> {
+        Arc::new(Databases {
+            idle: shared.memory.open_account(),
+            shared,
+            executor,
+            leader,
+            reads,
+            disk_space,
+            space,
+            requests: Arc::default(),
+            open: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn find_database(&self, name: &DatabaseName) -> Option<Arc<Database>> {
+        let store = self.shared.catalog.by_name(name)?;
+        let mut databases = self.open.lock();
+        if let Some(known) = databases.get(&store.id())
+            && Arc::ptr_eq(known.store(), &store)
+            && known.departure().is_none()
+        {
+            return Some(known.clone()).filter(|known| known.name() == name);
+        }
+        let mut unused = Vec::new();
+        if databases.len() >= limits::IDLE_DATABASES_MAX {
+            unused.extend(databases.extract_if(.., |_, database| !Database::is_used(database)));
+        }
+        let (id, env) = (store.id(), &self.shared.env);
+        let (space, published) = (&self.space, self.leader.proposer());
+        let (idle, requests) = (&self.idle, &self.requests);
+        let database =
+            Database::new(store, env, &self.shared.options, space, published, idle, requests);
+        if database.name() != name {
+            // The database was renamed since the lookup.
+            return None;
+        }
+        // The map may have an entry with this id for a store that was replaced, for example by a
+        // repair. That entry is overwritten. Its connections close when their sessions end.
+        databases.insert(id, database.clone());
+        // Releases the lock before the unused databases close their connections.
+        drop(databases);
+        drop(unused);
+        Some(database)
+    }
+
+    /// Finds a database for reads at `level`. If the database is missing here, checks `level` and
+    /// looks again: the entry that creates the database may be committed but not yet applied here.
+    pub(crate) async fn find_on_follower(
+        &self,
+        name: &DatabaseName,
+        level: Freshness,
+    ) -> Result<Option<Arc<Database>>, Failure> {
+        if self.shared.catalog.by_name(name).is_none() {
+            self.reads.check_level(level).await?;
+        }
+        Ok(self.find_database(name))
+    }
+
+    /// Opens a database on the leader. A missing database is created by a log entry.
+    pub(crate) async fn open_database(
+        &self,
+        name: &DatabaseName,
+    ) -> Result<Arc<Database>, Failure> {
+        let term = self.leader.leading_term()?;
+        if self.shared.catalog.by_name(name).is_none() {
+            self.check_database_count()?;
+            let command = command::create(name, PAGE_SIZE);
+            self.leader.propose(command, term).await?;
+        }
+        self.open_existing(name).await
+    }
+
+    /// Opens a database on the leader. Fails if the database is missing.
+    pub(crate) async fn open_existing(
+        &self,
+        name: &DatabaseName,
+    ) -> Result<Arc<Database>, Failure> {
+        let term = self.leader.leading_term()?;
+        if self.shared.catalog.by_name(name).is_none() {
+            self.existing(name).await?;
+        }
+        let database = self.find_database(name).ok_or(Failure::NotLeader)?;
+        database.store().open_new(term);
+        match self.leader.closed_again(vec![database.store().clone()]).await {
+            true => Err(Failure::NotLeader),
+            false => Ok(database),
+        }
+    }
+
+    /// Returns the holder and the waiting writers of each write slot.
+    pub(crate) fn write_slots(&self) -> Vec<SlotUse> {
+        self.open.lock().values().map(|database| database.slot().used_by()).collect()
+    }
+
+    /// Closes the unused connections of databases that were dropped, replaced or renamed.
+    fn forget_departed(&self) {
+        let has_left = |_: &DatabaseId, it: &mut Arc<Database>| it.departure().is_some();
+        let departed: Vec<_> = self.open.lock().extract_if(.., has_left).collect();
+        drop(departed);
+        self.requests.retain(|id| self.shared.catalog.by_id(id).is_some());
+    }
+
+    /// Drops the cached databases and stops the log. Blocks the calling thread until the log has
+    /// stopped.
+    pub(crate) fn release(&self) {
+        self.open.lock().clear();
+        self.shared.log.stop();
+    }
+}

@@ -1,0 +1,363 @@
+//! [`Member`] puts the parts together, starts their tasks, and passes each call to its part.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio::task::AbortHandle;
+
+use super::databases::{Databases, database::Database, write::SlotUse};
+use super::description::Description;
+use super::executor::SqlExecutor;
+use super::health::builds::Builds;
+use super::health::diagnosis::{ClusterStatus, Diagnosis};
+use super::health::repair::Repair;
+use super::leader::propose::spawn_proposer;
+use super::membership::{JoinAnswer, Membership, Past};
+use super::{
+    Concerns, DiskSpace, Failure, ImportTarget, Leader, Leadership, MemberOptions, Reads, Shared,
+};
+use crate::metrics::Metrics;
+use crate::raft::lease::LeaseGuard;
+use crate::raft::messages::{PeerRefusal, Question};
+use crate::raft::network::Network;
+use crate::raft::trust::Progress;
+use crate::raft::{ChangeFailure, Core};
+use crate::sqlite::{Cancel, TempSpace};
+use quire_base::memory::Account;
+use quire_base::{DatabaseId, DatabaseName, Env, Freshness, Memory, NodeId, Role, Worker};
+use quire_store::log::Log;
+use quire_store::pages::{Catalog, PageNo, Store};
+
+pub struct MemberParts {
+    pub id: NodeId,
+    pub env: Env,
+    pub core: Core,
+    pub log: Log,
+    pub network: Network,
+    pub catalog: Arc<Catalog>,
+    pub space: Arc<TempSpace>,
+    pub memory: Arc<Memory>,
+    pub options: MemberOptions,
+    /// Wakes the task that checks the leadership and allows writes again. The state machine
+    /// notifies it when an entry has stopped a database's writes, or when a repair has ended.
+    pub disturbed: Arc<Notify>,
+    pub apply: Worker,
+    pub lease: Arc<LeaseGuard>,
+    /// Runtime that serves the clients.
+    pub clients: Handle,
+}
+
+pub struct Member {
+    shared: Arc<Shared>,
+    pub(super) executor: Arc<SqlExecutor>,
+    pub(super) leader: Arc<Leader>,
+    reads: Arc<Reads>,
+    pub(super) disk_space: Arc<DiskSpace>,
+    pub(super) databases: Arc<Databases>,
+    membership: Arc<Membership>,
+    diagnosis: Arc<Diagnosis>,
+    repair: Arc<Repair>,
+    pub(super) builds: Builds,
+    tasks: Mutex<Vec<AbortHandle>>,
+    /// Longest idle time of any transaction, if there is such a limit.
+    pub(crate) idle_transaction_max: OnceLock<Duration>,
+    /// Runtime that serves the clients.
+    pub(crate) clients: Handle,
+    /// Permit of the one scheduled backup that this member makes at a time.
+    pub(crate) backup_permit: Semaphore,
+}
+
+impl Member {
+    /// Starts a member. Its tasks run on the caller's runtime. Only the task that confirms the
+    /// leadership for reads runs on the clients' runtime.
+    pub fn start(parts: MemberParts) -> Arc<Member> {
+        let MemberParts { id, env, core, log, network, catalog, options, memory, .. } = parts;
+        let (metrics, concerns) = (Metrics::default(), Concerns::default());
+        let syncs = metrics.log_fsync_duration_seconds.clone();
+        let on_sync = move |took: Duration| syncs.observe(took.as_secs_f64());
+        log.metrics().on_sync.get_or_init(|| (env.clock.clone(), Box::new(on_sync)));
+        let shared =
+            Shared { id, env, core, log, network, catalog, options, metrics, memory, concerns };
+        let shared = Arc::new(shared);
+        let executor = Arc::new(SqlExecutor::new(shared.env.executor));
+        let leader = Leader::new(shared.clone(), parts.disturbed, parts.apply, parts.lease);
+        let reads = Reads::new(shared.clone(), leader.clone());
+        let disk_space = DiskSpace::new(shared.clone(), leader.clone());
+        let databases = Databases::new(
+            shared.clone(),
+            executor.clone(),
+            leader.clone(),
+            reads.clone(),
+            disk_space.clone(),
+            parts.space,
+        );
+        let membership = Membership::new(shared.clone(), leader.clone(), reads.clone());
+        let diagnosis = Diagnosis::new(shared.clone(), disk_space.clone(), membership.clone());
+        let member = Arc::new(Member {
+            repair: Repair::new(shared.clone(), leader.clone(), diagnosis.clone()),
+            builds: Builds::new(shared.clone()),
+            shared,
+            executor,
+            leader,
+            reads,
+            disk_space,
+            databases,
+            membership,
+            diagnosis,
+            tasks: Mutex::default(),
+            idle_transaction_max: OnceLock::new(),
+            clients: parts.clients,
+            backup_permit: Semaphore::new(1),
+        });
+        member.spawn_tasks();
+        member
+    }
+
+    /// Spawns the tasks of all parts. Another order would change the simulation of each seed.
+    fn spawn_tasks(self: &Arc<Member>) {
+        let [proposer, outcomes] = spawn_proposer(&self.leader);
+        let recovery = tokio::spawn(self.reads.clone().await_recovery());
+        let disk = tokio::spawn(self.disk_space.clone().run());
+        let rounds = self.clients.spawn(self.reads.clone().run_rounds());
+        let lead = tokio::spawn(self.leader.clone().run());
+        let repair = tokio::spawn(self.repair.clone().run());
+        let roles = tokio::spawn(self.membership.clone().manage_roles());
+        let diagnosis = tokio::spawn(self.diagnosis.clone().run());
+        let cleaner = tokio::spawn(self.databases.clone().run_cleaner());
+        let tasks =
+            [lead, proposer, outcomes, rounds, recovery, disk, repair, roles, diagnosis, cleaner];
+        self.tasks.lock().extend(tasks.map(|task| self.shared.catalog.node_end().watch(task)));
+        let member = self.clone();
+        let stop_after_fatal = tokio::spawn(async move {
+            member.wait_fatal().await;
+            member.core().stop().await;
+        });
+        self.tasks.lock().push(stop_after_fatal.abort_handle());
+    }
+
+    pub async fn stop(&self) {
+        self.leader.stop().await;
+        for task in self.tasks.lock().drain(..) {
+            task.abort();
+        }
+    }
+
+    /// Waits until a fatal error ends the node, and returns the reason.
+    pub async fn wait_fatal(&self) -> String {
+        self.shared.catalog.node_end().failure().await
+    }
+
+    /// Reads all pages of `store` and checks their hashes. The store records any damage.
+    pub async fn verify(&self, store: Arc<Store>) {
+        self.executor.scan(move || drop(store.verify())).await;
+    }
+
+    pub fn id(&self) -> NodeId {
+        self.shared.id
+    }
+
+    pub fn env(&self) -> &Env {
+        &self.shared.env
+    }
+
+    pub fn options(&self) -> &MemberOptions {
+        &self.shared.options
+    }
+
+    pub fn metrics(&self) -> &Metrics {
+        &self.shared.metrics
+    }
+
+    pub(crate) fn concerns(&self) -> &Concerns {
+        &self.shared.concerns
+    }
+
+    pub fn core(&self) -> &Core {
+        &self.shared.core
+    }
+
+    pub(crate) fn network(&self) -> &Network {
+        &self.shared.network
+    }
+
+    pub fn catalog(&self) -> &Arc<Catalog> {
+        &self.shared.catalog
+    }
+
+    pub fn memory(&self) -> &Arc<Memory> {
+        &self.shared.memory
+    }
+}
+
+/// Defines methods that call the method with the same name of the field `$part`.
+macro_rules! delegate {
+    ($part:ident:) => {};
+    ($part:ident: $(#[$doc:meta])* $vis:vis fn $name:ident(&self $(, $arg:ident: $type:ty)*)
+        $(-> $out:ty)?; $($rest:tt)*) => {
+        $(#[$doc])* $vis fn $name(&self $(, $arg: $type)*) $(-> $out)? {
+            self.$part.$name($($arg),*)
+        }
+        delegate! { $part: $($rest)* }
+    };
+    ($part:ident: $(#[$doc:meta])* $vis:vis async fn $name:ident(&self $(, $arg:ident: $type:ty)*)
+        $(-> $out:ty)?; $($rest:tt)*) => {
+        $(#[$doc])* $vis async fn $name(&self $(, $arg: $type)*) $(-> $out)? {
+            self.$part.$name($($arg),*).await
+        }
+        delegate! { $part: $($rest)* }
+    };
+    ($part:ident: $(#[$doc:meta])* $vis:vis async fn $name:ident(self: &Arc<Self>
+        $(, $arg:ident: $type:ty)*) -> $out:ty; $($rest:tt)*) => {
+        $(#[$doc])* $vis async fn $name(self: &Arc<Self> $(, $arg: $type)*) -> $out {
+            self.$part.$name($($arg),*).await
+        }
+        delegate! { $part: $($rest)* }
+    };
+}
+
+impl Member {
+    delegate! { shared:
+        pub(crate) async fn check_builds(&self, is_new: fn(&Description) -> bool)
+            -> Result<(), Failure>;
+        pub(crate) async fn progress(&self) -> Option<Progress>;
+        /// Copies all applied pages into the base files. Returns the last log index included.
+        pub async fn checkpoint(&self) -> Result<Option<u64>, Failure>;
+    }
+
+    delegate! { leader:
+        pub fn leadership(&self) -> Leadership;
+        pub fn watch_leadership(&self) -> watch::Receiver<Leadership>;
+        /// Returns the term in which this node may execute writes, else `NotLeader`.
+        pub fn leading_term(&self) -> Result<u64, Failure>;
+        /// Waits until this node accepts writes or knows another leader, at most for `limit`.
+        pub async fn wait_for_leader(&self, limit: Duration);
+        /// Returns how many times the proposer has checked a database for new deltas.
+        pub fn proposer_looks(&self) -> u64;
+        /// Returns true if this member would accept a handover of leadership.
+        pub fn may_lead(&self) -> bool;
+        /// Returns true while this member avoids leadership because one of its copies is damaged.
+        pub fn has_damaged_copy(&self) -> bool;
+        /// Hands leadership to the voter `to`, or to any voter for 0, and waits until it leads.
+        pub async fn transfer_to(self: &Arc<Self>, to: NodeId) -> Result<(), ChangeFailure>;
+        /// Pauses writes, waits until `to` has all log entries, and hands leadership to `to`.
+        pub async fn hand_over(self: &Arc<Self>, to: NodeId, limit: Duration) -> bool;
+        /// Stops writes before a handover, and waits until all pending versions are applied.
+        pub async fn pause_writes(&self);
+    }
+
+    delegate! { reads:
+        /// Confirms by a quorum that this node leads, and waits until earlier commits are applied.
+        pub async fn confirm_by_quorum(&self) -> Result<u64, Failure>;
+        /// On the leader: does [`Member::confirm_by_quorum`] for a follower that wants to read.
+        pub async fn confirm_for_follower(&self) -> Result<u64, Failure>;
+        /// Answers [`Question::Term`].
+        pub fn answer_term(&self) -> Result<Bytes, PeerRefusal>;
+        /// On a follower: has the leader confirm a read index, and waits until that is applied.
+        pub async fn confirm_by_leader(&self) -> Result<(), Failure>;
+        /// Waits until this node may answer a read at `level`.
+        pub async fn check_level(&self, level: Freshness) -> Result<(), Failure>;
+        /// On a follower: waits a moment until all acknowledged writes are applied here.
+        pub async fn try_to_catch_up(&self);
+        /// Waits until everything applied before the last stop is applied again.
+        pub async fn confirm_local(&self, staleness_max: Option<Duration>) -> Result<(), Failure>;
+        /// Returns true while the leader's lease is valid, so that no other node can lead.
+        pub fn lease_holds(&self) -> bool;
+    }
+
+    delegate! { databases:
+        pub fn find_database(&self, name: &DatabaseName) -> Option<Arc<Database>>;
+        /// Finds a database for reads at `level`.
+        pub async fn find_on_follower(&self, name: &DatabaseName, level: Freshness)
+            -> Result<Option<Arc<Database>>, Failure>;
+        /// Opens a database on the leader. A missing database is created by a log entry.
+        pub async fn open_database(&self, name: &DatabaseName) -> Result<Arc<Database>, Failure>;
+        /// Opens a database on the leader. Fails if the database is missing.
+        pub async fn open_existing(&self, name: &DatabaseName) -> Result<Arc<Database>, Failure>;
+        /// Returns the holder and the waiting writers of each write slot.
+        pub fn write_slots(&self) -> Vec<SlotUse>;
+        /// Drops the cached databases and stops the log. Blocks until the log has stopped.
+        pub fn release(&self);
+        /// Creates an empty database. Fails if the name is in use.
+        pub async fn create_database(&self, name: &DatabaseName) -> Result<(), Failure>;
+        pub async fn rename_database(&self, name: &DatabaseName, to: &DatabaseName)
+            -> Result<(), Failure>;
+        pub async fn drop_database(&self, name: &DatabaseName) -> Result<(), Failure>;
+        /// Opens the node's own database, and creates it if it is missing.
+        pub async fn open_system_database(&self) -> Result<Arc<Database>, Failure>;
+        /// Returns the database `name`, or an error that says that it is missing.
+        pub async fn existing(&self, name: &DatabaseName) -> Result<Arc<Store>, Failure>;
+        /// Creates the hidden database of an import, and returns its id.
+        pub async fn begin_import(&self, target: &ImportTarget) -> Result<DatabaseId, Failure>;
+        /// Appends pages to an import, if `first` is its next page. Returns its page count.
+        pub async fn import_pages(&self, id: DatabaseId, first: PageNo, pages: Bytes,
+            cancel: &Cancel) -> Result<PageNo, Failure>;
+        /// Checks a complete import and gives it its name.
+        pub async fn finish_import(&self, id: DatabaseId, target: &ImportTarget,
+            digest: Option<u128>, account: &Arc<Account>, cancel: &Cancel) -> Result<(), Failure>;
+        /// Drops the hidden database of an import.
+        pub async fn cancel_import(&self, id: DatabaseId) -> Result<(), Failure>;
+    }
+
+    delegate! { membership:
+        pub fn description(&self) -> Description;
+        /// Sets this node's weight until it stops.
+        pub fn set_weight(&self, weight: u64);
+        pub fn is_removed(&self) -> bool;
+        /// Records the leader's report that this node was removed, or is a member.
+        pub fn note_removed(&self, removed: bool);
+        /// Returns an error if this node was removed.
+        pub fn check_belongs(&self) -> Result<(), Failure>;
+        /// Answers [`Question::Describe`].
+        pub fn answer_describe(&self, promises: &[u8]) -> Bytes;
+        /// Answers [`Question::Ping`] with a random number that this node chose at its start.
+        pub fn answer_there(&self) -> Bytes;
+        /// On the leader: admits a node as a member, or stores its new address.
+        pub async fn admit_node(&self, id: NodeId, past: Past, address: &str) -> Option<JoinAnswer>;
+        /// Returns true if the applied membership contains the node.
+        pub async fn has_applied(&self, id: NodeId) -> bool;
+        /// On the leader: stores its own new address in the membership.
+        pub async fn move_self(&self, address: &str) -> Result<(), ChangeFailure>;
+        /// Connects to member `id` at `address` from now on, even before the membership lists it.
+        pub async fn note_moved(&self, id: NodeId, address: &str);
+        /// Adds a member as a spare, which has no vote.
+        pub async fn add_member(&self, id: NodeId, address: &str) -> Result<(), ChangeFailure>;
+        pub async fn assign_role(self: &Arc<Self>, id: NodeId, role: Role)
+            -> Result<(), ChangeFailure>;
+        pub async fn remove_member(self: &Arc<Self>, id: NodeId) -> Result<(), ChangeFailure>;
+        /// Makes `new` vote instead of `old`, and removes `old`. For `new` = 0, chooses a member.
+        pub async fn replace_member(&self, old: NodeId, new: NodeId) -> Result<(), ChangeFailure>;
+        /// Before a stop: hands leadership over if another member can take it.
+        pub async fn leave_leadership(self: &Arc<Self>) -> bool;
+        /// Before a stop: asks the leader to make another member vote instead of this node.
+        pub async fn leave_role(&self, made_voter: bool, limit: Duration);
+        pub async fn answer_change(self: &Arc<Self>, from: NodeId, body: &[u8])
+            -> Result<Bytes, PeerRefusal>;
+        /// Refuses new clients from now on, for the reason `why`.
+        pub fn shut(&self, why: &str);
+        pub fn admit_clients(&self);
+        pub fn admits_clients(&self) -> bool;
+        pub fn refusal_reason(&self) -> Option<String>;
+        pub fn note_joined(&self, id: NodeId);
+    }
+
+    delegate! { diagnosis:
+        /// Notes that this node accepted an append from `leader`.
+        pub fn heard_leader(&self, leader: NodeId);
+        pub fn status(&self) -> ClusterStatus;
+        pub(crate) fn abstention(&self) -> &'static str;
+    }
+
+    delegate! { repair:
+        pub async fn answer_repair(&self, question: Question, body: &Bytes)
+            -> Result<Bytes, PeerRefusal>;
+    }
+
+    delegate! { builds:
+        pub(crate) fn answer_build(&self, from: NodeId, report: &[u8]) -> Bytes;
+        pub(crate) async fn check_voters_record(&self) -> Result<(), Failure>;
+    }
+}

@@ -1,0 +1,173 @@
+//! Members that lack SQLite's preupdate hook. As the leader, such a member refuses writes to a
+//! database that records its changes.
+//!
+//! A member without the hook tells all others so, every few seconds. Other members send nothing,
+//! unless an operator turns a recording on. A member that refuses [`Inquiry::Build`] is unknown.
+//!
+//! *Invariant*: there is at most one report for each member, and each report expires.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::member::{Concern, Failure, Shared};
+use crate::raft::messages::Inquiry;
+use crate::sqlite::preupdate;
+use quire_base::{DatabaseName, MemberInfo, NodeId};
+
+const REPORT_EVERY: Duration = Duration::from_secs(3);
+
+/// Time after which a report that was not repeated is dropped.
+const REPORT_VALID_FOR: Duration = Duration::from_secs(15);
+
+const ANSWER_MAX: Duration = Duration::from_secs(1);
+
+/// First byte of the report of a member without the hook.
+const LACKS_HOOK: u8 = 1;
+
+const ADVICE: &str = "build such a node with the hook, as docs/changes.md describes";
+
+/// Encodes the report of a member without the hook. `recorded` is a database that records.
+fn encode(recorded: Option<&DatabaseName>) -> Bytes {
+    [&[LACKS_HOOK], recorded.map_or("", DatabaseName::as_str).as_bytes()].concat().into()
+}
+
+/// Reports of the members without the hook, each with its time on the monotonic clock.
+#[derive(Default)]
+struct Reports(BTreeMap<NodeId, (Option<DatabaseName>, Duration)>);
+
+impl Reports {
+    fn note(&mut self, id: NodeId, report: &[u8], now: Duration) {
+        match report.split_first() {
+            Some((&LACKS_HOOK, name)) => {
+                let name = str::from_utf8(name).ok().and_then(|it| DatabaseName::new(it).ok());
+                self.0.insert(id, (name, now))
+            }
+            _ => self.0.remove(&id),
+        };
+    }
+
+    fn expire(&mut self, now: Duration) {
+        self.0.retain(|_, (_, at)| now.saturating_sub(*at) < REPORT_VALID_FOR);
+    }
+
+    fn concern(&self) -> Option<String> {
+        let name = self.0.values().find_map(|(name, _)| name.as_ref())?;
+        let ids: Vec<_> = self.0.keys().collect();
+        Some(format!(
+            "the nodes {ids:?} lack SQLite's preupdate hook, and the database {name} records its \
+             changes: writes to it fail while one of them leads; {ADVICE}"
+        ))
+    }
+}
+
+pub(crate) struct Builds {
+    shared: Arc<Shared>,
+    reports: Mutex<Reports>,
+    /// Wakes the task that judges the reports.
+    reported: Notify,
+}
+
+impl Builds {
+    pub(crate) fn new(shared: Arc<Shared>) -> Builds {
+        Builds { shared, reports: Mutex::default(), reported: Notify::new() }
+    }
+
+    /// Tells all members that this one lacks the hook. `recorded` is a database that records.
+    pub(crate) async fn report_missing_hook(&self, recorded: Option<&DatabaseName>) {
+        self.note_build(self.shared.id, &encode(recorded));
+        self.exchange_builds().await;
+    }
+
+    /// Updates [`Concern::Build`], and waits until the next update is due.
+    pub(crate) async fn review(&self, logged: &mut Option<String>) {
+        let (concern, has_reports) = {
+            let mut reports = self.reports.lock();
+            reports.expire(self.shared.now());
+            (reports.concern(), !reports.0.is_empty())
+        };
+        if concern != *logged {
+            concern.iter().for_each(|concern| tracing::warn!("{concern}"));
+            self.shared.concerns.report(Concern::Build, concern.clone());
+            *logged = concern;
+        }
+        if has_reports || !preupdate::IS_BUILT_IN {
+            tokio::time::sleep(REPORT_EVERY).await;
+        } else {
+            self.reported.notified().await;
+        }
+    }
+
+    /// Answers [`Inquiry::Build`] with this member's own report.
+    pub(crate) fn answer_build(&self, from: NodeId, report: &[u8]) -> Bytes {
+        self.note_build(from, report);
+        self.own_build()
+    }
+
+    /// Fails if a voter is known to lack the hook.
+    pub(crate) async fn check_voters_record(&self) -> Result<(), Failure> {
+        self.note_build(self.shared.id, &self.own_build());
+        self.exchange_builds().await;
+        let mut ids = self.shared.voters();
+        ids.retain(|id| self.reports.lock().0.contains_key(id));
+        if ids.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::Refused(format!(
+            "the voters {ids:?} lack SQLite's preupdate hook, so they cannot record changes when \
+             they lead: {ADVICE}"
+        )))
+    }
+
+    fn own_build(&self) -> Bytes {
+        if preupdate::IS_BUILT_IN {
+            return Bytes::new();
+        }
+        encode(self.reports.lock().0.get(&self.shared.id).and_then(|(name, _)| name.as_ref()))
+    }
+
+    fn note_build(&self, id: NodeId, report: &[u8]) {
+        if self.shared.listed(id).is_some() {
+            self.reports.lock().note(id, report, self.shared.now());
+            self.reported.notify_one();
+        }
+    }
+
+    /// Sends this member's report to all others, and notes their reports.
+    async fn exchange_builds(&self) {
+        let exchange = |MemberInfo { id, address, .. }| async move {
+            let own = self.own_build();
+            let asked =
+                self.shared.network.inquire_at(id, &address, Inquiry::Build, own, ANSWER_MAX);
+            if let Ok(report) = asked.await {
+                self.note_build(id, &report);
+            }
+        };
+        futures::future::join_all(self.shared.others().into_iter().map(exchange)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The bytes are those that docs/format.md shows.
+    #[test]
+    fn a_missing_hook_is_a_concern_while_a_database_records() {
+        let (mut reports, shop) = (Reports::default(), DatabaseName::new("shop").unwrap());
+        assert_eq!((&encode(None)[..], &encode(Some(&shop))[..]), (&b"\x01"[..], &b"\x01shop"[..]));
+        reports.note(2, b"\x01", Duration::ZERO);
+        assert_eq!(reports.concern(), None);
+        reports.note(3, b"\x01shop", REPORT_EVERY);
+        let concern = reports.concern().unwrap();
+        assert!(concern.contains("nodes [2, 3] ") && concern.contains(" shop "), "{concern}");
+        reports.expire(REPORT_VALID_FOR);
+        assert!(reports.concern().unwrap().contains("nodes [3] "));
+        reports.note(3, b"", REPORT_VALID_FOR);
+        assert!(reports.0.is_empty());
+    }
+}

@@ -1,0 +1,393 @@
+//! Reasons why there is no leader, for clients and for this node's log.
+//!
+//! If a follower hears no leader, or a leader hears no quorum, the node pings all other members
+//! once a second. This module keeps the results of these pings. At all other times it sends no
+//! pings.
+//!
+//! *Invariant*: this module only reports, and never acts on the cluster. A reason is logged only
+//! when it changes.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, MissedTickBehavior};
+
+use crate::member::membership::Membership;
+use crate::member::{DiskSpace, Shared};
+use crate::raft::CoreView;
+use crate::raft::calls::CallError;
+use crate::raft::connection::ConnectError;
+use crate::raft::messages::Inquiry;
+use crate::raft::trust::Certainty;
+use quire_base::quorum::Reachability;
+use quire_base::{MemberInfo, NodeId, Role, quorum};
+
+/// Shortest time without a leader or a quorum before the diagnosis starts.
+const SILENCE_MIN: Duration = Duration::from_secs(1);
+
+/// Interval between checks for a leader.
+const CHECK_EVERY: Duration = Duration::from_millis(250);
+
+/// Interval between pings of the members, and the time limit of an answer.
+const ASK_EVERY: Duration = Duration::from_secs(1);
+
+/// A follower is not healthy if its copy is older than this: see [`CopyAge`].
+const BEHIND_MAX: Duration = Duration::from_secs(5);
+
+/// Age of this node's copy of the data: how far it lags behind the cluster's commits. The lag is
+/// measured in time and not in log entries, because entries differ in size.
+#[derive(Debug, Default)]
+struct CopyAge {
+    /// A log index that is committed but not applied here yet, and the time when this node first
+    /// noted that index.
+    awaited: Option<(u64, Instant)>,
+    /// Everything that was known to be committed at this time is applied on this node. The age of
+    /// the copy counts from this time.
+    level_at: Option<Instant>,
+}
+
+impl CopyAge {
+    /// Notes the current applied and committed log indices. Returns true if the copy is older than
+    /// [`BEHIND_MAX`], or has never caught up.
+    fn is_too_old(&mut self, applied: u64, committed: u64, now: Instant) -> bool {
+        if applied >= committed {
+            *self = CopyAge { awaited: None, level_at: Some(now) };
+            return false;
+        }
+        if let Some((_, at)) = self.awaited.take_if(|(index, _)| *index <= applied) {
+            self.level_at = Some(at);
+        }
+        self.awaited.get_or_insert((committed, now));
+        self.level_at.is_none_or(|at| now - at > BEHIND_MAX)
+    }
+}
+
+#[derive(Clone, Debug)]
+struct Contact {
+    answered: Option<Instant>,
+    /// Error of the last ping of the member, if that ping failed.
+    trouble: Option<String>,
+}
+
+pub(crate) struct Diagnosis {
+    shared: Arc<Shared>,
+    disk_space: Arc<DiskSpace>,
+    membership: Arc<Membership>,
+    /// Last leader that this node heard, and when.
+    heard: Mutex<Option<(NodeId, Instant)>>,
+    contacts: Mutex<BTreeMap<NodeId, Contact>>,
+    copy_age: Mutex<CopyAge>,
+    began: Instant,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberStatus {
+    pub id: NodeId,
+    pub address: String,
+    pub role: Role,
+    /// Time since the member last answered a ping of this module, or `None` if it never did. This
+    /// module pings only while this node hears no leader or, as the leader, no quorum.
+    pub answered: Option<Duration>,
+    /// Error of the last ping of the member, if that ping failed.
+    pub trouble: Option<String>,
+    /// Number of log entries that the member lacks. Only the leader knows this.
+    pub behind: Option<u64>,
+    /// Free bytes on the member's disk, not counting the space that the member keeps in reserve. A
+    /// follower knows this number only for itself.
+    pub room_bytes: Option<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterStatus {
+    pub term: u64,
+    /// Last leader that this node heard, or this node itself.
+    pub leader: Option<NodeId>,
+    /// Time since this node heard that leader. On the leader: since a quorum answered.
+    pub heard: Option<Duration>,
+    pub members: Vec<MemberStatus>,
+    /// Reason why this node hears no leader or, as the leader, no quorum. A silent node gives no
+    /// reason.
+    pub why: Option<String>,
+    /// Reason why this node does not serve, other than a missing leader. Example: a full disk.
+    pub wrong: Option<String>,
+}
+
+impl Diagnosis {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        disk_space: Arc<DiskSpace>,
+        membership: Arc<Membership>,
+    ) -> Arc<Diagnosis> {
+        Arc::new(Diagnosis {
+            shared,
+            disk_space,
+            membership,
+            heard: Mutex::default(),
+            contacts: Mutex::default(),
+            copy_age: Mutex::default(),
+            began: Instant::now(),
+        })
+    }
+
+    pub(crate) async fn run(self: Arc<Self>) {
+        let mut look = tokio::time::interval(CHECK_EVERY);
+        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let node = self.shared.id;
+        let mut logged: Option<String> = None;
+        loop {
+            look.tick().await;
+            // Called only for its side effect: it updates `copy_age`.
+            self.entries_behind();
+            let view = self.shared.core.view();
+            if !self.is_leaderless(&view) || !self.speaks() {
+                if logged.take().is_some() {
+                    let leader = self.status().leader;
+                    tracing::info!(node, term = view.term, leader, "there is a leader");
+                }
+                continue;
+            }
+            self.ask_around(&view).await;
+            let why = self.why(&view);
+            // Checks again, because a leader may have been elected during the pings.
+            if self.is_leaderless(&self.shared.core.view()) && logged.as_ref() != Some(&why) {
+                tracing::warn!(node, term = view.term, "{why}");
+                logged = Some(why);
+            }
+            tokio::time::sleep(ASK_EVERY).await;
+        }
+    }
+
+    /// Notes that this node accepted an append from `leader`.
+    pub(crate) fn heard_leader(&self, leader: NodeId) {
+        *self.heard.lock() = Some((leader, Instant::now()));
+    }
+
+    pub(crate) fn status(&self) -> ClusterStatus {
+        let view = self.shared.core.view();
+        let (leader, heard) = match *self.heard.lock() {
+            _ if view.leads => (Some(self.shared.id), self.shared.core.quorum_age(view.term)),
+            Some((leader, at)) => (Some(leader), Some(at.elapsed())),
+            None => (None, None),
+        };
+        let why = (self.speaks() && self.is_leaderless(&view)).then(|| self.why(&view));
+        let wrong = self.what_is_wrong();
+        let lags = if view.leads { self.shared.core.lags() } else { BTreeMap::new() };
+        let contacts = self.contacts.lock();
+        let member = |MemberInfo { id, address, role }| {
+            let contact = contacts.get(&id);
+            let answered = contact.and_then(|contact| contact.answered).map(|at| at.elapsed());
+            let answered = if id == self.shared.id { Some(Duration::ZERO) } else { answered };
+            let trouble = contact.and_then(|contact| contact.trouble.clone());
+            let behind = if id == self.shared.id { Some(0) } else { lags.get(&id).copied() };
+            let room_bytes = match id == self.shared.id {
+                true => Some(self.shared.catalog.room().beyond_bytes()),
+                false => self.shared.network.room_bytes(id).filter(|_| view.leads),
+            };
+            MemberStatus { id, address, role, answered, trouble, behind, room_bytes }
+        };
+        let members = view.members.into_iter().map(member).collect();
+        ClusterStatus { term: view.term, leader, heard, members, why, wrong }
+    }
+
+    /// Returns false while this node is silent or unsure: it may have forgotten its votes.
+    ///
+    /// A silent node gives no reason for a missing leader, because the reason would be wrong.
+    /// `Diagnosis::why` counts one vote for this node and for each voter that answers a ping. But a
+    /// silent node does not vote.
+    fn speaks(&self) -> bool {
+        self.abstention().is_empty()
+    }
+
+    /// Answers [`Inquiry::Abstention`].
+    pub(crate) fn abstention(&self) -> &'static str {
+        let promises = self.shared.network.promises();
+        match (promises.is_silent(), promises.trust().certainty()) {
+            (true, _) => "has lost data and does not vote",
+            (false, Certainty::Unsure) => "does not vote until all voters answer",
+            (false, _) => "",
+        }
+    }
+
+    /// Returns the reason why this node does not serve, other than a missing leader.
+    fn what_is_wrong(&self) -> Option<String> {
+        let promises = self.shared.network.promises();
+        let advice = "If all members run and none leads, see `quire cluster recover`";
+        let silent = || promises.check(self.shared.id).err().map(|why| format!("{why}. {advice}"));
+        let removed = self.membership.check_belongs().err().map(|failure| failure.to_string());
+        removed
+            .or_else(silent)
+            .or_else(|| promises.trust().waits_for())
+            .or_else(|| {
+                self.membership
+                    .refusal_reason()
+                    .map(|why| format!("it accepts no clients yet: {why}"))
+            })
+            .or_else(|| self.what_is_damaged())
+            .or_else(|| self.what_is_full())
+            // A full disk also makes checkpoints fail, and is the more useful reason.
+            .or_else(|| self.shared.concerns.failure())
+            .or_else(|| self.what_is_missing())
+    }
+
+    fn what_is_full(&self) -> Option<String> {
+        if self.shared.catalog.room().is_short() {
+            return Some("its disk is full up to the reserve: free some space".to_owned());
+        }
+        self.disk_space.check_writable().err().map(|why| format!("it refuses writes: {why}"))
+    }
+
+    fn what_is_missing(&self) -> Option<String> {
+        if let Some(progress) = self.shared.catalog.incoming_progress() {
+            let (pages, total) = (progress.pages, progress.pages_total);
+            return Some(format!(
+                "its copy is behind: it receives a snapshot, and has {pages} of {total} pages"
+            ));
+        }
+        let entries = self.entries_behind()?;
+        Some(format!("its copy is behind: it lacks {entries} log entries, and catches up"))
+    }
+
+    /// Returns the number of committed entries that this node lacks, if its copy is too old.
+    fn entries_behind(&self) -> Option<u64> {
+        let (applied, committed) =
+            (self.shared.core.applied_index().unwrap_or(0), self.shared.core.committed_index()?);
+        let is_too_old = self.copy_age.lock().is_too_old(applied, committed, Instant::now());
+        is_too_old.then(|| committed - applied)
+    }
+
+    fn what_is_damaged(&self) -> Option<String> {
+        let changed = self.shared.catalog.changed();
+        if let Some(store) = changed.iter().find(|store| store.damage().is_some()) {
+            return Some(format!(
+                "its copy of the database {} is damaged and not repaired yet: see its log",
+                store.name()
+            ));
+        }
+        let partial = changed.iter().find(|store| store.is_partial())?;
+        Some(format!(
+            "part of the database {} is damaged, and there is no other member to repair it from: see \
+             `quire salvage`",
+            partial.name()
+        ))
+    }
+
+    /// True if this node is a leader that hears no quorum, or a follower that hears no leader.
+    pub(crate) fn is_leaderless(&self, view: &CoreView) -> bool {
+        let silence = SILENCE_MIN.max(self.shared.options.lease * 2);
+        if self.began.elapsed() < silence {
+            return false;
+        }
+        if view.leads {
+            let alone = view.members.iter().filter(|member| member.votes()).count() <= 1;
+            return !alone
+                && self.shared.core.quorum_age(view.term).is_none_or(|age| age > silence);
+        }
+        let heard = *self.heard.lock();
+        heard.is_none_or(|(_, at)| at.elapsed() > silence)
+    }
+
+    fn why(&self, view: &CoreView) -> String {
+        let contacts = self.contacts.lock();
+        let voice = |id: &NodeId| match contacts.get(id) {
+            _ if *id == self.shared.id => Reachability::Answers,
+            Some(Contact { trouble: Some(trouble), .. }) => Reachability::Silent(trouble.clone()),
+            Some(Contact { answered: Some(_), .. }) => Reachability::Answers,
+            _ => Reachability::Silent("was not asked yet".to_owned()),
+        };
+        let voters: Vec<(String, Reachability)> = view
+            .members
+            .iter()
+            .filter(|member| member.votes())
+            .map(|member| (member.address.clone(), voice(&member.id)))
+            .collect();
+        if voters.is_empty() {
+            return "no leader: this node belongs to no cluster yet".to_owned();
+        }
+        quorum::no_leader(&voters, true)
+    }
+
+    /// Pings all other members at once, and stores the results.
+    async fn ask_around(&self, view: &CoreView) {
+        let others = view.members.iter().filter(|member| member.id != self.shared.id);
+        let ask = others.map(|MemberInfo { id, address, .. }| async move {
+            match self.shared.network.inquire(*id, address, Inquiry::Abstention, ASK_EVERY).await {
+                Ok(why) if !why.is_empty() => (*id, Some(why.escape_ascii().to_string())),
+                answer => (*id, trouble(answer.err())),
+            }
+        });
+        let answers = futures::future::join_all(ask).await;
+        let mut contacts = self.contacts.lock();
+        // Forgets the members that were removed from the cluster.
+        contacts.retain(|id, _| view.members.iter().any(|member| member.id == *id));
+        for (id, trouble) in answers {
+            let answered = match trouble {
+                None => Some(Instant::now()),
+                Some(_) => contacts.get(&id).and_then(|contact| contact.answered),
+            };
+            contacts.insert(id, Contact { answered, trouble });
+        }
+    }
+}
+
+/// Describes the error of a ping. Returns `None` if the member answered, even with a refusal.
+fn trouble(error: Option<CallError>) -> Option<String> {
+    let error = match error? {
+        CallError::Refused(_) => return None,
+        CallError::Late | CallError::Lost => return Some("does not answer".to_owned()),
+        CallError::Unreachable(error) => error,
+    };
+    Some(match &*error {
+        ConnectError::Unreachable { error, .. } => match error.kind() {
+            ErrorKind::ConnectionRefused => "refused the connection".to_owned(),
+            ErrorKind::TimedOut => "does not answer".to_owned(),
+            _ => format!("cannot be reached ({error})"),
+        },
+        error => format!("cannot be reached ({error})"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::messages::PeerRefusal;
+
+    #[test]
+    fn what_an_error_says_of_a_member() {
+        let unreachable = |error: std::io::Error| {
+            let address = "a:1".to_owned();
+            Some(CallError::Unreachable(ConnectError::Unreachable { address, error }.into()))
+        };
+        let refused = ConnectError::Refused { address: "a:1".into(), reason: "wrong".into() };
+        let cases = [
+            (None, None),
+            (Some(CallError::Refused(PeerRefusal::new("asked for something unknown"))), None),
+            (Some(CallError::Late), Some("does not answer")),
+            (unreachable(ErrorKind::ConnectionRefused.into()), Some("refused the connection")),
+            (unreachable(ErrorKind::TimedOut.into()), Some("does not answer")),
+            (
+                Some(CallError::Unreachable(refused.into())),
+                Some("cannot be reached (a:1 refused: wrong)"),
+            ),
+        ];
+        for (error, expected) in cases {
+            assert_eq!(trouble(error).as_deref(), expected);
+        }
+    }
+
+    /// Past bug: a follower that lacked gigabytes said that it was healthy.
+    #[test]
+    fn a_copy_is_judged_by_its_age() {
+        let (mut age, start) = (CopyAge::default(), Instant::now());
+        let mut is_too_old = |applied, committed, seconds| {
+            age.is_too_old(applied, committed, start + Duration::from_secs(seconds))
+        };
+        assert!(is_too_old(10, 1000, 0), "it has just started");
+        assert!(is_too_old(1000, 3000, 20), "it has what was committed 20 s ago");
+        assert!(!is_too_old(3000, 9000, 21), "under load it always lacks some entries");
+        assert!(is_too_old(3000, 9000, 30));
+        assert!(!is_too_old(9000, 9000, 90));
+    }
+}

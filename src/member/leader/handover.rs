@@ -1,0 +1,182 @@
+//! Handover of leadership: which member may take it, the pause of writes, and the transfer.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::stream::{FuturesOrdered, StreamExt as _};
+use tokio::time::Instant;
+
+use super::Leader;
+use crate::member::description::Description;
+use crate::raft::ChangeFailure;
+use quire_base::NodeId;
+
+/// Time limit of a handover of leadership. After a timeout this node stays the leader.
+pub(crate) const TRANSFER_MAX: Duration = Duration::from_secs(3);
+
+/// After a handover: longest wait until this node knows the new leader, and the new leader accepts
+/// writes.
+const SUCCESSION_MAX: Duration = Duration::from_secs(5);
+
+/// Largest number of log entries that a voter may lack when it is chosen as the next leader. Writes
+/// are paused while that voter receives the missing entries.
+const SUCCESSOR_LAG_MAX: u64 = 1000;
+
+/// Interval between checks that the new leader is ready.
+const PAUSE: Duration = Duration::from_millis(5);
+
+/// Pause before the leader asks the voters again if they can take over leadership.
+const FITNESS_PAUSE: Duration = Duration::from_millis(100);
+
+impl Leader {
+    /// Returns true if this member would accept a handover of leadership. The member refuses while
+    /// a copy is damaged here, while a lease that it granted before its restart may still be valid,
+    /// and while it is not sure of its data directory.
+    pub(crate) fn may_lead(&self) -> bool {
+        let is_sure = self.shared.network.promises().trust().is_sure();
+        !self.has_damaged_copy() && self.lease.check().is_ok() && is_sure
+    }
+
+    /// Returns true while this member avoids leadership because one of its copies is damaged. A
+    /// member begins to avoid leadership only if another member is a voter.
+    pub(crate) fn has_damaged_copy(&self) -> bool {
+        self.has_damaged_copy.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_may_lead(&self, may_lead: bool) {
+        self.has_damaged_copy.store(!may_lead, Ordering::Release);
+        self.shared.core.set_candidate(may_lead);
+    }
+
+    /// Hands leadership to the voter `to`, and waits until that voter leads. If `to` is 0, chooses
+    /// a voter.
+    pub(crate) async fn transfer_to(&self, to: NodeId) -> Result<(), ChangeFailure> {
+        self.check_leads()?;
+        let mut candidates = self.shared.core.successors();
+        match to {
+            0 if candidates.is_empty() => return Err(ChangeFailure::NotFound),
+            0 => {}
+            to if candidates.contains(&to) => candidates = vec![to],
+            _ => return Err(ChangeFailure::IdNotValid),
+        }
+        let chosen =
+            self.find_successor(&candidates, TRANSFER_MAX).await.map_err(ChangeFailure::Refused)?;
+        let handed = self.hand_over(chosen, TRANSFER_MAX).await;
+        self.resume_writes();
+        if !handed {
+            return Err(ChangeFailure::TransferFailed);
+        }
+        match self.successor_ready().await {
+            Some(leader) if to == 0 || to == leader => Ok(()),
+            _ => Err(ChangeFailure::TransferFailed),
+        }
+    }
+
+    /// Returns the first of `candidates` that is fit to lead: it reports `may_lead`, and lacks at
+    /// most `SUCCESSOR_LAG_MAX` entries. Prefers candidates that admit clients. If no candidate is
+    /// fit, asks them again until `limit` has passed, because a member that has just started
+    /// becomes fit soon. If no candidate answers, fails at once. The error says why no candidate
+    /// was chosen.
+    ///
+    /// Call this before a handover. A node that is not fit ignores a handover. The cluster would
+    /// then have no leader until the next election.
+    pub(crate) async fn find_successor(
+        &self,
+        candidates: &[NodeId],
+        limit: Duration,
+    ) -> Result<NodeId, String> {
+        let deadline = Instant::now() + limit;
+        loop {
+            let ask = |id: &NodeId| self.shared.describe(*id);
+            let mut answers: FuturesOrdered<_> = candidates.iter().map(ask).collect();
+            let (mut silent, mut fit, mut behind) = (Vec::new(), None, None);
+            let lags = self.shared.core.lags();
+            while let Some((id, answer)) = answers.next().await {
+                match answer {
+                    Some(_) if lags.get(&id).is_none_or(|lag| *lag > SUCCESSOR_LAG_MAX) => {
+                        behind = lags.get(&id).map(|lag| (id, *lag)).or(behind);
+                    }
+                    Some(Description { may_lead: true, lets_in: true, .. }) => return Ok(id),
+                    Some(Description { may_lead: true, .. }) => fit = fit.or(Some(id)),
+                    Some(_) => {}
+                    None => silent.push(id),
+                }
+            }
+            if let Some(fit) = fit {
+                return Ok(fit);
+            }
+            if silent.len() == candidates.len() {
+                return Err(format!(
+                    "none of the voters {candidates:?} answers: leadership stays here"
+                ));
+            }
+            if Instant::now() >= deadline {
+                if let Some((id, lag)) = behind {
+                    return Err(format!(
+                        "node {id} still lacks {lag} entries: leadership stays here until it has them"
+                    ));
+                }
+                return Err(format!(
+                    "none of the voters {candidates:?} can lead now: they do not answer, have a \
+                     damaged database or have just started"
+                ));
+            }
+            tokio::time::sleep(FITNESS_PAUSE).await;
+        }
+    }
+
+    /// Pauses writes, waits until `to` has all log entries, and hands leadership to `to`. Returns
+    /// true if this node stopped leading within `limit`.
+    pub(crate) async fn hand_over(&self, to: NodeId, limit: Duration) -> bool {
+        let handed = async {
+            self.pause_writes().await;
+            self.shared.core.wait_level(to).await;
+            self.shared.core.transfer(to).await;
+            let mut core = self.shared.core.clone();
+            while core.leads_in().is_some() && core.changed().await {}
+        };
+        tokio::time::timeout(limit, handed).await.is_ok()
+    }
+
+    /// Waits until another node says that it leads and accepts writes.
+    async fn successor_ready(&self) -> Option<NodeId> {
+        let ready = async {
+            loop {
+                let (id, address) = self.wait_for_other_leader().await?;
+                if self.shared.describe_at(id, &address).await.is_some_and(|said| said.leads) {
+                    return Some(id);
+                }
+                tokio::time::sleep(PAUSE).await;
+            }
+        };
+        tokio::time::timeout(SUCCESSION_MAX, ready).await.ok().flatten()
+    }
+
+    /// Stops writes before a handover of leadership, and waits until all pending versions are
+    /// applied. A transaction that tries to commit during the pause fails with `NotLeader`.
+    pub(crate) async fn pause_writes(&self) {
+        self.paused.store(true, Ordering::Release);
+        self.leadership.send_modify(|now| {
+            if now.open_term.take().is_some() {
+                now.leader = None;
+            }
+        });
+        let stores = self.shared.catalog.all();
+        self.closed_again(stores.clone()).await;
+        for store in stores {
+            if store.damage().is_some() {
+                // A damaged store applies nothing, so the wait would not end.
+                continue;
+            }
+            let head = store.head();
+            let waiting = store.wait_applied(head.version, store.epoch());
+            waiting.resolved().await;
+        }
+    }
+
+    /// Ends [`Leader::pause_writes`]. If this member still leads, its slots open again.
+    pub(crate) fn resume_writes(&self) {
+        self.paused.store(false, Ordering::Release);
+        self.reconfirmation.notify_one();
+    }
+}

@@ -1,0 +1,137 @@
+//! Leadership of this member: whether it may write, and in which term. `lead` follows Raft's
+//! elections, `propose` appends deltas to the log, and `handover` makes another member lead.
+
+pub(super) mod handover;
+mod lead;
+pub(super) mod propose;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use tokio::sync::{Notify, watch};
+
+use super::{Failure, Shared};
+use crate::raft::lease::LeaseGuard;
+use crate::raft::{ChangeFailure, Command, Outcome, WriteFailure};
+use quire_base::{MemberInfo, NodeId, Worker};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Leadership {
+    /// Id and address of the leader. This node names itself only while it accepts writes.
+    pub leader: Option<(NodeId, String)>,
+    /// Term in which this node may execute writes.
+    pub open_term: Option<u64>,
+    pub members: Vec<MemberInfo>,
+}
+
+pub(crate) struct Leader {
+    shared: Arc<Shared>,
+    leadership: watch::Sender<Leadership>,
+    /// Start of this node's leadership, in ms of the monotonic clock.
+    leads_since_ms: AtomicU64,
+    /// Wakes the task in `lead`, which then checks leadership again.
+    reconfirmation: Arc<Notify>,
+    /// The apply thread. Applies log entries and opens and closes write slots, one job at a time.
+    apply: Worker,
+    /// Wakes the proposer, the task that appends deltas to the log.
+    published: Arc<Notify>,
+    proposer_looks: AtomicU64,
+    /// Set while this node hands leadership over. The slots stay closed.
+    paused: AtomicBool,
+    /// Set after [`Leader::stop`] was called.
+    stopping: AtomicBool,
+    /// Keeps a restarted node out of elections until any lease from before the restart has expired.
+    lease: Arc<LeaseGuard>,
+    has_damaged_copy: AtomicBool,
+}
+
+impl Leader {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        reconfirmation: Arc<Notify>,
+        apply: Worker,
+        lease: Arc<LeaseGuard>,
+    ) -> Arc<Leader> {
+        Arc::new(Leader {
+            shared,
+            leadership: watch::Sender::default(),
+            leads_since_ms: AtomicU64::new(0),
+            reconfirmation,
+            apply,
+            published: Arc::default(),
+            proposer_looks: AtomicU64::new(0),
+            paused: AtomicBool::new(false),
+            stopping: AtomicBool::new(false),
+            lease,
+            has_damaged_copy: AtomicBool::new(false),
+        })
+    }
+
+    pub(crate) fn leadership(&self) -> Leadership {
+        self.leadership.borrow().clone()
+    }
+
+    pub(crate) fn watch_leadership(&self) -> watch::Receiver<Leadership> {
+        self.leadership.subscribe()
+    }
+
+    /// Returns the term in which this node may execute writes, else `NotLeader`.
+    pub(crate) fn leading_term(&self) -> Result<u64, Failure> {
+        self.leadership.borrow().open_term.ok_or(Failure::NotLeader)
+    }
+
+    pub(crate) fn check_leads(&self) -> Result<(), ChangeFailure> {
+        self.leading_term().map(drop).map_err(|_| ChangeFailure::NotLeader)
+    }
+
+    pub(crate) fn leads_since(&self) -> Duration {
+        Duration::from_millis(self.leads_since_ms.load(Ordering::Acquire))
+    }
+
+    /// Returns the id and address of the leader, unless this node leads.
+    pub(crate) fn other_leader(&self) -> Option<(NodeId, String)> {
+        self.leadership.borrow().leader.clone().filter(|(id, _)| *id != self.shared.id)
+    }
+
+    pub(crate) async fn wait_for_other_leader(&self) -> Option<(NodeId, String)> {
+        let is_other =
+            |now: &Leadership| matches!(now.leader, Some((id, _)) if id != self.shared.id);
+        self.watch_leadership().wait_for(is_other).await.ok()?.leader.clone()
+    }
+
+    /// Waits until this node accepts writes or knows another leader, at most for `limit`.
+    pub(crate) async fn wait_for_leader(&self, limit: Duration) {
+        let mut leadership = self.watch_leadership();
+        let known = leadership.wait_for(|now| now.leader.is_some());
+        // A timeout is no error here: the caller looks up the leader afterwards.
+        let _ = tokio::time::timeout(limit, known).await;
+    }
+
+    /// Appends a command that is not a delta and waits until it is applied.
+    pub(crate) async fn propose(&self, command: Command, term: u64) -> Result<Outcome, Failure> {
+        let written = self.shared.core.write(command, term).await;
+        let applied = async { written?.applied().await };
+        match tokio::time::timeout(self.shared.options.commit_timeout, applied).await {
+            Ok(Ok(outcomes)) => outcomes.first().copied().ok_or(Failure::LeadershipLost),
+            Ok(Err(WriteFailure::NotAppended)) => Err(Failure::NotLeader),
+            Ok(Err(WriteFailure::Unknown)) | Err(_) => Err(Failure::LeadershipLost),
+        }
+    }
+
+    pub(crate) fn proposer(&self) -> &Arc<Notify> {
+        &self.published
+    }
+
+    /// Returns how many times the proposer has checked a database for new deltas. A single INSERT
+    /// should add only 1, however many databases there are.
+    pub(crate) fn proposer_looks(&self) -> u64 {
+        self.proposer_looks.load(Ordering::Relaxed)
+    }
+
+    /// Stops consensus on purpose, so that its end is no fatal error.
+    pub(crate) async fn stop(&self) {
+        self.stopping.store(true, Ordering::Release);
+        self.shared.core.stop().await;
+    }
+}

@@ -1,0 +1,55 @@
+//! Admission of clients to this member. A node with a schema gate admits no clients before the gate
+//! is open. While its gate is shut, the node:
+//!
+//! - replicates and votes;
+//! - opens databases only for other members, which need the databases for their own gates;
+//! - if it leads, hands leadership to a voter that admits clients, if there is one.
+//!
+//! *Invariant*: only the node's schema gate shuts a member. Clients that are connected stay.
+
+use super::Membership;
+use crate::member::description::Description;
+
+impl Membership {
+    /// Refuses new clients from now on, for the reason `why`. Later calls replace the reason.
+    pub(crate) fn shut(&self, why: &str) {
+        *self.refusal.write() = Some(why.to_owned());
+    }
+
+    pub(crate) fn admit_clients(&self) {
+        *self.refusal.write() = None;
+    }
+
+    pub(crate) fn admits_clients(&self) -> bool {
+        self.refusal.read().is_none()
+    }
+
+    pub(crate) fn refusal_reason(&self) -> Option<String> {
+        self.refusal.read().clone()
+    }
+
+    /// If this node admits no clients, hands leadership to a voter that does admit them. Returns
+    /// true if the handover succeeded.
+    pub(super) async fn hand_over_to_serving_voter(&self) -> bool {
+        if self.admits_clients() {
+            return false;
+        }
+        let candidates = self.shared.core.successors();
+        let asked = candidates.iter().map(|id| self.shared.describe(*id));
+        let answers = futures::future::join_all(asked).await;
+        let serves = |(id, answer): (_, Option<Description>)| {
+            answer.filter(|said| said.may_lead && said.lets_in).map(|_| id)
+        };
+        let Some(to) = answers.into_iter().find_map(serves) else { return false };
+        let node = self.shared.id;
+        let handed = self.leader.transfer_to(to).await;
+        match &handed {
+            Ok(()) => tracing::info!(node, to, "handed leadership to a node that accepts clients"),
+            // The caller tries again at its next check.
+            Err(failure) => {
+                tracing::debug!(node, to, %failure, "the handover of leadership failed")
+            }
+        }
+        handed.is_ok()
+    }
+}

@@ -1,0 +1,110 @@
+//! Members of the cluster and their roles, and this member's standing among them. `changes` and
+//! `join` serve requests. `roles` chooses automatic changes, and `role_manager` makes them.
+//! `admission` says if this member accepts clients.
+
+mod admission;
+mod changes;
+mod join;
+mod role_manager;
+pub(crate) mod roles;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use bytes::Bytes;
+use parking_lot::RwLock;
+
+use super::description::{Description, encode_description};
+use super::{Failure, Leader, Reads, Shared};
+use role_manager::Candidates;
+
+pub(crate) use join::{JoinAnswer, Past};
+
+pub(crate) struct Membership {
+    shared: Arc<Shared>,
+    leader: Arc<Leader>,
+    reads: Arc<Reads>,
+    candidates: Candidates,
+    /// Reason why no client is admitted. `None` while clients are admitted.
+    refusal: RwLock<Option<String>>,
+    weight: AtomicU64,
+    /// Random number chosen at each start. Tells two processes with the same node id apart.
+    run: u64,
+    /// Set when the leader says that this node is not a member any more.
+    removed: AtomicBool,
+    /// Locked for writing while this leader has its successor remove it or change its role.
+    leaving: tokio::sync::RwLock<()>,
+}
+
+impl Membership {
+    pub(crate) fn new(shared: Arc<Shared>, leader: Arc<Leader>, reads: Arc<Reads>) -> Arc<Self> {
+        Arc::new(Membership {
+            weight: AtomicU64::new(shared.options.weight),
+            run: shared.env.random.next_u64(),
+            shared,
+            leader,
+            reads,
+            candidates: Candidates::default(),
+            refusal: RwLock::default(),
+            removed: AtomicBool::new(false),
+            leaving: tokio::sync::RwLock::default(),
+        })
+    }
+
+    pub(crate) fn description(&self) -> Description {
+        Description {
+            leads: self.leader.leading_term().is_ok(),
+            may_lead: self.leader.may_lead(),
+            // A successor with a shut gate must not hand leadership back to a leaving member.
+            lets_in: self.admits_clients() && self.leaving.try_read().is_ok(),
+            changes_catalog: true,
+            checks_access: true,
+            failure_domain: self.shared.options.failure_domain,
+            weight: self.weight.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Sets this node's weight until it stops.
+    pub(crate) fn set_weight(&self, weight: u64) {
+        self.weight.store(weight, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_removed(&self) -> bool {
+        self.removed.load(Ordering::Acquire)
+    }
+
+    /// Records the leader's report that this node was removed, or is a member. Logs each change.
+    pub(crate) fn note_removed(&self, removed: bool) {
+        match (self.removed.swap(removed, Ordering::AcqRel), removed) {
+            (false, true) => tracing::error!(
+                node = self.shared.id,
+                "this node was removed from the cluster and does not serve: stop it; to join \
+                 again, start it with an empty data directory"
+            ),
+            (true, false) => tracing::info!(node = self.shared.id, "this node is a member again"),
+            _ => {}
+        }
+    }
+
+    /// Returns an error if this node was removed.
+    pub(crate) fn check_belongs(&self) -> Result<(), Failure> {
+        match self.is_removed() {
+            true => Err(Failure::Stopped("this node was removed from the cluster".to_owned())),
+            false => Ok(()),
+        }
+    }
+
+    /// Answers `Question::Describe`. `promises` is the body of the question. The leader's role
+    /// manager sends the voters' promises in it, and this node remembers them. Other callers
+    /// send an empty body.
+    pub(crate) fn answer_describe(&self, promises: &[u8]) -> Bytes {
+        self.shared.network.promises().take_in(self.shared.id, promises);
+        encode_description(self.description())
+    }
+
+    /// Answers `Question::Ping` with `run`, a random number that this node chose at its start.
+    /// The number tells two processes with the same node id apart.
+    pub(crate) fn answer_there(&self) -> Bytes {
+        Bytes::copy_from_slice(&self.run.to_le_bytes())
+    }
+}

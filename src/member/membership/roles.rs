@@ -1,0 +1,328 @@
+//! Choice of the next change of a role, by the rules of dqlite's role management.
+//!
+//! A cluster grows to an odd number of voters, at most the target ([`Targets`]). A cluster that
+//! grows to two members keeps one voter, because two voters would stop when either one fails.
+//! Members that do not vote become *stand-bys*, up to their target. The rest are *spares*. Both
+//! kinds get the log. If a stand-by and a spare are equally good as a new voter, the stand-by is
+//! chosen.
+//!
+//! A demotion never takes the number of voters below the target, even if members are offline or
+//! removed. Otherwise a write would be on fewer disks. Another member replaces an offline voter in
+//! one change. Voters are spread over *failure domains* (racks or zones). After that, members with
+//! a lower configured *weight* are preferred.
+//!
+//! [`super::role_manager`] finds out which members are online, and makes the change.
+//!
+//! *Invariant*: the leader is never demoted, and the result depends only on the arguments.
+
+use std::collections::BTreeMap;
+
+pub(crate) use crate::member::options::Targets;
+use quire_base::{NodeId, Role};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct MemberState {
+    pub id: NodeId,
+    pub role: Role,
+    /// False once the member has been offline so long that another member should take its role.
+    pub online: bool,
+    /// True if the member answers and has nearly the whole log, so it can be promoted at once.
+    pub ready: bool,
+    /// Number of the member's failure domain, or `None` until the member has reported it.
+    pub failure_domain: Option<u64>,
+    /// Weight for the choice of voters. Lower weights are preferred.
+    pub weight: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Next {
+    Assign(NodeId, Role),
+    /// The first member loses its vote, and the second member becomes a voter.
+    Swap(NodeId, NodeId),
+}
+
+/// Returns the next change, if one is needed.
+pub(crate) fn next_change(
+    leader: NodeId,
+    members: &[MemberState],
+    targets: Targets,
+) -> Option<Next> {
+    let voters = InRole::of(members, Role::Voter);
+    let wanted = voters_wanted(members, targets);
+    let best = best_candidate(members, &[Role::Standby, Role::Spare], &voters);
+    match (voters.offline.first(), best) {
+        (Some(away), Some(best)) if voters.online.len() < wanted => {
+            return Some(Next::Swap(away.id, best.id));
+        }
+        (None, Some(best)) if voters.online.len() < wanted => {
+            return Some(Next::Assign(best.id, Role::Voter));
+        }
+        _ => {}
+    }
+    if voters.online.len() >= wanted {
+        if let Some(best) = of_another_domain(members, &voters) {
+            return Some(Next::Assign(best.id, Role::Voter));
+        }
+        let all = voters.online.len() + voters.offline.len();
+        let surplus = voters.offline.first().copied().or_else(|| voters.worst_but(leader));
+        if let Some(surplus) = surplus.filter(|_| all > targets.voters) {
+            return Some(Next::Assign(surplus.id, Role::Spare));
+        }
+    }
+    let standbys = InRole::of(members, Role::Standby);
+    if standbys.online.len() < targets.standbys
+        && let Some(best) = best_candidate(members, &[Role::Spare], &standbys)
+    {
+        return Some(Next::Assign(best.id, Role::Standby));
+    }
+    let away = standbys.offline.first().copied();
+    let surplus = standbys.online.len() > targets.standbys;
+    let demoted = away.or_else(|| standbys.worst_but(leader).filter(|_| surplus));
+    demoted.map(|member| Next::Assign(member.id, Role::Spare))
+}
+
+/// Returns the best member to vote instead of `leaver`, which is about to stop. Without such a
+/// member `leaver` keeps its vote: otherwise a write would be on fewer disks.
+pub(crate) fn successor_of(leaver: NodeId, members: &[MemberState]) -> Option<NodeId> {
+    let votes = members.iter().any(|member| member.id == leaver && member.role == Role::Voter);
+    let rest: Vec<MemberState> =
+        members.iter().filter(|member| member.id != leaver).copied().collect();
+    let voters = InRole::of(&rest, Role::Voter);
+    let best = best_candidate(&rest, &[Role::Standby, Role::Spare], &voters).filter(|_| votes);
+    best.map(|member| member.id)
+}
+
+/// Returns the number of voters to reach: the largest odd number that exceeds neither the target
+/// nor the number of members. An offline member counts as a member only if it is a voter.
+fn voters_wanted(members: &[MemberState], targets: Targets) -> usize {
+    let counted = |member: &&MemberState| member.online || member.role == Role::Voter;
+    let most = members.iter().filter(counted).count().min(targets.voters);
+    if most.is_multiple_of(2) { most.saturating_sub(1).max(1) } else { most }
+}
+
+struct InRole {
+    online: Vec<MemberState>,
+    offline: Vec<MemberState>,
+    /// Number of online members in each failure domain.
+    domains: BTreeMap<u64, usize>,
+}
+
+impl InRole {
+    fn of(members: &[MemberState], role: Role) -> InRole {
+        let all = members.iter().filter(|member| member.role == role).copied();
+        let (online, offline): (Vec<MemberState>, Vec<MemberState>) =
+            all.partition(|member| member.online);
+        let mut domains = BTreeMap::new();
+        for domain in online.iter().filter_map(|member| member.failure_domain) {
+            *domains.entry(domain).or_default() += 1;
+        }
+        InRole { online, offline, domains }
+    }
+
+    fn in_domain(&self, member: &MemberState) -> usize {
+        member.failure_domain.and_then(|of| self.domains.get(&of)).copied().unwrap_or_default()
+    }
+
+    /// Returns the online member to demote first, never `leader`. Prefers a member that is not
+    /// ready, then the failure domain with the most members in this role, then the highest weight.
+    fn worst_but(&self, leader: NodeId) -> Option<MemberState> {
+        let others = self.online.iter().filter(|member| member.id != leader);
+        let key = |member: &&MemberState| {
+            (!member.ready, self.in_domain(member), member.weight, member.id)
+        };
+        others.max_by_key(key).copied()
+    }
+}
+
+/// Returns the best ready member that has one of the roles in `from`. Prefers a failure domain that
+/// has no online member in `there`, then the lowest weight.
+fn best_candidate(members: &[MemberState], from: &[Role], there: &InRole) -> Option<MemberState> {
+    let candidates = members.iter().filter(|member| member.ready && from.contains(&member.role));
+    let key = |member: &&MemberState| {
+        (there.in_domain(member) > 0, member.weight, member.role, member.id)
+    };
+    candidates.min_by_key(key).copied()
+}
+
+/// Returns a member to promote from a failure domain without a voter, if another domain has several
+/// voters. Returns `None` while an online voter's domain is unknown, because that voter may be in
+/// the candidate's domain.
+fn of_another_domain(members: &[MemberState], voters: &InRole) -> Option<MemberState> {
+    let crowded = voters.domains.values().any(|count| *count > 1);
+    let domains_known = voters.online.iter().all(|member| member.failure_domain.is_some());
+    let elsewhere = |member: &&MemberState| {
+        member.failure_domain.is_some_and(|of| !voters.domains.contains_key(&of))
+    };
+    let candidates: Vec<MemberState> = members.iter().filter(elsewhere).copied().collect();
+    let best = best_candidate(&candidates, &[Role::Standby, Role::Spare], voters);
+    best.filter(|_| crowded && domains_known)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TARGETS: Targets = Targets { voters: 3, standbys: 3 };
+
+    /// Builds members from letters: `V` voter, `S` stand-by, `-` spare. Lower case, or `.` for a
+    /// spare, means offline. `n` is a spare that has not caught up.
+    fn members(text: &str) -> Vec<MemberState> {
+        let member = |(id, letter): (u64, char)| MemberState {
+            id,
+            role: match letter.to_ascii_uppercase() {
+                'V' => Role::Voter,
+                'S' => Role::Standby,
+                _ => Role::Spare,
+            },
+            online: matches!(letter, 'V' | 'S' | '-' | 'n'),
+            ready: matches!(letter, 'V' | 'S' | '-'),
+            failure_domain: Some(0),
+            weight: 0,
+        };
+        (1..).zip(text.chars()).map(member).collect()
+    }
+
+    fn next(text: &str) -> Option<Next> {
+        next_change(1, &members(text), TARGETS)
+    }
+
+    /// Makes all changes in turn, and returns the members' final roles.
+    fn settled(mut members: Vec<MemberState>, targets: Targets) -> String {
+        for _ in 0..50 {
+            let next = next_change(1, &members, targets);
+            let mut set = |id: NodeId, role| {
+                members.iter_mut().find(|member| member.id == id).unwrap().role = role;
+            };
+            match next {
+                Some(Next::Assign(id, role)) => set(id, role),
+                Some(Next::Swap(old, new)) => {
+                    set(new, Role::Voter);
+                    set(old, Role::Spare);
+                }
+                None => break,
+            }
+        }
+        assert_eq!(next_change(1, &members, targets), None, "it never ends: {members:?}");
+        let letter = |member: &MemberState| match (member.role, member.online) {
+            (Role::Voter, true) => 'V',
+            (Role::Voter, false) => 'v',
+            (Role::Standby, true) => 'S',
+            (Role::Standby, false) => 's',
+            (Role::Spare, true) => '-',
+            (Role::Spare, false) => '.',
+        };
+        members.iter().map(letter).collect()
+    }
+
+    #[test]
+    fn a_cluster_grows() {
+        assert_eq!(next("V"), None);
+        assert_eq!(next("V-"), Some(Next::Assign(2, Role::Standby)));
+        assert_eq!(next("VS"), None, "of two members one votes");
+        assert_eq!(
+            next("VS-"),
+            Some(Next::Assign(2, Role::Voter)),
+            "the stand-by before the spare"
+        );
+        assert_eq!(next("VVn"), None, "it has to catch up first");
+        assert_eq!(next("VV-"), Some(Next::Assign(3, Role::Voter)));
+        assert_eq!(next("VVV-"), Some(Next::Assign(4, Role::Standby)));
+        assert_eq!(settled(members("V---------"), TARGETS), "VVVSSS----");
+        let five = Targets { voters: 5, standbys: 0 };
+        assert_eq!(
+            settled(members("V---"), five),
+            "VVV-",
+            "four tolerate no more failures than three"
+        );
+        assert_eq!(settled(members("V----"), five), "VVVVV");
+    }
+
+    #[test]
+    fn a_cluster_shrinks() {
+        assert_eq!(next("VVVV"), Some(Next::Assign(4, Role::Spare)), "an even number");
+        assert_eq!(settled(members("VV"), TARGETS), "VV", "a third one was removed");
+        assert_eq!(settled(members("VVVVV"), Targets { voters: 1, standbys: 1 }), "VS---");
+        assert_eq!(next_change(4, &members("VVVV"), TARGETS), Some(Next::Assign(3, Role::Spare)));
+    }
+
+    #[test]
+    fn a_voter_that_stays_away_is_replaced() {
+        assert_eq!(next("VVv"), None, "no other member can replace it");
+        assert_eq!(next("VVvS"), Some(Next::Swap(3, 4)));
+        assert_eq!(next("VVvV"), Some(Next::Assign(3, Role::Spare)), "once the other votes");
+        assert_eq!(next("VVv."), None, "a member that is away cannot replace it");
+        assert_eq!(next("VVVs"), Some(Next::Assign(4, Role::Spare)));
+        assert_eq!(settled(members("VvvSSS--"), TARGETS), "V..VVSSS");
+    }
+
+    #[test]
+    fn a_member_that_never_came_changes_nothing() {
+        assert_eq!(next("V."), None);
+        assert_eq!(settled(members("V-.."), TARGETS), "VS..");
+        assert_eq!(settled(members("V--."), TARGETS), "VVV.");
+    }
+
+    #[test]
+    fn voters_are_spread_over_failure_domains() {
+        let mut all = members("VVV---");
+        for (member, domain) in all.iter_mut().zip([1, 1, 2, 1, 3, 3]) {
+            member.failure_domain = Some(domain);
+        }
+        all[4].weight = 9;
+        assert_eq!(
+            next_change(1, &all, TARGETS),
+            Some(Next::Assign(6, Role::Voter)),
+            "the lighter one"
+        );
+        assert_eq!(settled(all.clone(), TARGETS), "VSVSSV", "not the leader of the crowded one");
+        all[5].online = false;
+        all[5].ready = false;
+        assert_eq!(next_change(1, &all, TARGETS), Some(Next::Assign(5, Role::Voter)));
+        for member in &mut all {
+            member.failure_domain = Some(member.id);
+        }
+        assert_eq!(settled(all, TARGETS), "VVVSS.", "each has its own: nothing to change");
+    }
+
+    /// Past bug: a new leader had no description of two voters yet, and assumed one domain for
+    /// both. The leader promoted a member to cover a domain that had a voter already.
+    #[test]
+    fn a_voter_that_has_not_said_where_it_is_may_be_anywhere() {
+        let mut all = members("VVV-");
+        for (member, domain) in all.iter_mut().zip([Some(1), None, None, Some(2)]) {
+            member.failure_domain = domain;
+        }
+        assert_eq!(next_change(1, &all, TARGETS), Some(Next::Assign(4, Role::Standby)));
+        all[1].failure_domain = Some(1);
+        assert_eq!(
+            next_change(1, &all, TARGETS),
+            Some(Next::Assign(4, Role::Standby)),
+            "the third may be in 2"
+        );
+        all[2].failure_domain = Some(3);
+        assert_eq!(next_change(1, &all, TARGETS), Some(Next::Assign(4, Role::Voter)));
+    }
+
+    #[test]
+    fn the_lightest_is_promoted_and_the_heaviest_demoted() {
+        let mut all = members("V---");
+        all[1].weight = 5;
+        all[3].weight = 1;
+        assert_eq!(next_change(1, &all, TARGETS), Some(Next::Assign(3, Role::Voter)));
+        assert_eq!(settled(all.clone(), TARGETS), "VSVV");
+        for member in &mut all {
+            member.role = Role::Voter;
+        }
+        assert_eq!(next_change(1, &all, TARGETS), Some(Next::Assign(2, Role::Spare)));
+    }
+
+    #[test]
+    fn who_takes_over_from_one_that_stops() {
+        assert_eq!(successor_of(1, &members("VVV")), None);
+        assert_eq!(successor_of(1, &members("VVVn.")), None);
+        assert_eq!(successor_of(1, &members("VVV-S")), Some(5));
+        assert_eq!(successor_of(1, &members("VS")), Some(2));
+        assert_eq!(successor_of(2, &members("VS")), None, "it has no vote");
+        assert_eq!(successor_of(1, &members("VV")), None, "one disk would be left");
+    }
+}

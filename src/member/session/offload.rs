@@ -1,0 +1,126 @@
+//! Runs statements on the threads for SQL: a write as a whole, a query slice by slice. A *slice* is
+//! as many rows as fit into the sink, the buffer for the answer.
+//!
+//! *Invariant*: between two slices a query holds its connection, but no thread.
+
+use std::time::Duration;
+
+use rusqlite::ffi;
+
+use crate::sqlite::{Cancel, Ran, RowSink, SqlError};
+
+use super::super::Failure;
+use super::super::database::Borrowed;
+use super::super::executor::{Job, explain_displaced};
+use super::work::{self, Done, Query};
+use super::{Answer, Own, Reading, Session};
+
+/// Result of reading a query until its sink was full.
+struct Slice<S> {
+    own: Own,
+    sink: S,
+    /// `Ok(None)` if more rows follow.
+    read: Result<Option<Ran>, SqlError>,
+    took: Duration,
+}
+
+impl Session {
+    /// Runs `write` on a thread for SQL. Besides its result, `write` returns the values that were
+    /// moved into it and that the caller needs back.
+    pub(super) async fn offload_write<T: Send + 'static>(
+        &mut self,
+        cancel: &Cancel,
+        write: impl FnOnce() -> (Done, T) + Send + 'static,
+    ) -> Result<(Done, T), Failure> {
+        // The box keeps the caller's future small for short statements, which never get here.
+        let running = Box::pin(self.member.executor.run(Job::Write, None, cancel, write));
+        let ((mut done, rest), is_displaced) = running.await?;
+        if is_displaced {
+            done.result = done.result.map_err(|error| explain_displaced(error, cancel));
+        }
+        Ok((done, rest))
+    }
+
+    /// Reads a slice of a query from a pooled reader. `query` is `Some` for the first slice, and
+    /// `None` for later slices.
+    pub(super) async fn read_on<S: RowSink + Send + 'static>(
+        &mut self,
+        reader: Borrowed,
+        query: Option<Query>,
+        cancel: &Cancel,
+        sink: S,
+    ) -> Result<Answer<S>, Failure> {
+        let shape = query.as_ref().map(Query::shape);
+        let lent = Own { borrowed: reader, slot: None };
+        let Slice { own: Own { borrowed: reader, .. }, sink, read, took } =
+            self.read_slice(lent, query, cancel, sink).await?;
+        if let (Some(shape), Ok(Some(_))) = (shape, &read) {
+            self.note_short(took, || shape);
+        }
+        self.busy_timeout = reader.connection.notes().busy_timeout.unwrap_or(self.busy_timeout);
+        let Some(ran) = read.transpose() else {
+            self.reading = Some(Reading::Pooled(reader));
+            return Ok(Answer::More(sink));
+        };
+        self.database.return_reader(reader);
+        Ok(Answer::Done(ran?, sink))
+    }
+
+    /// Like [`Session::read_on`], from the session's own connection.
+    pub(super) async fn read_own<S: RowSink + Send + 'static>(
+        &mut self,
+        own: Own,
+        query: Option<Query>,
+        cancel: &Cancel,
+        sink: S,
+    ) -> Result<Answer<S>, Failure> {
+        let Slice { own, sink, read, .. } = self.read_slice(own, query, cancel, sink).await?;
+        self.own = Some(own);
+        self.follow_settings();
+        // The read may have ended the transaction: SQLite can roll back even after a query, if
+        // memory or disk space runs out.
+        self.client_transaction.follow("", self.in_transaction(), read.as_ref().err());
+        let Some(ran) = read? else {
+            self.reading = Some(Reading::Own);
+            return Ok(Answer::More(sink));
+        };
+        Ok(Answer::Done(ran, sink))
+    }
+
+    /// Reads one slice. A slice that runs long is interrupted (*displaced*) if no permit for long
+    /// statements is free. If this happens to the first slice, the query waits for a permit and
+    /// begins again. That is safe, because its client has no rows yet. A later slice fails instead,
+    /// and so does the query of a session that holds the write slot.
+    async fn read_slice<S: RowSink + Send + 'static>(
+        &mut self,
+        mut own: Own,
+        query: Option<Query>,
+        cancel: &Cancel,
+        mut sink: S,
+    ) -> Result<Slice<S>, Failure> {
+        let (threads, clock) = (&self.member.executor, &self.member.env().clock);
+        let job = if own.slot.is_some() { Job::Write } else { Job::Query };
+        let mut permit = None;
+        loop {
+            let (begins, stop, clock) = (query.clone(), cancel.clone(), clock.clone());
+            let read = move || {
+                let began = clock.monotonic();
+                let read = work::read_slice(&own.borrowed.connection, begins, &stop, &mut sink);
+                Slice { own, sink, read, took: clock.monotonic().saturating_sub(began) }
+            };
+            let (slice, is_displaced) = threads.run(job, permit.take(), cancel, read).await?;
+            let is_stopped = |error: &SqlError| error.primary() == ffi::SQLITE_INTERRUPT;
+            if !is_displaced || !slice.read.as_ref().is_err_and(is_stopped) {
+                return Ok(slice);
+            }
+            if query.is_some() && job == Job::Query {
+                permit = threads.wait_for_permit(cancel).await;
+            }
+            if permit.is_none() {
+                let read = slice.read.map_err(|error| explain_displaced(error, cancel));
+                return Ok(Slice { read, ..slice });
+            }
+            (own, sink) = (slice.own, slice.sink);
+        }
+    }
+}

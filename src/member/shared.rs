@@ -1,0 +1,118 @@
+//! Handles that every part of a member needs, and the operations that need nothing else.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::description::{Description, decode_description};
+use super::{Concerns, Failure, MemberOptions};
+use crate::metrics::Metrics;
+use crate::raft::Core;
+use crate::raft::messages::Question;
+use crate::raft::network::Network;
+use crate::raft::trust::Progress;
+use quire_base::{Env, MemberInfo, Memory, NodeId};
+use quire_store::log::Log;
+use quire_store::pages::Catalog;
+
+/// Time limit of a member's answer to `Question::Describe` or `Question::Ping`.
+pub(super) const ANSWER_MAX: Duration = Duration::from_millis(500);
+
+pub(crate) struct Shared {
+    pub id: NodeId,
+    pub env: Env,
+    pub core: Core,
+    pub log: Log,
+    pub network: Network,
+    pub catalog: Arc<Catalog>,
+    pub options: MemberOptions,
+    pub metrics: Metrics,
+    pub memory: Arc<Memory>,
+    pub concerns: Concerns,
+}
+
+impl Shared {
+    /// Reads the monotonic clock.
+    pub(crate) fn now(&self) -> Duration {
+        self.env.clock.monotonic()
+    }
+
+    /// Finds a member in the newest membership, which may not be committed yet.
+    pub(crate) fn listed(&self, id: NodeId) -> Option<MemberInfo> {
+        self.core.view().members.into_iter().find(|member| member.id == id)
+    }
+
+    pub(crate) fn others(&self) -> Vec<MemberInfo> {
+        self.core.view().members.into_iter().filter(|member| member.id != self.id).collect()
+    }
+
+    pub(crate) fn voters(&self) -> Vec<NodeId> {
+        self.core.view().members.iter().filter(|it| it.votes()).map(|it| it.id).collect()
+    }
+
+    /// Asks a member for its description. The result is `None` if it does not answer.
+    pub(crate) async fn describe(&self, id: NodeId) -> (NodeId, Option<Description>) {
+        let Some(listed) = self.listed(id) else { return (id, None) };
+        (id, self.describe_at(id, &listed.address).await)
+    }
+
+    pub(crate) async fn describe_at(&self, id: NodeId, address: &str) -> Option<Description> {
+        let asked = self.network.call(id, address, Question::Describe, Bytes::new(), ANSWER_MAX);
+        decode_description(&asked.await.ok()?).ok()
+    }
+
+    /// Fails if a member runs a build that `is_new` does not accept. A member that does not answer
+    /// is no obstacle.
+    pub(crate) async fn check_builds(
+        &self,
+        is_new: fn(&Description) -> bool,
+    ) -> Result<(), Failure> {
+        let asked = self.others().into_iter().map(|it| self.describe(it.id));
+        let mut answers = futures::future::join_all(asked).await;
+        answers.retain(|(_, said)| said.is_some_and(|said| !is_new(&said)));
+        let earlier: Vec<_> = answers.into_iter().map(|(id, _)| id).collect();
+        if earlier.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::Refused(format!(
+            "the nodes {earlier:?} run an earlier version of quire: upgrade all members first"
+        )))
+    }
+
+    /// Returns the state of this member's log. `None` when consensus has ended.
+    pub(crate) async fn progress(&self) -> Option<Progress> {
+        let state = self.log.state();
+        let (term, committed) = (state.vote.map_or(0, |vote| vote.term), state.committed);
+        let members = self.core.newest_members().await?;
+        Some(Progress { node: self.id, term, last: state.last, committed, members })
+    }
+
+    /// Copies all applied pages into the base files. Returns the index of the last log entry that
+    /// the checkpoint includes.
+    pub(crate) async fn checkpoint(&self) -> Result<Option<u64>, Failure> {
+        let (catalog, log) = (self.catalog.clone(), self.log.clone());
+        let checkpoint = move || catalog.checkpoint_after_log_sync(&|| wait_durable(&log));
+        let began = self.now();
+        let done = self.env.executor.blocking(checkpoint).await;
+        let took = self.now().saturating_sub(began);
+        self.metrics.checkpoint_duration_seconds.observe(took.as_secs_f64());
+        let covered = done.ok_or_else(|| Failure::Stopped("the node is stopping".to_owned()))??;
+        let index = covered.last.map(|last| last.index);
+        self.log.set_purge_limit(index);
+        self.core.note_checkpoint().await;
+        Ok(index)
+    }
+}
+
+/// Waits until everything appended so far is durable. The log finishes appends in order, so it is
+/// enough to wait for an empty append.
+pub(crate) fn wait_durable(log: &Log) -> std::io::Result<()> {
+    let (sender, receiver) = std::sync::mpsc::sync_channel(1);
+    let on_durable = move |result| {
+        // The receiver below waits for this message.
+        let _ = sender.send(result);
+    };
+    log.append(Vec::new(), Box::new(on_durable));
+    receiver.recv().unwrap_or_else(|_| Err(std::io::ErrorKind::BrokenPipe.into()))
+}

@@ -1,0 +1,46 @@
+//! The task that reports a missing preupdate hook, and the databases that need the hook.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::member::{Failure, Member, Session};
+use crate::sqlite::{AllRows, Cancel, preupdate};
+use quire_base::{DatabaseId, DatabaseName, ReadLevel};
+
+pub(crate) async fn keep(member: Arc<Member>) {
+    let (mut plain, mut logged) = (BTreeMap::new(), None);
+    loop {
+        if !preupdate::IS_BUILT_IN {
+            let recorded = find_recorded(&member, &mut plain).await;
+            member.builds.report_missing_hook(recorded.as_ref()).await;
+        }
+        member.builds.review(&mut logged).await;
+    }
+}
+
+/// Returns a database that records its changes. `plain` has the versions that are known not to.
+async fn find_recorded(
+    member: &Arc<Member>,
+    plain: &mut BTreeMap<DatabaseId, u64>,
+) -> Option<DatabaseName> {
+    plain.retain(|id, _| member.catalog().by_id(*id).is_some());
+    for store in member.catalog().all() {
+        let (name, version) = (store.name(), store.applied().version);
+        if plain.get(&store.id()) == Some(&version) {
+            continue;
+        }
+        let Some(database) = member.find_database(&name) else { continue };
+        let (mut session, cancel) = (Session::new(member.clone(), database), Cancel::default());
+        session.set_level(ReadLevel::Local);
+        let sql = "SELECT 1 FROM _quire_changes_kept";
+        match session.query(sql, Vec::new(), &cancel, AllRows::default()).await {
+            Ok(_) => return Some(name),
+            Err(Failure::Sql(error)) if error.is_no_table() => {
+                plain.insert(store.id(), version);
+            }
+            // The next search tries again.
+            Err(_) => {}
+        }
+    }
+    None
+}

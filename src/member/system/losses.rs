@@ -1,0 +1,74 @@
+//! Record of lost writes: a row in the node's own database for each member that was found with
+//! committed entries which the cluster lacks. So every member knows of a loss, also after restarts.
+//!
+//! *Invariant*: only an operator removes a row.
+
+use std::sync::Arc;
+
+use crate::sqlite::{AllRows, BatchStatement, Cancel, Surplus, Value};
+use quire_base::{DatabaseName, NodeId, Permission};
+use quire_store::log::LogId;
+
+use crate::member::{Failure, Member, Session};
+
+const CREATE: &str = "CREATE TABLE IF NOT EXISTS lost_writes(node INTEGER PRIMARY KEY, \
+    term INTEGER, entry INTEGER, noticed INTEGER)";
+
+/// On the leader: stores that `holder` has committed entries up to `last` that the cluster lacks.
+pub(crate) async fn record(
+    member: &Arc<Member>,
+    holder: NodeId,
+    last: LogId,
+) -> Result<(), Failure> {
+    let row = [holder, last.term, last.index, member.env().clock.unix().as_secs()];
+    let row = row.map(|number| Value::Integer(number.cast_signed()));
+    write(member, "REPLACE INTO lost_writes VALUES(?, ?, ?, ?)", row.into()).await
+}
+
+/// On the leader: removes all rows. Returns the members that they named.
+pub(crate) async fn clear(member: &Arc<Member>) -> Result<Vec<NodeId>, Failure> {
+    member.confirm_by_quorum().await?;
+    let holders = holders(member).await?;
+    for holder in &holders {
+        let node = vec![Value::Integer(holder.cast_signed())];
+        write(member, "DELETE FROM lost_writes WHERE node = ?", node).await?;
+    }
+    Ok(holders)
+}
+
+async fn write(member: &Arc<Member>, sql: &str, params: Vec<Value>) -> Result<(), Failure> {
+    let statement = |sql: &str, params| BatchStatement {
+        sql: sql.to_owned(),
+        params,
+        changes: None,
+        may_return: true,
+    };
+    let statements = vec![statement(CREATE, Vec::new()), statement(sql, params)];
+    let mut session = Session::new(member.clone(), member.open_system_database().await?);
+    session.batch(statements, &Cancel::default(), AllRows::default()).await.map(drop)
+}
+
+/// Reads the members with lost writes from this member's copy. Needs no leader.
+pub(crate) async fn holders(member: &Member) -> Result<Vec<NodeId>, Failure> {
+    let Some(database) = member.find_database(&DatabaseName::system()) else {
+        return Ok(Vec::new());
+    };
+    let account = member.memory().open_account();
+    let read = move || {
+        let (reader, mut rows) =
+            (database.reader(&account, Permission::Admin)?, AllRows::default());
+        let sql = "SELECT node FROM lost_writes ORDER BY node";
+        let ran = reader.connection.run(sql, &[], Surplus::Refused, &Cancel::default(), &mut rows);
+        database.return_reader(reader);
+        ran.map(|_| rows.0)
+    };
+    let node = |row: &Vec<Value>| match row.first() {
+        Some(Value::Integer(node)) => Some(node.cast_unsigned()),
+        _ => None,
+    };
+    match member.env().executor.blocking(read).await.ok_or(Failure::NotLeader)? {
+        Ok(rows) => Ok(rows.iter().filter_map(node).collect()),
+        Err(error) if error.is_no_table() => Ok(Vec::new()),
+        Err(error) => Err(error.into()),
+    }
+}

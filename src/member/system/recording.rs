@@ -1,0 +1,83 @@
+//! Keeps the recording of changes on when an import replaces a database.
+//!
+//! *Invariant*: the import has the recording before it gets its name. So no write is unrecorded.
+
+use std::sync::Arc;
+
+use crate::member::databases::database::Database;
+use crate::member::databases::import::Recording;
+use crate::member::{Failure, ImportTarget, Member, Session};
+use crate::sqlite::{AllRows, BatchStatement, CHANGES_TABLES, Cancel};
+use quire_base::memory::Account;
+use quire_base::{DatabaseId, Permission};
+
+impl Member {
+    /// Like [`Member::finish_import`]. If the replaced database records its changes, so does the
+    /// new one.
+    pub(crate) async fn finish_import_recorded(
+        self: &Arc<Member>,
+        id: DatabaseId,
+        target: &ImportTarget,
+        digest: Option<u128>,
+        account: &Arc<Account>,
+        cancel: &Cancel,
+    ) -> Result<(), Failure> {
+        let finished = async {
+            let (import, slot) =
+                self.databases.check_import(id, target, digest, account, cancel).await?;
+            let _slot = match self.find_database(&target.name).filter(|_| target.replace) {
+                None => slot,
+                Some(replaced) => {
+                    // The session that writes the recording needs the slot.
+                    drop(slot);
+                    self.continue_recording(&replaced, &import, account, cancel).await?;
+                    self.databases.take_import(id, cancel).await?.1
+                }
+            };
+            self.databases.name_import(id, target).await
+        };
+        finished.await.or_else(|failure| self.databases.unless_finished(id, target, failure))
+    }
+
+    /// Gives `import` the limits of the recording of `replaced`, if that database has a recording.
+    pub(super) async fn continue_recording(
+        self: &Arc<Member>,
+        replaced: &Database,
+        import: &Arc<Database>,
+        account: &Arc<Account>,
+        cancel: &Cancel,
+    ) -> Result<(), Failure> {
+        let Some(Recording { seconds, bytes, .. }) =
+            self.databases.read_recording(replaced, account).await?
+        else {
+            return Ok(());
+        };
+        let own = self.databases.read_recording(import, account).await?;
+        if own.is_some_and(|own| (own.seconds, own.bytes) == (seconds, bytes)) {
+            return Ok(());
+        }
+        let create =
+            CHANGES_TABLES.map(|(name, of)| format!("CREATE TABLE IF NOT EXISTS {name}{of}"));
+        let set = format!(
+            "REPLACE INTO _quire_changes_kept(rowid, recording, seconds, bytes) \
+             VALUES(1, {}, {seconds}, {bytes})",
+            self.databases.recording_number(import.store().id())
+        );
+        let statement =
+            |sql| BatchStatement { sql, params: Vec::new(), changes: None, may_return: false };
+        let statements = create.into_iter().chain([set]).map(statement).collect();
+        let mut session = Session::new(self.clone(), import.clone());
+        session.set_permission(Permission::Node);
+        match session.batch(statements, cancel, AllRows::default()).await {
+            Ok(_) => Ok(()),
+            Err(Failure::Sql(error)) => Err(Failure::Refused(format!(
+                "{0} records its changes, and the recording cannot continue in this file \
+                 ({error}): run `quire changes off {0}` first",
+                replaced.name()
+            ))),
+            // The client repeats the call at the next leader, which sees what was committed.
+            Err(Failure::LeadershipLost) => Err(Failure::NotLeader),
+            Err(failure) => Err(failure),
+        }
+    }
+}
