@@ -12,10 +12,10 @@ use crate::raft::peers::PeerHandler;
 use crate::tls::Tls;
 use quire_client::Dial;
 
-use super::closings::Closings;
-use super::schema::SchemaReporter;
-use super::sessions::SessionRecords;
-use super::sockets::Sockets;
+use super::admin::schema::SchemaReporter;
+use super::client::records::SessionRecords;
+use super::net::closings::Closings;
+use super::net::sockets::Sockets;
 
 #[derive(Clone)]
 pub struct ConnectionContext {

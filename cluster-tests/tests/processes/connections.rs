@@ -518,7 +518,7 @@ async fn a_thousand_clients_may_connect_at_one_moment() -> Result<()> {
 }
 
 /// To save a TCP packet, the node may leave a read-only query in the socket (see
-/// `src/server/peek.rs`). But if a process dies with unread bytes in a socket, the kernel resets
+/// `dqlite/peek.rs`). But if a process dies with unread bytes in a socket, the kernel resets
 /// the connection. After a reset, the Go client sends the request again, so a write could run
 /// twice. Therefore the node must remove a write from the socket before executing it.
 #[tokio::test]

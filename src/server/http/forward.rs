@@ -18,11 +18,11 @@ use parking_lot::Mutex;
 
 use quire_base::NodeId;
 
-use super::super::context::ConnectionContext;
+use crate::server::context::ConnectionContext;
 
 /// Window of a connection between members: the largest possible. So one slow client cannot hold up
 /// the others. The window of each request is the real limit.
-pub(super) const WINDOW_BYTES: u32 = (1 << 31) - 1;
+pub(crate) const WINDOW_BYTES: u32 = (1 << 31) - 1;
 
 const ANSWER_WINDOW_BYTES: u32 = 128 << 10;
 
@@ -33,20 +33,20 @@ const PING_MAX: Duration = Duration::from_secs(8);
 type Sender = SendRequest<Full<Bytes>>;
 
 #[derive(Default)]
-pub(super) struct Forwarder {
+pub(crate) struct Forwarder {
     senders: Mutex<BTreeMap<NodeId, Sender>>,
     /// Held while a connection is made, so that waiting requests share that connection.
     connecting: tokio::sync::Mutex<()>,
 }
 
-pub(super) enum Unanswered {
+pub(crate) enum Unanswered {
     NotSent,
     /// The member may have executed the request.
     Lost,
 }
 
 impl Forwarder {
-    pub(super) async fn send(
+    pub(crate) async fn send(
         &self,
         context: &ConnectionContext,
         to: NodeId,

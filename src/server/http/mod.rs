@@ -2,43 +2,30 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `routes` | the table of routes |
-//! | `call` | one request: its caller, its body, and the way to the leader |
-//! | `flag` | options of a URL that mean yes or no |
-//! | `misplaced` | options of a URL that must not be ignored |
+//! | `routes` | the table of routes, and their handlers |
+//! | `request` | one request: its caller, its body, and the way to the leader |
+//! | `options` | options of a URL: flags, and those that must not be ignored |
 //! | `forward` | a follower passes a request on to the leader |
 //! | `problem` | errors as answers |
 //! | `output` | an answer that is sent while it is made |
 //! | `statement`, `sink` | runs one statement, and writes its rows as JSON |
-//! | `query`, `once` | SQL for curl, and its `Idempotency-Key` |
-//! | `hrana` | the protocol of libSQL's clients |
-//! | `changes` | changed rows as server-sent events |
-//! | `files` | imports, restores and backups |
-//! | `admin` | databases, users and tokens |
-//! | `state` | health, members and metrics |
+//! | `once` | the header `Idempotency-Key` |
+//! | `unused` | refuses settings that would end with their request |
 //!
 //! *Invariant*: no body is kept before its caller is known. A request that uses a database counts
 //! as one client for `limits.connections`. No answer is held in memory as a whole, unless its
 //! statement writes.
 
-mod admin;
-mod call;
-mod changes;
-mod files;
-mod flag;
-mod forward;
-mod hrana;
-mod losses;
-mod misplaced;
+pub(super) mod forward;
 mod once;
-mod output;
-mod problem;
-mod query;
+mod options;
+pub(super) mod output;
+pub(super) mod problem;
+pub(super) mod request;
 mod routes;
-mod sink;
-mod state;
-mod statement;
-mod unused;
+pub(super) mod sink;
+pub(super) mod statement;
+pub(super) mod unused;
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -57,9 +44,9 @@ use crate::metrics::{Histogram, series};
 use quire_base::limits;
 
 use super::context::ConnectionContext;
-use super::sockets::CLOSED_FOR_ANOTHER;
-use super::visit::{Counted, Origin, Visit};
-use call::{HttpConnection, Services, UnreadBody};
+use super::net::accepted::{Accepted, Counted, Origin};
+use super::net::sockets::CLOSED_FOR_ANOTHER;
+use request::{HttpConnection, Services, UnreadBody};
 
 /// Bytes of a request that a client of HTTP/2 may send before the node reads them.
 const WINDOW_BYTES: u32 = 256 << 10;
@@ -84,13 +71,13 @@ impl Http {
     }
 
     /// Serves one connection until it ends.
-    pub(super) async fn serve(self: Arc<Http>, visit: Visit) -> Option<()> {
-        let Visit { stream, place, caller, origin } = visit;
-        let (context, state) = (&self.services.context, place.state().clone());
+    pub(super) async fn serve(self: Arc<Http>, accepted: Accepted) -> Option<()> {
+        let Accepted { stream, permit, caller, origin } = accepted;
+        let (context, state) = (&self.services.context, permit.state().clone());
         let _counted = Counted::connection(&context.member, "http");
         state.keep(origin == Origin::Member);
         let connection =
-            Arc::new(HttpConnection { services: self.services.clone(), place, caller, origin });
+            Arc::new(HttpConnection { services: self.services.clone(), permit, caller, origin });
         let has_asked = AtomicBool::new(false);
         let service = service_fn(|request| {
             has_asked.store(true, Ordering::Relaxed);

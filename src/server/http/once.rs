@@ -14,8 +14,8 @@ use crate::member::Session;
 use crate::sqlite::{AllRows, Cancel, Request, Value};
 use quire_base::{DatabaseId, DatabaseName, ReadLevel, RequestId, limits};
 
-use super::call::{Call, KEY_HEADER};
 use super::problem::Problem;
+use super::request::{HttpRequest, KEY_HEADER};
 
 pub(super) const POSITION_HEADER: &str = "quire-position";
 
@@ -33,7 +33,12 @@ pub(super) struct Position {
 }
 
 impl Position {
-    pub(super) fn new(call: &Call, database: DatabaseId, recording: i64, offset: i64) -> Position {
+    pub(super) fn new(
+        call: &HttpRequest,
+        database: DatabaseId,
+        recording: i64,
+        offset: i64,
+    ) -> Position {
         let parts = [call.context().peers.identity.cluster(), database, recording.cast_unsigned()];
         // The hash is cut from SHA-256, because it must not reveal the cluster's id.
         let [a, b, c, d, e, f, g, h, ..] = hash(parts.map(u64::to_le_bytes).as_flattened());
@@ -67,7 +72,7 @@ pub(super) struct Key {
 }
 
 impl Key {
-    pub(super) fn of(call: &Call) -> Result<Option<Key>, Problem> {
+    pub(super) fn of(call: &HttpRequest) -> Result<Option<Key>, Problem> {
         let Some(key) = call.head.headers.get(KEY_HEADER) else { return Ok(None) };
         let key = key.to_str().unwrap_or_default().trim_matches('"');
         if !(1..=KEY_BYTES_MAX).contains(&key.len()) {
@@ -83,7 +88,7 @@ impl Key {
     }
 
     /// Gives the key to the session's next statement.
-    pub(super) fn give_to(&self, call: &Call, session: &mut Session) -> Result<(), Problem> {
+    pub(super) fn give_to(&self, call: &HttpRequest, session: &mut Session) -> Result<(), Problem> {
         let history = || Position::new(call, session.database_id(), 0, 0).history;
         if self.after.is_some_and(|after| after.history != history()) {
             return Err(Request::forgotten().into());
@@ -94,7 +99,7 @@ impl Key {
 }
 
 /// Returns the end of the remembered requests, as this member has applied them.
-pub(super) async fn position(call: &Call, name: &DatabaseName) -> Option<Position> {
+pub(super) async fn position(call: &HttpRequest, name: &DatabaseName) -> Option<Position> {
     let mut session = Session::new(call.member().clone(), call.member().find_database(name)?);
     session.set_level(ReadLevel::Local);
     let overhead = vec![Value::Integer(limits::REQUEST_OVERHEAD_BYTES.cast_signed())];

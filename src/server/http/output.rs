@@ -16,12 +16,12 @@ use quire_base::limits;
 use super::problem::{Answer, Problem, typed};
 
 /// Size of the pieces of a long answer.
-pub(super) const PIECE_BYTES: usize = 64 << 10;
+pub(crate) const PIECE_BYTES: usize = 64 << 10;
 
 /// Pause before a broken answer ends its connection, so that the last piece can leave first.
 const BREAK_AFTER: Duration = Duration::from_millis(50);
 
-pub(super) struct Output {
+pub(crate) struct Output {
     /// Bytes that are not sent yet.
     pub bytes: Vec<u8>,
     /// An empty piece means that the answer is complete.
@@ -31,21 +31,21 @@ pub(super) struct Output {
 
 impl Output {
     #[inline]
-    pub(super) fn put(&mut self, text: &str) {
+    pub(crate) fn put(&mut self, text: &str) {
         self.bytes.extend_from_slice(text.as_bytes());
     }
 
     /// True once the status 200 is sent.
-    pub(super) fn has_begun(&self) -> bool {
+    pub(crate) fn has_begun(&self) -> bool {
         self.has_begun
     }
 
-    pub(super) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.bytes.len() >= PIECE_BYTES
     }
 
     /// Sends all bytes. Waits while the client does not read.
-    pub(super) async fn flush(&mut self) -> Result<(), Problem> {
+    pub(crate) async fn flush(&mut self) -> Result<(), Problem> {
         // Each piece is a copy. A waiting piece must not keep a large buffer alive.
         for piece in std::mem::take(&mut self.bytes).chunks(PIECE_BYTES) {
             self.send(Bytes::copy_from_slice(piece)).await?;
@@ -60,13 +60,13 @@ impl Output {
     }
 
     /// Waits until the client has gone.
-    pub(super) async fn closed(&self) {
+    pub(crate) async fn closed(&self) {
         self.pieces.closed().await;
     }
 }
 
 /// Answers with what `work` writes. `work` returns its output when it is done.
-pub(super) async fn respond<F>(content_type: &'static str, work: impl FnOnce(Output) -> F) -> Answer
+pub(crate) async fn respond<F>(content_type: &'static str, work: impl FnOnce(Output) -> F) -> Answer
 where
     F: Future<Output = Result<Output, Problem>> + Send + 'static,
 {

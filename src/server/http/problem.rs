@@ -14,15 +14,15 @@ use crate::sqlite::{Request, SqlError};
 use quire_base::memory::Exhausted;
 
 /// libSQL's clients read an error only with exactly this content type.
-pub(super) const JSON: &str = "application/json";
+pub(crate) const JSON: &str = "application/json";
 
 /// Header with the code of an error, for a member that forwards the answer.
-pub(super) const CODE_HEADER: &str = "quire-error";
+pub(crate) const CODE_HEADER: &str = "quire-error";
 
-pub(super) const NOT_LEADER: &str = "NOT_LEADER";
-pub(super) const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";
-pub(super) const TRANSACTION_LOST: &str = "TRANSACTION_LOST";
-pub(super) const STREAM_EXPIRED: &str = "STREAM_EXPIRED";
+pub(crate) const NOT_LEADER: &str = "NOT_LEADER";
+pub(crate) const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";
+pub(crate) const TRANSACTION_LOST: &str = "TRANSACTION_LOST";
+pub(crate) const STREAM_EXPIRED: &str = "STREAM_EXPIRED";
 
 /// Names of SQLite's primary codes, from 1 on.
 const SQLITE_CODES: &str = "SQLITE_ERROR SQLITE_INTERNAL SQLITE_PERM SQLITE_ABORT SQLITE_BUSY \
@@ -38,10 +38,10 @@ const CONSTRAINT_CODES: &str = "SQLITE_CONSTRAINT_CHECK SQLITE_CONSTRAINT_COMMIT
     SQLITE_CONSTRAINT_VTAB SQLITE_CONSTRAINT_ROWID SQLITE_CONSTRAINT_PINNED \
     SQLITE_CONSTRAINT_DATATYPE";
 
-pub(super) type Answer = Result<Response, Problem>;
+pub(crate) type Answer = Result<Response, Problem>;
 
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Problem {
+pub(crate) struct Problem {
     #[serde(skip)]
     pub status: StatusCode,
     pub code: &'static str,
@@ -52,30 +52,30 @@ pub(super) struct Problem {
 }
 
 impl Problem {
-    pub(super) fn new(status: StatusCode, code: &'static str, message: impl ToString) -> Problem {
+    pub(crate) fn new(status: StatusCode, code: &'static str, message: impl ToString) -> Problem {
         Problem { status, code, message: message.to_string(), extended_code: None }
     }
 
-    pub(super) fn bad(code: &'static str, message: impl ToString) -> Problem {
+    pub(crate) fn bad(code: &'static str, message: impl ToString) -> Problem {
         Problem::new(StatusCode::BAD_REQUEST, code, message)
     }
 
     /// The request was not executed, and may succeed later or on another member.
-    pub(super) fn unavailable(code: &'static str, message: impl ToString) -> Problem {
+    pub(crate) fn unavailable(code: &'static str, message: impl ToString) -> Problem {
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, code, message)
     }
 
-    pub(super) fn not_leader() -> Problem {
+    pub(crate) fn not_leader() -> Problem {
         Problem::unavailable(NOT_LEADER, "there is no leader now, and nothing was done: try again")
     }
 
-    pub(super) fn unknown(why: impl std::fmt::Display) -> Problem {
+    pub(crate) fn unknown(why: impl std::fmt::Display) -> Problem {
         let message = format!("it is unknown whether the request was executed: {why}");
         Problem::new(StatusCode::GATEWAY_TIMEOUT, OUTCOME_UNKNOWN, message)
     }
 
     /// The client has gone, or does not read its answer.
-    pub(super) fn not_read() -> Problem {
+    pub(crate) fn not_read() -> Problem {
         Problem::new(StatusCode::REQUEST_TIMEOUT, "TIMEOUT", "the client does not read its answer")
     }
 }
@@ -167,12 +167,12 @@ impl IntoResponse for Problem {
 }
 
 /// Makes an answer with status 200.
-pub(super) fn typed(content_type: &'static str, body: impl Into<axum::body::Body>) -> Response {
+pub(crate) fn typed(content_type: &'static str, body: impl Into<axum::body::Body>) -> Response {
     let mut response = Response::new(body.into());
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
 }
 
-pub(super) fn json(value: &impl Serialize) -> Response {
+pub(crate) fn json(value: &impl Serialize) -> Response {
     typed(JSON, serde_json::to_string(value).unwrap_or_default() + "\n")
 }

@@ -1,5 +1,11 @@
 //! The table of routes. `openapi.json` describes the same routes, and a test compares the two.
 
+mod admin;
+mod changes;
+mod files;
+mod query;
+mod state;
+
 use std::sync::Arc;
 
 use axum::Router;
@@ -8,9 +14,8 @@ use axum::routing::{MethodRouter, delete, get, post, put};
 
 use crate::member::Member;
 
-use super::hrana::{self, Streams};
 use super::problem::Problem;
-use super::{admin, changes, files, losses, query, state};
+use crate::server::hrana::{self, Streams};
 
 fn routes() -> Vec<(&'static str, MethodRouter<Arc<Streams>>)> {
     vec![
@@ -19,7 +24,7 @@ fn routes() -> Vec<(&'static str, MethodRouter<Arc<Streams>>)> {
         ("/openapi.json", get(state::openapi)),
         ("/version", get(state::version)),
         ("/cluster", get(state::cluster)),
-        ("/cluster/loss", delete(losses::clear)),
+        ("/cluster/loss", delete(admin::clear_losses)),
         ("/metrics", get(state::metrics)),
         ("/slow", get(state::slow)),
         ("/db", get(admin::list_databases)),

@@ -10,11 +10,11 @@ use rusqlite::ffi;
 use crate::sqlite::{Columns, Delivery, RowSink, SqlError, ValueRef, json};
 use quire_base::memory::{Account, Held};
 
-use super::super::sink::{BYTES_FREE, HELD_BYTES_MAX, too_large_to_hold};
 use super::output::PIECE_BYTES;
+use crate::server::dqlite::sink::{BYTES_FREE, HELD_BYTES_MAX, too_large_to_hold};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum RowForm {
+pub(crate) enum RowForm {
     /// No rows are wanted.
     None,
     /// `[1,"a"],[2,"b"]`
@@ -27,7 +27,7 @@ pub(super) enum RowForm {
     Cursor,
 }
 
-pub(super) struct JsonSink {
+pub(crate) struct JsonSink {
     form: RowForm,
     /// The columns, with commas between them: names for `Arrays`, and objects for Hrana.
     pub columns: Vec<u8>,
@@ -41,14 +41,14 @@ pub(super) struct JsonSink {
 }
 
 impl JsonSink {
-    pub(super) fn new(form: RowForm, account: &Arc<Account>) -> JsonSink {
+    pub(crate) fn new(form: RowForm, account: &Arc<Account>) -> JsonSink {
         let (columns, keys, rows, held) =
             (Vec::new(), Vec::new(), Vec::new(), account.hold_nothing());
         JsonSink { form, columns, keys, rows, has_rows: false, delivery: Delivery::Hold, held }
     }
 
     /// Takes all further rows of the statement, without a pause.
-    pub(super) fn begin_holding(&mut self) {
+    pub(crate) fn begin_holding(&mut self) {
         self.delivery = Delivery::Hold;
     }
 

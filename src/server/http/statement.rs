@@ -16,14 +16,14 @@ use crate::sqlite::{Cancel, Ran, SqlError, Value};
 use quire_base::sql::{self, Verb};
 use quire_base::{DatabaseName, Permission, ReadLevel};
 
-use super::super::denied;
-use super::super::sessions::{Ended, SessionRecord};
-use super::call::{Call, MAIN};
 use super::output::Output;
 use super::problem::Problem;
+use super::request::{HttpRequest, MAIN};
 use super::sink::{JsonSink, RowForm};
+use crate::server::client::denied;
+use crate::server::client::records::{Ended, SessionRecord};
 
-pub(super) struct HttpSession {
+pub(crate) struct JsonSession {
     pub session: Session,
     pub record: Arc<SessionRecord>,
     /// For the log line of a refused statement.
@@ -38,14 +38,14 @@ pub(super) struct HttpSession {
     cancel: Option<Cancel>,
 }
 
-impl Drop for HttpSession {
+impl Drop for JsonSession {
     fn drop(&mut self) {
         self.cancel.iter().for_each(Cancel::cancel);
     }
 }
 
 /// Returns the values for a statement's parameters. Named values win over those in `positional`.
-pub(super) fn bind(
+pub(crate) fn bind(
     sql: &str,
     positional: &mut impl Iterator<Item = Value>,
     named: &BTreeMap<&str, &Value>,
@@ -76,7 +76,7 @@ pub(super) fn bind(
 }
 
 /// Fails if `positional` has values that no parameter has taken.
-pub(super) fn check_all_bound(positional: impl Iterator<Item = Value>) -> Result<(), Problem> {
+pub(crate) fn check_all_bound(positional: impl Iterator<Item = Value>) -> Result<(), Problem> {
     match positional.count() {
         0 => Ok(()),
         left => Err(Problem::bad(
@@ -87,18 +87,21 @@ pub(super) fn check_all_bound(positional: impl Iterator<Item = Value>) -> Result
 }
 
 /// Fails if a comment hides a part of the script by mistake.
-pub(super) fn check_script(script: &str) -> Result<(), Problem> {
+pub(crate) fn check_script(script: &str) -> Result<(), Problem> {
     sql::check_script(script).map_err(|why| Problem::bad("SQL_INPUT_ERROR", why))
 }
 
 /// Returns the number of rows that a statement has changed.
-pub(super) fn changes(sql: &str, ran: &Ran) -> u64 {
+pub(crate) fn changes(sql: &str, ran: &Ran) -> u64 {
     if Verb::of(sql).counts_changes() { ran.changes } else { 0 }
 }
 
-impl HttpSession {
+impl JsonSession {
     /// Opens the database of the request. Only `main` is created by its first use.
-    pub(super) async fn open(call: &Call, name: &DatabaseName) -> Result<HttpSession, Problem> {
+    pub(crate) async fn open(
+        call: &HttpRequest,
+        name: &DatabaseName,
+    ) -> Result<JsonSession, Problem> {
         call.check_serves()?;
         let (context, member) = (call.context(), call.member());
         let term = if call.is_local() { None } else { Some(member.leading_term()?) };
@@ -124,7 +127,7 @@ impl HttpSession {
         session.set_account(record.account().clone());
         session.set_number(record.number());
         session.set_level(if term.is_some() { ReadLevel::Linearizable } else { ReadLevel::Local });
-        Ok(HttpSession {
+        Ok(JsonSession {
             session,
             record,
             asker: (context.access.clone(), call.caller.clone()),
@@ -136,12 +139,12 @@ impl HttpSession {
     }
 
     /// True when this node no longer leads in the term in which the session began.
-    pub(super) fn has_lost_leader(&self, call: &Call) -> bool {
+    pub(crate) fn has_lost_leader(&self, call: &HttpRequest) -> bool {
         self.term.is_some_and(|term| call.member().leading_term().ok() != Some(term))
     }
 
     /// Gives the session the permission that the caller has now.
-    pub(super) fn follow_rules(&mut self, call: &Call) -> Result<(), Problem> {
+    pub(crate) fn follow_rules(&mut self, call: &HttpRequest) -> Result<(), Problem> {
         let need = Need::On(self.session.name().as_str(), Permission::Read);
         let permission = call.context().access.check(&call.caller, need)?;
         let only_reads = self.is_read_only || self.term.is_none();
@@ -149,8 +152,8 @@ impl HttpSession {
         Ok(())
     }
 
-    /// Begins a statement. [`HttpSession::send_rows`] must follow, unless the answer is `Done`.
-    pub(super) async fn start(
+    /// Begins a statement. [`JsonSession::send_rows`] must follow, unless the answer is `Done`.
+    pub(crate) async fn start(
         &mut self,
         sql: &str,
         params: Vec<Value>,
@@ -173,12 +176,12 @@ impl HttpSession {
     }
 
     /// Runs a statement without parameters, and ignores its rows.
-    pub(super) async fn run(&mut self, sql: &str) -> Result<(), Failure> {
+    pub(crate) async fn run(&mut self, sql: &str) -> Result<(), Failure> {
         self.start(sql, Vec::new(), RowForm::None).await.map(drop)
     }
 
     /// Runs a statement, and returns its rows as tuples.
-    pub(super) async fn select<T: DeserializeOwned>(
+    pub(crate) async fn select<T: DeserializeOwned>(
         &mut self,
         sql: &str,
         params: Vec<Value>,
@@ -191,9 +194,9 @@ impl HttpSession {
     }
 
     /// Writes the rows of `answer`, and all further rows of its statement.
-    pub(super) async fn send_rows(
+    pub(crate) async fn send_rows(
         &mut self,
-        call: &Call,
+        call: &HttpRequest,
         mut answer: Answer<JsonSink>,
         out: &mut Output,
     ) -> Result<Ran, Problem> {
@@ -211,7 +214,7 @@ impl HttpSession {
     }
 
     /// Reads all further rows of `answer` into its sink.
-    pub(super) async fn hold_rows(
+    pub(crate) async fn hold_rows(
         &mut self,
         mut answer: Answer<JsonSink>,
     ) -> Result<(Ran, JsonSink), Failure> {
@@ -233,7 +236,7 @@ impl HttpSession {
     }
 
     /// Sends the output if it is large. Fails if other writers wait too long for that.
-    pub(super) async fn flush_if_full(&mut self, out: &mut Output) -> Result<(), Problem> {
+    pub(crate) async fn flush_if_full(&mut self, out: &mut Output) -> Result<(), Problem> {
         if !out.is_full() {
             return Ok(());
         }

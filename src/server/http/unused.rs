@@ -9,17 +9,17 @@ use crate::sqlite::tokens::{tokens, unquote};
 use quire_base::sql::{self, Verb};
 
 use super::problem::Problem;
-use super::statement::HttpSession;
+use super::statement::JsonSession;
 
 /// True when `sql` makes a temporary object, or attaches a database.
-pub(super) fn makes_temporary(sql: &str) -> bool {
+pub(crate) fn makes_temporary(sql: &str) -> bool {
     matches!(Verb::of(sql), Verb::Create | Verb::Attach | Verb::Explain)
         && sql::leaves_state(sql)
         && !sql::operation(sql).eq_ignore_ascii_case("DETACH")
 }
 
 /// Returns those of a session's last statements that leave a state which no later statement uses.
-pub(super) fn unused<'a>(statements: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+pub(crate) fn unused<'a>(statements: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     let (mut settings, mut other) = (Vec::<(Setting, &str)>::new(), None);
     let (mut auto_vacuum, mut used) = (None, 0);
     for sql in statements.filter(|sql| sql::control(sql).is_none()) {
@@ -38,10 +38,10 @@ pub(super) fn unused<'a>(statements: impl Iterator<Item = &'a str>) -> Vec<&'a s
     settings.into_iter().map(|(_, sql)| sql).chain(temporary).chain(auto_vacuum).collect()
 }
 
-impl HttpSession {
+impl JsonSession {
     /// Returns the error for a statement that [`unused`] has found. Returns `None` for a
     /// `PRAGMA auto_vacuum` that needs no VACUUM, as in an empty database.
-    pub(super) async fn refusal_of_unused(
+    pub(crate) async fn refusal_of_unused(
         &mut self,
         sql: &str,
     ) -> Result<Option<Problem>, Failure> {

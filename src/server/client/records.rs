@@ -1,0 +1,346 @@
+//! List of the clients' sessions for operators. An operator can also end a session.
+//!
+//! Each connection writes to its own [`SessionRecord`], which [`SessionRecords`] finds by number.
+//! An operator's request to end a session is noted in the record. The connection's own task
+//! ([`crate::server::dqlite::gateway`]) then cancels the running statement, if there is one. Between two requests,
+//! the task tells the operator what has ended: the statement, the transaction or the connection.
+//! An HTTP request that counts as a client has a record too, such as a consumer of changes.
+//!
+//! *Invariant*: a statement locks only the record of its own connection. So statements of different
+//! connections never wait for each other in this module.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::task::Poll;
+use std::time::Duration;
+
+use futures::task::AtomicWaker;
+use parking_lot::Mutex;
+use tokio::net::{TcpStream, UnixStream};
+use tokio::sync::oneshot;
+
+use crate::member::Member;
+use crate::member::write::SlotUse;
+use quire_base::memory::Account;
+use quire_base::{Clock, limits};
+use quire_client::wire::response::NEVER_MS;
+use quire_client::wire::sessions::{
+    ENDED_CONNECTION, ENDED_STATEMENT, ENDED_TRANSACTION, SESSION_MEMBER, SESSION_NO_TIME_LIMIT,
+    SESSION_RUNNING, STATEMENT_STOPPING,
+};
+use quire_client::wire::{SessionInfo, Sessions, Text};
+
+use super::timing::{SlowStatement, Timing};
+use quire_client::Stream;
+
+pub struct SessionRecords {
+    open: Mutex<Registry>,
+    timing: Timing,
+}
+
+#[derive(Default)]
+struct Registry {
+    /// Number of the newest record.
+    last: u64,
+    records: BTreeMap<u64, Weak<SessionRecord>>,
+}
+
+/// Information about one connection for operators.
+pub struct SessionRecord {
+    number: u64,
+    from: Arc<str>,
+    is_member: bool,
+    is_http: bool,
+    account: Arc<Account>,
+    clock: Arc<dyn Clock>,
+    state: Mutex<State>,
+    /// Set while an operator wants the session to end.
+    is_asked: AtomicBool,
+    /// Waker of the connection's task.
+    asked: AtomicWaker,
+    all: Arc<SessionRecords>,
+}
+
+#[derive(Default)]
+struct State {
+    database: String,
+    /// First bytes of the SQL text of the running or last statement.
+    statement: String,
+    is_running: bool,
+    /// Time at which the statement began or ended, on the monotonic clock.
+    since: Duration,
+    /// Time at which the open transaction began, on the monotonic clock.
+    transaction: Option<Duration>,
+    /// Set while the open transaction is exempt from time limits.
+    is_exempt: bool,
+    /// Operators that wait until the session has ended.
+    asking: Vec<oneshot::Sender<Ended>>,
+}
+
+/// Result of an operator's request to end a session: the part that was ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ended {
+    /// The connection, because there was nothing else to end.
+    Connection,
+    Statement,
+    Transaction,
+    /// Nothing yet, because the statement has not reached a point where it can stop.
+    Later,
+}
+
+impl Ended {
+    /// Returns the number of this value in the protocol.
+    pub fn code(self) -> u64 {
+        match self {
+            Ended::Connection => ENDED_CONNECTION,
+            Ended::Statement => ENDED_STATEMENT,
+            Ended::Transaction => ENDED_TRANSACTION,
+            Ended::Later => STATEMENT_STOPPING,
+        }
+    }
+}
+
+impl SessionRecords {
+    /// Creates an empty list. Statements that take `slow_after` or longer are logged.
+    pub fn new(member: &Member, slow_after: Option<Duration>) -> Arc<SessionRecords> {
+        Arc::new(SessionRecords { open: Mutex::default(), timing: Timing::new(member, slow_after) })
+    }
+
+    /// Returns the numbers of sessions and of open transactions.
+    pub fn counts(&self) -> (usize, usize) {
+        let records = self.all();
+        (records.len(), records.iter().filter(|it| it.state.lock().transaction.is_some()).count())
+    }
+
+    pub(crate) fn slow(&self) -> Vec<SlowStatement> {
+        self.timing.slow()
+    }
+
+    /// Returns all records. Dropping a record locks `self.open`, so the caller gets them without
+    /// that lock.
+    fn all(&self) -> Vec<Arc<SessionRecord>> {
+        self.open.lock().records.values().filter_map(Weak::upgrade).collect()
+    }
+
+    pub fn add(
+        self: &Arc<SessionRecords>,
+        member: &Member,
+        from: Arc<str>,
+        is_member: bool,
+        is_http: bool,
+    ) -> Arc<SessionRecord> {
+        let clock = member.env().clock.clone();
+        let state = State { since: clock.monotonic(), ..State::default() };
+        let mut open = self.open.lock();
+        open.last += 1;
+        let record = Arc::new(SessionRecord {
+            number: open.last,
+            from,
+            is_member,
+            is_http,
+            account: member.memory().open_account(),
+            clock,
+            state: Mutex::new(state),
+            is_asked: AtomicBool::new(false),
+            asked: AtomicWaker::new(),
+            all: self.clone(),
+        });
+        let number = open.last;
+        open.records.insert(number, Arc::downgrade(&record));
+        record
+    }
+
+    /// Lists all sessions except the session with the number `without`. The sessions that block
+    /// others most come first.
+    pub fn list(&self, member: &Member, without: u64) -> Sessions {
+        let records = self.all();
+        let slots = member.write_slots();
+        let others = records.iter().filter(|record| record.number != without);
+        let mut sessions: Vec<SessionInfo> = others.map(|record| record.info()).collect();
+        let now = member.env().clock.monotonic();
+        slots.iter().for_each(|slot| note_slot(slot, now, &mut sessions));
+        sessions.sort_by_key(SessionInfo::order);
+        let total = u64::try_from(sessions.len()).unwrap_or(u64::MAX);
+        sessions.truncate(limits::SESSIONS_LISTED_MAX);
+        Sessions { node: member.id(), total, sessions }
+    }
+
+    /// Ends the statement, transaction or connection of a session. `None`: no such session.
+    pub async fn end(&self, number: u64) -> Option<Ended> {
+        let record = self.open.lock().records.get(&number).and_then(Weak::upgrade)?;
+        let ended = record.ask_to_end();
+        drop(record);
+        match tokio::time::timeout(limits::SESSION_END_MAX, ended).await {
+            // An error means that the connection has already ended.
+            Ok(ended) => Some(ended.unwrap_or(Ended::Connection)),
+            Err(_) => Some(Ended::Later),
+        }
+    }
+}
+
+/// Notes in `sessions` how long each session has held `slot` or waited for it. `sessions` must be
+/// sorted by number.
+fn note_slot(slot: &SlotUse, now: Duration, sessions: &mut [SessionInfo]) {
+    let mut find = |number: u64, note: &mut dyn FnMut(&mut SessionInfo)| {
+        if let Ok(at) = sessions.binary_search_by_key(&number, |session| session.id)
+            && let Some(session) = sessions.get_mut(at)
+        {
+            note(session);
+        }
+    };
+    if let Some(holder) = slot.holder {
+        find(holder.session, &mut |session| {
+            session.holds_slot_ms = millis(now.saturating_sub(holder.since));
+            session.others_waited_ms = millis(slot.waited);
+        });
+    }
+    for turn in &slot.waiting {
+        find(turn.session, &mut |session| {
+            session.waits_for_slot_ms = millis(now.saturating_sub(turn.since));
+        });
+    }
+}
+
+impl SessionRecord {
+    pub fn number(&self) -> u64 {
+        self.number
+    }
+
+    pub fn account(&self) -> &Arc<Account> {
+        &self.account
+    }
+
+    pub fn note_database(&self, name: &str) {
+        name.clone_into(&mut self.state.lock().database);
+    }
+
+    pub fn begin(&self, sql: &str) {
+        let now = self.clock.monotonic();
+        let shown = sql.get(..sql.floor_char_boundary(limits::STATEMENT_SHOWN_BYTES_MAX));
+        let mut state = self.state.lock();
+        state.statement.clear();
+        state.statement.push_str(shown.unwrap_or_default());
+        (state.is_running, state.since) = (true, now);
+    }
+
+    /// Notes that the statement, if any, has ended. `in_transaction`: a transaction is open now.
+    pub fn finish(&self, in_transaction: bool) {
+        let mut state = self.state.lock();
+        let began = state.since;
+        if std::mem::take(&mut state.is_running) {
+            state.since = self.clock.monotonic();
+            let took = state.since.saturating_sub(began);
+            let (database, statement) = (&state.database, &state.statement);
+            self.all.timing.note_statement(self.is_http, database, statement, took);
+        }
+        state.transaction = in_transaction.then(|| state.transaction.unwrap_or(began));
+        state.is_exempt &= in_transaction;
+    }
+
+    /// Notes how long a request of the dqlite protocol took until its first answer.
+    pub fn note_request(&self, took: Duration) {
+        self.all.timing.note_request(took);
+    }
+
+    pub fn note_exempt(&self) {
+        self.state.lock().is_exempt = true;
+    }
+
+    pub fn is_asked_to_end(&self) -> bool {
+        self.is_asked.load(Ordering::Acquire)
+    }
+
+    /// Waits until an operator wants the session to end. Only the connection's task may wait here,
+    /// because `asked` stores only one waker.
+    pub async fn asked_to_end(&self) {
+        std::future::poll_fn(|context| {
+            self.asked.register(context.waker());
+            if self.is_asked_to_end() { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+    }
+
+    /// Answers the waiting operators.
+    pub fn tell_ended(&self, ended: Ended) {
+        let mut state = self.state.lock();
+        self.is_asked.store(false, Ordering::Release);
+        for operator in state.asking.drain(..) {
+            // The operator may have gone.
+            let _ = operator.send(ended);
+        }
+    }
+
+    fn ask_to_end(&self) -> oneshot::Receiver<Ended> {
+        let (operator, ended) = oneshot::channel();
+        let mut state = self.state.lock();
+        state.asking.push(operator);
+        self.is_asked.store(true, Ordering::Release);
+        self.asked.wake();
+        ended
+    }
+
+    fn info(&self) -> SessionInfo {
+        let now = self.clock.monotonic();
+        let since = |time: Duration| millis(now.saturating_sub(time));
+        let state = self.state.lock();
+        let mut flags = if state.is_running { SESSION_RUNNING } else { 0 };
+        flags |= if state.is_exempt { SESSION_NO_TIME_LIMIT } else { 0 };
+        flags |= if self.is_member { SESSION_MEMBER } else { 0 };
+        SessionInfo {
+            id: self.number,
+            from: Text::from(&*self.from),
+            database: Text::from(state.database.as_str()),
+            statement: Text::from(in_one_line(&state.statement)),
+            flags,
+            since_ms: since(state.since),
+            transaction_ms: state.transaction.map_or(NEVER_MS, since),
+            holds_slot_ms: NEVER_MS,
+            others_waited_ms: 0,
+            waits_for_slot_ms: NEVER_MS,
+            memory_bytes: self.account.used_bytes(),
+        }
+    }
+}
+
+impl Drop for SessionRecord {
+    fn drop(&mut self) {
+        self.all.open.lock().records.remove(&self.number);
+    }
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(NEVER_MS)
+}
+
+/// Replaces each run of whitespace and control characters by one space.
+fn in_one_line(sql: &str) -> String {
+    let is_blank = |c: char| c.is_whitespace() || c.is_control();
+    let words: Vec<&str> = sql.split(is_blank).filter(|word| !word.is_empty()).collect();
+    words.join(" ")
+}
+
+/// Describes the origin of a connection.
+pub(crate) fn name_of(stream: &dyn Stream) -> String {
+    let stream: &dyn Any = stream;
+    if let Some(tcp) = stream.downcast_ref::<TcpStream>() {
+        tcp.peer_addr().map_or_else(|_| "gone".to_owned(), |address| address.to_string())
+    } else if let Some(unix) = stream.downcast_ref::<UnixStream>() {
+        let process = unix.peer_cred().ok().and_then(|credentials| credentials.pid());
+        process.map_or_else(|| "this machine".to_owned(), |id| format!("process {id}"))
+    } else {
+        "this process".to_owned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::in_one_line;
+
+    /// Control characters in a statement could clear the operator's terminal, or fake more lines.
+    #[test]
+    fn a_statement_is_shown_on_one_line() {
+        assert_eq!(in_one_line("SELECT\n\t1,\r\n  '\u{1b}[2J\0x'"), "SELECT 1, ' [2J x'");
+    }
+}

@@ -1,0 +1,594 @@
+//! One client's connection: frames in, answers out, in order. The socket is also read while a
+//! statement runs. So an Interrupt request, or the end of the connection, stops the statement.
+//!
+//! A connection begins on the consensus thread, which is never busy for long. So an operator can
+//! always ask which node leads, even while many statements run. The connection moves to the
+//! clients' threads with its first request that may need SQL or a file.
+//!
+//! *Invariant*: each request gets the answer that `docs/format.md` lists, in the order of the
+//! requests. An Interrupt gets exactly one `Response::Empty`. If the Interrupt stopped a query,
+//! that response also ends the query's answer.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Buf as _, BytesMut};
+use futures::future::poll_immediate;
+use futures::stream::{FuturesUnordered, Stream, StreamExt};
+use tokio::io::AsyncWriteExt;
+use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
+
+use crate::sqlite::Cancel;
+use quire_base::limits;
+use quire_base::memory::{Exhausted, Held};
+use quire_base::threads::note_blocking;
+use quire_client::wire::{
+    Frame, FrameDecoder, Handshake, Header, Request, Response, WireError, code, request,
+};
+
+use super::cores::avoid_senders_core;
+use super::peek::Peek;
+use super::request::{DqliteConnection, Progress};
+use crate::server::client::records::{self, SessionRecord};
+use crate::server::context::ConnectionContext;
+use crate::server::net::accepted::{Accepted, Origin};
+use crate::server::net::sockets::{CLOSED_FOR_ANOTHER, SocketState, WatchedStream};
+use quire_client::Polling;
+
+struct Socket {
+    stream: WatchedStream,
+    decoder: FrameDecoder,
+    peek: Peek,
+    ahead: VecDeque<Frame>,
+    /// Frame after those in `ahead`, if it is above the size limit. The node does not read on
+    /// until that frame has its answer.
+    too_long: Option<TooLong>,
+    /// Bytes of a refused frame that the node must still discard.
+    skip_bytes: usize,
+    ended: bool,
+    /// Size limit of a frame after the client's Open request. Before Open, the limit is smaller.
+    frame_bytes_max: usize,
+    /// Size limit that the client has asked for, but not got yet. Only a known client gets it.
+    wanted_bytes_max: Option<usize>,
+    /// True when the client had a role after its last request.
+    is_known: bool,
+    /// Memory of the received requests. It is charged to the connection's memory account.
+    held: Held,
+    running_bytes: usize,
+    /// Start of the current wait for memory.
+    waits_since: Option<Instant>,
+    frame_timeout: Duration,
+    frame_timer: Option<FrameTimer>,
+    permit: Arc<SocketState>,
+}
+
+#[derive(Clone, Copy)]
+struct TooLong {
+    bytes: u64,
+    bytes_max: u64,
+}
+
+/// Start of the timeout of an incomplete frame, and the bytes that had arrived by then.
+struct FrameTimer {
+    at: Instant,
+    bytes: usize,
+}
+
+/// Most requests that the consensus thread answers for one connection. With the next request, the
+/// connection moves to the clients' threads.
+const REQUESTS_BEFORE_MOVE_MAX: u32 = 100;
+
+/// True when the answer needs neither SQL nor a file.
+fn is_light(frame: &Frame) -> bool {
+    use request::kind::*;
+    matches!(
+        frame.header.kind,
+        LEADER
+            | CLIENT
+            | INTERRUPT
+            | ADD
+            | ASSIGN
+            | REMOVE
+            | CLUSTER
+            | TRANSFER
+            | DESCRIBE
+            | WEIGHT
+            | HELLO
+            | READ_LEVEL
+            | STATUS
+            | SESSIONS
+            | END_SESSION
+            | REPLACE
+    )
+}
+
+enum ConnectionEnd {
+    /// The connection continues on the clients' threads.
+    Moves,
+    ByClient,
+    Stopping,
+    /// The node closes this connection to make room for another one.
+    ClosedForAnother,
+    /// The client was refused and has been given the reason.
+    Refused,
+    /// An operator ended the session.
+    ByOperator,
+    /// The client has been told that its request is too long, and the node does not skip it.
+    TooLong(TooLong),
+}
+
+impl Socket {
+    /// Writes `bytes`. Fails when the client reads nothing for `stall_max`.
+    async fn send(&mut self, mut bytes: &[u8], stall_max: Duration) -> io::Result<()> {
+        let stalled = |_| {
+            let what = format!("the client read nothing of its answer for {stall_max:?}");
+            io::Error::new(io::ErrorKind::TimedOut, what)
+        };
+        while !bytes.is_empty() {
+            // Most writes complete at once, so the first attempt sets no timer.
+            let written = match poll_immediate(self.stream.write(bytes)).await {
+                Some(written) => Ok(written),
+                None => tokio::time::timeout(stall_max, self.stream.write(bytes)).await,
+            };
+            match written.map_err(stalled)?? {
+                0 => return Err(io::ErrorKind::WriteZero.into()),
+                some => bytes = bytes.get(some..).unwrap_or_default(),
+            }
+        }
+        // TLS may still hold the last bytes.
+        match poll_immediate(self.stream.flush()).await {
+            Some(flushed) => flushed,
+            None => tokio::time::timeout(stall_max, self.stream.flush()).await.map_err(stalled)?,
+        }
+    }
+
+    /// Reads once and queues the complete frames. If the connection's memory account has no room
+    /// for the read, only sleeps a moment. Fails if there is no room for too long.
+    async fn read_more(&mut self) -> io::Result<()> {
+        if let Err(exhausted) = self.take_memory() {
+            self.frame_timer = None;
+            let since = *self.waits_since.get_or_insert_with(Instant::now);
+            if since.elapsed() >= limits::REQUEST_MEMORY_WAIT_MAX {
+                return Err(io::Error::new(io::ErrorKind::OutOfMemory, exhausted));
+            }
+            tokio::time::sleep(limits::REQUEST_MEMORY_PAUSE).await;
+            return Ok(());
+        }
+        self.waits_since = None;
+        let deadline = self.deadline();
+        let read = self.peek.read(&mut self.stream, &mut self.decoder);
+        let got = match deadline {
+            Some(deadline) => tokio::time::timeout_at(deadline, read).await.map_err(|_| {
+                let what = "a request did not arrive completely in time (timeouts.frame)";
+                io::Error::new(io::ErrorKind::TimedOut, what)
+            })??,
+            None => read.await?,
+        };
+        if got == 0 {
+            self.ended = true;
+            return Ok(());
+        }
+        self.take_frames()
+    }
+
+    /// Charges the memory of the next read to the connection's account, before the read.
+    fn take_memory(&mut self) -> Result<(), Exhausted> {
+        let ahead: usize = self.ahead.iter().map(frame_bytes).sum();
+        let bytes = self.decoder.next_capacity() + self.running_bytes + ahead;
+        let charged = bytes.saturating_sub(limits::REQUEST_BYTES_FREE);
+        self.held.resize_arriving(u64::try_from(charged).unwrap_or(u64::MAX))
+    }
+
+    /// Returns the time by which the incomplete frame must be complete, or have grown by
+    /// `FRAME_PROGRESS_BYTES`. `None`: no frame has begun to arrive.
+    fn deadline(&mut self) -> Option<Instant> {
+        let bytes = self.decoder.buffered_bytes();
+        if bytes == 0 {
+            self.frame_timer = None;
+            return None;
+        }
+        let now = Instant::now();
+        let frame_timer = self.frame_timer.get_or_insert(FrameTimer { at: now, bytes });
+        if bytes >= frame_timer.bytes + limits::FRAME_PROGRESS_BYTES {
+            *frame_timer = FrameTimer { at: now, bytes };
+        }
+        Some(frame_timer.at + self.frame_timeout)
+    }
+
+    fn take_frames(&mut self) -> io::Result<()> {
+        self.too_long = None;
+        if self.skip_bytes > 0 {
+            let here = self.skip_bytes.min(self.decoder.buffered_bytes());
+            self.decoder.space().advance(here);
+            (self.skip_bytes, self.frame_timer) = (self.skip_bytes - here, None);
+        }
+        while self.ahead.len() < limits::REQUESTS_AHEAD_MAX {
+            if let Some(bytes_max) = self.wanted_bytes_max.take_if(|_| self.is_known) {
+                self.decoder.set_frame_bytes_max(bytes_max);
+            }
+            match self.decoder.next_frame() {
+                Ok(Some(frame)) => {
+                    self.frame_timer = None;
+                    if frame.header.kind == request::kind::OPEN {
+                        // Raises the size limit now, because the client may send a large request
+                        // without waiting for the answer to Open.
+                        self.wanted_bytes_max = Some(self.frame_bytes_max);
+                    } else if frame.header.kind == request::kind::IMPORT {
+                        let piece =
+                            limits::IMPORT_PIECE_BYTES + limits::FRAME_BYTES_BEFORE_OPEN_MAX;
+                        self.wanted_bytes_max = Some(self.frame_bytes_max.max(piece));
+                    }
+                    self.ahead.push_back(frame);
+                }
+                Ok(None) => break,
+                Err(WireError::TooLong { bytes, bytes_max }) => {
+                    self.too_long = Some(TooLong { bytes, bytes_max });
+                    break;
+                }
+                Err(error) => return Err(io::Error::new(io::ErrorKind::InvalidData, error)),
+            }
+        }
+        Ok(())
+    }
+
+    /// True when an Interrupt for the running request has arrived. An Interrupt applies to the
+    /// request directly before it, so only the first queued frame counts.
+    fn interrupted(&self) -> bool {
+        self.ahead.front().is_some_and(|frame| frame.header.kind == request::kind::INTERRUPT)
+    }
+}
+
+fn frame_bytes(frame: &Frame) -> usize {
+    Header::BYTES + frame.body.len()
+}
+
+/// Serves one client until it leaves or breaks the protocol, or the node stops. Holds `serving`
+/// until then, so that a stopping listener can wait for this client.
+pub(crate) async fn serve(
+    accepted: Accepted,
+    handshake: Handshake,
+    context: ConnectionContext,
+    stopping: watch::Receiver<bool>,
+    serving: mpsc::Sender<()>,
+) {
+    let Accepted { stream, permit, caller, origin } = accepted;
+    let (from, is_member) = (caller.from.clone(), origin == Origin::Member);
+    let record = context.sessions.add(&context.member, from, is_member, false);
+    let (account, state) = (record.account().clone(), permit.state().clone());
+    let mut client =
+        DqliteConnection::new(&context, handshake, (caller, origin), permit, record.clone());
+    let mut socket = Socket {
+        stream,
+        decoder: FrameDecoder::new(limits::FRAME_BYTES_BEFORE_OPEN_MAX),
+        peek: Peek::default(),
+        ahead: VecDeque::new(),
+        too_long: None,
+        skip_bytes: 0,
+        ended: false,
+        frame_bytes_max: context.frame_bytes_max,
+        wanted_bytes_max: None,
+        is_known: client.is_known(),
+        held: account.hold_nothing(),
+        running_bytes: 0,
+        waits_since: None,
+        frame_timeout: context.frame_timeout,
+        frame_timer: None,
+        permit: state,
+    };
+    // The consensus thread answers no request of an unauthenticated client.
+    let requests_max = if socket.is_known { REQUESTS_BEFORE_MOVE_MAX } else { 0 };
+    let requests_max = context.clients.as_ref().map(|_| requests_max);
+    let ended =
+        answer_requests(&mut socket, &mut client, &record, stopping.clone(), requests_max).await;
+    let (Ok(ConnectionEnd::Moves), Some(clients)) = (&ended, context.clients.clone()) else {
+        return close(socket, client, ended, &context).await;
+    };
+    clients.spawn(async move {
+        let _serving = serving;
+        match socket.stream.move_here() {
+            Ok(()) => {
+                let ended =
+                    answer_requests(&mut socket, &mut client, &record, stopping, None).await;
+                close(socket, client, ended, &context).await;
+            }
+            Err(error) => {
+                context.closings.note(format!("it could not move to the clients' threads: {error}"))
+            }
+        }
+    });
+}
+
+/// Closes a connection. First sends a last answer, if the reason for closing requires one.
+async fn close(
+    mut socket: Socket,
+    mut client: DqliteConnection,
+    ended: io::Result<ConnectionEnd>,
+    context: &ConnectionContext,
+) {
+    // Requests that were only peeked at are still in the socket (see `peek.rs`). Removes them,
+    // because closing a socket with unread bytes resets the connection. An error means that the
+    // client has gone.
+    let _ = socket.peek.take(&socket.stream);
+    match ended {
+        Ok(ConnectionEnd::ByClient | ConnectionEnd::Moves) => {}
+        Ok(ConnectionEnd::Stopping | ConnectionEnd::ByOperator) => answer_ahead(&mut socket).await,
+        Ok(ConnectionEnd::ClosedForAnother) => context.closings.note(CLOSED_FOR_ANOTHER),
+        Ok(ConnectionEnd::Refused) => {
+            client.close();
+            let_read(socket).await;
+        }
+        Ok(ConnectionEnd::TooLong(TooLong { bytes, bytes_max })) => {
+            let error = WireError::TooLong { bytes, bytes_max };
+            context.closings.note(format!("a client broke the protocol: {error}"));
+            client.close();
+            let_read(socket).await;
+        }
+        Err(error) => match error.kind() {
+            io::ErrorKind::OutOfMemory => {
+                client.close();
+                refuse(socket, &Response::failure(code::NOMEM, &error.to_string())).await;
+                context.closings.note(format!("no memory for a request: {error}"));
+            }
+            io::ErrorKind::InvalidData => {
+                context.closings.note(format!("a client broke the protocol: {error}"));
+            }
+            io::ErrorKind::TimedOut => context.closings.note(error.to_string()),
+            _ => tracing::debug!(%error, "a client's connection ended"),
+        },
+    }
+}
+
+/// Sends the reason for closing the connection, even if a request has only partly arrived.
+async fn refuse(mut socket: Socket, why: &Response) {
+    let mut out = BytesMut::new();
+    if why.encode(&mut out).is_ok() && socket.send(&out, limits::REFUSAL_READ_MAX).await.is_ok() {
+        let_read(socket).await;
+    }
+}
+
+/// Frees the memory of a refused client, and lets it read why it was refused.
+async fn let_read(socket: Socket) {
+    let Socket { mut stream, permit, held, decoder, ahead, .. } = socket;
+    drop((decoder, ahead, held));
+    permit.keep(false);
+    tokio::select! {
+        biased;
+        () = stream.let_read() => {}
+        () = permit.closed() => {}
+    }
+}
+
+/// Sends "not leader" to an idle client before its connection is closed. The client reads this
+/// error as the answer to its next request. Go's database/sql retries after "not leader", but would
+/// not retry if it only found the connection closed.
+async fn answer_ahead(socket: &mut Socket) {
+    let mut out = BytesMut::new();
+    let not_leader = Response::failure(code::NOT_LEADER, code::NOT_LEADER_TEXT);
+    if not_leader.encode(&mut out).is_ok() {
+        let _ = socket.send(&out, limits::SHUTDOWN_CLOSE_MAX).await;
+    }
+}
+
+/// Answers requests until the connection ends or moves. With `light_max`, answers at most that many
+/// requests, and only light ones ([`is_light`]). Any further request moves the connection to the
+/// clients' threads.
+async fn answer_requests(
+    socket: &mut Socket,
+    client: &mut DqliteConnection,
+    record: &SessionRecord,
+    mut stopping: watch::Receiver<bool>,
+    light_max: Option<u32>,
+) -> io::Result<ConnectionEnd> {
+    let permit = socket.permit.clone();
+    // All connections wait for the same stop signal, and polling it takes a lock that they share.
+    // `FuturesUnordered` polls it again only after the signal has fired, not for each request. An
+    // error of `wait_for` means that the sender was dropped, so the node has stopped too.
+    let stop = async { drop(stopping.wait_for(|stop| *stop).await) };
+    let mut stop = FuturesUnordered::from_iter([stop]);
+    let mut answered = 0;
+    let (mut polling, mut was_polled) = (Polling::default(), false);
+    // Set if an operator asked to end the session while the last request ran.
+    let mut interrupted = false;
+    loop {
+        if client.has_database() {
+            note_blocking();
+        }
+        if record.is_asked_to_end() {
+            let ended = client.end(std::mem::take(&mut interrupted));
+            record.tell_ended(ended);
+            if ended == records::Ended::Connection {
+                return Ok(ConnectionEnd::ByOperator);
+            }
+        }
+        // Rolls back a transaction that has blocked other sessions for too long. The `select!`
+        // below does that too, but it is skipped while more requests are queued.
+        if client.is_overdue() {
+            client.expire();
+        }
+        socket.take_frames()?;
+        if let (Some(max), Some(next)) = (light_max, socket.ahead.front())
+            && (answered == max || !is_light(next))
+        {
+            return Ok(ConnectionEnd::Moves);
+        }
+        // Only a socket without an open database may be closed to make room for another socket.
+        let may_close = !client.has_database();
+        let Some(frame) = socket.ahead.pop_front() else {
+            if let Some(too_long) = socket.too_long {
+                match Box::pin(answer_too_long(socket, client, record, too_long)).await? {
+                    true => continue,
+                    false => return Ok(ConnectionEnd::TooLong(too_long)),
+                }
+            }
+            if socket.ended {
+                return Ok(ConnectionEnd::ByClient);
+            }
+            if client.holds_write_slot() {
+                socket.peek.take(&socket.stream)?;
+            }
+            let stream = socket.stream.stream();
+            if was_polled && client.holds_write_slot() {
+                avoid_senders_core(stream);
+            }
+            was_polled = client.holds_write_slot() && polling.poll(stream, &mut socket.decoder);
+            if was_polled {
+                continue;
+            }
+            tokio::select! {
+                biased;
+                read = socket.read_more() => read?,
+                () = stopped_and_quiet(&mut stop) => return Ok(ConnectionEnd::Stopping),
+                () = record.asked_to_end() => {}
+                () = client.expire_when_idle() => {}
+                () = permit.closed(), if may_close => return Ok(ConnectionEnd::ClosedForAnother),
+            }
+            continue;
+        };
+        socket.running_bytes = frame_bytes(&frame);
+        tokio::select! {
+            biased;
+            sent = answer(socket, client, record, frame) => sent?,
+            () = permit.closed(), if may_close => return Ok(ConnectionEnd::ClosedForAnother),
+        }
+        answered += 1;
+        interrupted = record.is_asked_to_end();
+        socket.running_bytes = 0;
+        if client.is_refused() {
+            return Ok(ConnectionEnd::Refused);
+        }
+        permit.keep(client.has_database());
+    }
+}
+
+/// Answers a request that is above the size limit. Returns true if the connection goes on: the node
+/// then skips the request. So an open transaction continues, as after any other failed statement.
+async fn answer_too_long(
+    socket: &mut Socket,
+    client: &mut DqliteConnection,
+    record: &SessionRecord,
+    TooLong { bytes, bytes_max }: TooLong,
+) -> io::Result<bool> {
+    socket.peek.is_wanted = false;
+    socket.peek.take(&socket.stream)?;
+    let (is_raised, mut out) = (bytes_max >= socket.frame_bytes_max as u64, BytesMut::new());
+    let refusal = client.refuse_too_long(bytes, bytes_max, is_raised);
+    refusal.encode(&mut out).map_err(io::Error::other)?;
+    send_part(socket, client, record, &Cancel::default(), &out).await?;
+    let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+    let skips = client.has_database() && bytes <= limits::FRAME_BYTES_MAX;
+    socket.skip_bytes = if skips { bytes } else { 0 };
+    Ok(skips)
+}
+
+/// Waits until the node stops and the client has been idle for a moment. After the stop signal,
+/// `stop` is an ended stream, so later calls only sleep.
+async fn stopped_and_quiet(stop: &mut (impl Stream + Unpin)) {
+    stop.next().await;
+    tokio::time::sleep(limits::SHUTDOWN_QUIET).await;
+}
+
+/// Answers a request. Each message of the answer is sent before the next one is built.
+async fn answer(
+    socket: &mut Socket,
+    client: &mut DqliteConnection,
+    record: &SessionRecord,
+    frame: Frame,
+) -> io::Result<()> {
+    let cancel = Cancel::default();
+    let mut out = BytesMut::new();
+    let request = Request::decode(&frame);
+    let may_peek = request.as_ref().is_ok_and(|request| client.is_dqlite_read(request));
+    if !may_peek {
+        socket.peek.is_wanted = false;
+        socket.peek.take(&socket.stream)?;
+    }
+    let mut progress = {
+        // This future is large. Pinning it here avoids moving it into `run_while_reading`.
+        let first = std::pin::pin!(client.answer(request, &cancel, &mut out));
+        run_while_reading(socket, record, &cancel, first).await?
+    };
+    // The client may send a large request as soon as it has this answer.
+    socket.is_known = socket.is_known || client.is_known();
+    loop {
+        match progress {
+            Progress::All => {
+                send_part(socket, client, record, &cancel, &out).await?;
+                // After a read-only query, the next request is probably another such query. So the
+                // next read of the socket only peeks (see `peek.rs`).
+                socket.peek.is_wanted = may_peek && socket.decoder.buffered_bytes() == 0;
+                return Ok(());
+            }
+            Progress::Part => {}
+            // Sends nothing. The Interrupt is the next request, and its `Response::Empty` also ends
+            // the answer to this query.
+            Progress::Interrupted => return Ok(()),
+            Progress::Close(why) => return Err(io::Error::new(io::ErrorKind::InvalidData, why)),
+            Progress::BrokenOff(why) => return Err(io::Error::other(why)),
+        }
+        send_part(socket, client, record, &cancel, &out).await?;
+        out.clear();
+        progress =
+            run_while_reading(socket, record, &cancel, client.answer_more(&cancel, &mut out))
+                .await?;
+    }
+}
+
+/// Sends a part of an answer. Fails if the client reads nothing for `WRITE_STALL_MAX`. Fails
+/// earlier if other sessions have waited too long for the client's transaction. If an operator ends
+/// the session, fails unless the rest of the part is sent within `SHUTDOWN_CLOSE_MAX`.
+async fn send_part(
+    socket: &mut Socket,
+    client: &mut DqliteConnection,
+    record: &SessionRecord,
+    cancel: &Cancel,
+    part: &[u8],
+) -> io::Result<()> {
+    let stalled = |why| io::Error::new(io::ErrorKind::TimedOut, why);
+    let mut sending = std::pin::pin!(socket.send(part, limits::WRITE_STALL_MAX));
+    tokio::select! {
+        biased;
+        sent = &mut sending => return sent,
+        () = client.in_the_way() => {
+            let why = "the client did not read its answer while other sessions waited for its \
+                       transaction";
+            return Err(stalled(why));
+        }
+        () = record.asked_to_end() => cancel.cancel(),
+    }
+    // An operator ended the session. The client gets a short time to read the rest of this part,
+    // because an error message can only follow a complete part.
+    let sent = tokio::time::timeout(limits::SHUTDOWN_CLOSE_MAX, sending).await;
+    sent.map_err(|_| stalled("an operator ended the session"))?
+}
+
+/// Runs `work` and keeps reading the socket until it is done. An Interrupt, the end of the
+/// connection, or an operator cancels the work.
+async fn run_while_reading<T>(
+    socket: &mut Socket,
+    record: &SessionRecord,
+    cancel: &Cancel,
+    work: impl Future<Output = T>,
+) -> io::Result<T> {
+    let mut work = std::pin::pin!(work);
+    loop {
+        if socket.interrupted() || socket.ended {
+            cancel.cancel();
+        }
+        let has_room = socket.ahead.len() < limits::REQUESTS_AHEAD_MAX && socket.too_long.is_none();
+        let reads = !socket.ended && has_room && socket.take_memory().is_ok();
+        if !reads {
+            // The node does not read now, so an incomplete frame must not time out. Its timeout
+            // starts again with the next read.
+            socket.frame_timer = None;
+        }
+        tokio::select! {
+            biased;
+            done = &mut work => return Ok(done),
+            () = record.asked_to_end(), if !cancel.is_cancelled() => cancel.cancel(),
+            read = socket.read_more(), if reads => read.inspect_err(|_| cancel.cancel())?,
+        }
+    }
+}

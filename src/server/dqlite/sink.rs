@@ -1,0 +1,160 @@
+//! Encoder that writes rows from SQLite straight into Rows messages. A small result is one message.
+//! A large result is streamed or held. With `Delivery::Stream`, each message is sent before the
+//! next one is built. With `Delivery::Hold`, all messages are held until the statement has ended.
+//! Statements that run in the write slot use `Hold` for a large result.
+//!
+//! *Invariant*: with `Delivery::Stream`, only one message is in memory at a time.
+
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use rusqlite::ffi;
+
+use crate::sqlite::{Columns, Delivery, RowSink, SqlError, ValueRef};
+use quire_base::memory::{Account, Exhausted, Held};
+use quire_client::wire::{self, Batch, Declared, End, RowsEncoder};
+
+/// Size limit of a result with `Delivery::Hold`.
+pub(crate) const HELD_BYTES_MAX: usize = 64 << 20;
+
+/// Memory for rows is charged to the client's memory account in multiples of this size.
+const STEP_BYTES: usize = 64 << 10;
+
+/// A result up to this size is not charged to the client's account. A charge is slow, because it
+/// updates a counter that all threads share.
+pub(crate) const BYTES_FREE: usize = 4 << 10;
+
+/// First size of the buffer, enough for a usual row.
+const FIRST_BYTES: usize = 256;
+
+pub(crate) fn too_large_to_hold() -> SqlError {
+    let what = "the result exceeds 64 MiB, the limit inside a transaction that writes: read fewer \
+                rows at a time";
+    SqlError::new(ffi::SQLITE_TOOBIG, what)
+}
+
+pub(crate) struct RowsSink {
+    /// Memory that is charged to the client's account for the messages in `out`.
+    held: Held,
+    encoder: RowsEncoder,
+    /// Bytes of the column names. They count twice, because the encoder and the message each have a
+    /// copy.
+    names_bytes: usize,
+    declared: Vec<Declared>,
+    out: BytesMut,
+    /// Set while the last message in `out` is unfinished.
+    begun: bool,
+    /// Set when a message has reached its size limit, until `take_part` takes it.
+    full: bool,
+    delivery: Delivery,
+    /// Set when the client accepts texts that contain a NUL.
+    takes_nul: bool,
+}
+
+impl RowsSink {
+    /// Creates an empty sink. Without `takes_nul`, a text with a NUL is sent as a blob: the client
+    /// would take the NUL for the end of the text.
+    pub(crate) fn new(takes_nul: bool, account: &Arc<Account>) -> RowsSink {
+        RowsSink {
+            held: account.hold_nothing(),
+            encoder: RowsEncoder::new([]),
+            names_bytes: 0,
+            declared: Vec::new(),
+            out: BytesMut::with_capacity(FIRST_BYTES),
+            begun: false,
+            full: false,
+            delivery: Delivery::Hold,
+            takes_nul,
+        }
+    }
+
+    /// Takes the messages that were encoded since the previous call. More messages follow.
+    pub(crate) fn take_part(&mut self) -> BytesMut {
+        self.full = false;
+        self.out.split()
+    }
+
+    /// Ends the result. Returns the messages that were not taken yet, and the memory that is
+    /// charged for them.
+    pub(crate) fn finish(mut self) -> Result<(BytesMut, Held), wire::WireError> {
+        self.begin_message();
+        self.encoder.finish(&mut self.out, End::Done)?;
+        Ok((self.out, self.held))
+    }
+
+    /// Charges the memory for a row to the client's account.
+    fn make_room(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
+        let bytes = values.iter().map(|value| match value {
+            ValueRef::Text(bytes) | ValueRef::Blob(bytes) => bytes.len(),
+            _ => 0,
+        });
+        let bytes = self.out.len() + 2 * self.names_bytes + bytes.sum::<usize>();
+        if bytes <= BYTES_FREE || bytes as u64 <= self.held.bytes() {
+            return Ok(());
+        }
+        let refused =
+            |exhausted: Exhausted| SqlError::new(ffi::SQLITE_NOMEM, &exhausted.to_string());
+        self.held.resize(bytes.next_multiple_of(STEP_BYTES) as u64).map_err(refused)
+    }
+
+    fn begin_message(&mut self) {
+        if !self.begun {
+            self.encoder.begin(&mut self.out);
+            self.begun = true;
+        }
+    }
+
+    /// Ends a message that has reached its size limit. More rows may follow.
+    fn end_part(&mut self) -> Result<(), SqlError> {
+        if self.delivery == Delivery::Quick {
+            return Err(SqlError::new(ffi::SQLITE_INTERRUPT, "too many rows"));
+        }
+        if self.out.len() > HELD_BYTES_MAX && self.delivery == Delivery::Hold {
+            return Err(too_large_to_hold());
+        }
+        let internal = |_| SqlError::new(ffi::SQLITE_INTERNAL, "rows could not be encoded");
+        self.encoder.finish(&mut self.out, End::Part).map_err(internal)?;
+        (self.begun, self.full) = (false, true);
+        Ok(())
+    }
+}
+
+impl RowSink for RowsSink {
+    fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
+        self.names_bytes = columns.names().map(str::len).sum();
+        self.make_room(&[])?;
+        self.encoder = RowsEncoder::new(columns.names().map(str::as_bytes));
+        self.declared = columns.each(|column| Declared::of(column.declared)).collect();
+        Ok(())
+    }
+
+    fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
+        self.make_room(values)?;
+        let shown: smallvec::SmallVec<[ValueRef<'_>; 16]> = values
+            .iter()
+            .zip(&self.declared)
+            .map(|(value, declared)| match *value {
+                ValueRef::Text(text) if !self.takes_nul && text.contains(&0) => {
+                    ValueRef::Blob(text)
+                }
+                value => declared.convert(value),
+            })
+            .collect();
+        self.begin_message();
+        match self.encoder.row(&mut self.out, &shown) {
+            Ok(Batch::More) => Ok(()),
+            Ok(Batch::Full) => self.end_part(),
+            Err(_) => Err(SqlError::new(ffi::SQLITE_TOOBIG, wire::code::TOO_BIG_TEXT)),
+        }
+    }
+
+    fn begin(&mut self, delivery: Delivery) -> bool {
+        self.out.clear();
+        (self.begun, self.full, self.delivery) = (false, false, delivery);
+        true
+    }
+
+    fn is_full(&self) -> bool {
+        self.full
+    }
+}

@@ -1,0 +1,95 @@
+//! The state of a stream that its baton carries. With that state, any leader can replace a stream
+//! that is gone. libSQL's clients never drop a baton, so they could not recover otherwise.
+//!
+//! A client can forge this state. That is harmless: the client could send the same PRAGMAs itself.
+//!
+//! *Invariant*: a new stream runs a statement only if the lost stream would have given the same
+//! result.
+
+use crate::sqlite::pragma::{self, Setting};
+use quire_base::sql::{self, Verb};
+
+use crate::server::http::unused::makes_temporary;
+
+/// Bits of the first byte. Members of 0.14 send zeros, so their streams are never replaced.
+const REPLACEABLE: u8 = 1;
+const IN_TRANSACTION: u8 = 2;
+const HAS_COUNTERS: u8 = 4;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Carried {
+    /// Set if the stream may have state that a baton cannot carry, such as a temporary table.
+    pub is_irreplaceable: bool,
+    pub in_transaction: bool,
+    /// Set once a statement may have set `last_insert_rowid()` or `changes()`.
+    pub has_counters: bool,
+    /// [`Setting::bit`] of each setting that differs from its default.
+    settings: u8,
+}
+
+impl Carried {
+    pub(super) fn encode(self) -> [u8; 2] {
+        let bit = |is_set: bool, bit: u8| if is_set { bit } else { 0 };
+        let flags = bit(!self.is_irreplaceable, REPLACEABLE)
+            | bit(self.in_transaction, IN_TRANSACTION)
+            | bit(self.has_counters, HAS_COUNTERS);
+        [flags, self.settings]
+    }
+
+    pub(super) fn decode([flags, settings]: [u8; 2]) -> Carried {
+        Carried {
+            is_irreplaceable: flags & REPLACEABLE == 0,
+            in_transaction: flags & IN_TRANSACTION != 0,
+            has_counters: flags & HAS_COUNTERS != 0,
+            settings,
+        }
+    }
+
+    /// Notes the state that a successful statement has left.
+    pub(super) fn follow(&mut self, sql: &str, in_transaction: bool) {
+        self.has_counters |= Verb::of(sql).counts_changes();
+        self.is_irreplaceable |= makes_temporary(sql);
+        let outlives_transaction = |setting: &Setting| match setting.name() {
+            pragma::FOREIGN_KEYS => !in_transaction,
+            pragma::DEFER_FOREIGN_KEYS => false,
+            _ => true,
+        };
+        if let Some(setting) = pragma::setting(sql).filter(outlives_transaction) {
+            self.settings &= !setting.bit();
+            self.settings |= if setting.is_default() { 0 } else { setting.bit() };
+        }
+    }
+
+    /// Returns the PRAGMAs that give a new session these settings.
+    pub(super) fn pragmas(self) -> Vec<String> {
+        let changed = Setting::all_changed().filter(|setting| self.settings & setting.bit() != 0);
+        changed.map(|it| format!("PRAGMA {} = {}", it.name(), it.is_on)).collect()
+    }
+}
+
+/// True when `sql` reads a counter of its session.
+pub(super) fn reads_counters(sql: &str) -> bool {
+    Verb::of(sql) != Verb::Create
+        && ["last_insert_rowid", "changes", "total_changes"].iter().any(|it| sql::calls(sql, it))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Members of different versions read each other's batons.
+    #[test]
+    fn the_bytes_are_stable() {
+        let mut carried = Carried::default();
+        for sql in ["PRAGMA foreign_keys = no", "PRAGMA recursive_triggers(1)", "DELETE FROM t"] {
+            carried.follow(sql, false);
+        }
+        carried.follow("PRAGMA foreign_keys = ON", true);
+        assert_eq!(carried.encode(), [0b101, 0b100_0100]);
+        assert_eq!(
+            Carried::decode(carried.encode()).pragmas(),
+            ["PRAGMA foreign_keys = false", "PRAGMA recursive_triggers = true"]
+        );
+        assert!(Carried::decode([0, 0]).is_irreplaceable);
+    }
+}

@@ -1,0 +1,542 @@
+//! Executes the requests of one HTTP request on their stream, and writes the answer as rows come.
+//!
+//! The error of a statement is a part of the answer, and the next statement runs. Some errors
+//! *break* the stream: a change of leader, a lost permission, an error in the middle of rows. The
+//! HTTP request then fails as a whole. If its answer has begun, the answer names the error for each
+//! remaining request, and carries a baton that is dead.
+//!
+//! *Invariant*: no statement runs on a broken stream.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::http::StatusCode;
+
+use crate::member::Failure;
+use crate::member::session::Answer;
+use crate::sqlite::{Ran, Value, json};
+use quire_base::limits;
+use quire_base::sql::{self, Control, Verb};
+
+use super::carried::{Carried, reads_counters};
+use super::dialect::{AlterColumn, for_sqlite};
+use super::messages::{Batch, Pipeline, RequestKind, Stmt, StreamRequest};
+use super::streams::{Stream, StreamEnd};
+use crate::server::http::output::Output;
+use crate::server::http::problem::{Problem, STREAM_EXPIRED};
+use crate::server::http::request::HttpRequest;
+use crate::server::http::sink::{JsonSink, RowForm};
+use crate::server::http::statement::{bind, changes, check_all_bound, check_script};
+use crate::server::http::unused::unused;
+
+/// Longest error message of a step. The errors of a batch are kept until its end.
+const MESSAGE_BYTES_MAX: usize = 2000;
+
+/// First line of a cursor that ends its stream.
+const NO_BATON: &str = "{\"baton\":null,\"base_url\":null}\n";
+
+pub(super) struct Run {
+    call: HttpRequest,
+    stream: Stream,
+    /// True when this request has opened the stream.
+    is_new: bool,
+    /// Set once this request may have committed something.
+    has_committed: bool,
+    is_closed: bool,
+    broken: Option<Problem>,
+    /// Statements that could have no effect, because this request closes the stream.
+    unused: Vec<String>,
+}
+
+/// Place of a statement's result in the answer.
+#[derive(Clone, Copy)]
+enum Shown<'a> {
+    /// As an object, between these texts.
+    Between(&'a str, &'a str),
+    /// As the entries of this step of a cursor.
+    Entries(usize),
+}
+
+fn wrong(why: &str) -> Problem {
+    Problem::bad("BAD_REQUEST", why)
+}
+
+/// Says that a request may have been executed. libSQL's clients show the code only with status 400.
+pub(super) fn unknown(why: &str) -> Problem {
+    Problem { status: StatusCode::BAD_REQUEST, ..Problem::unknown(why) }
+}
+
+impl Run {
+    pub(super) fn new(call: HttpRequest, stream: Stream, is_new: bool) -> Run {
+        let (broken, unused) = (None, Vec::new());
+        Run { call, stream, is_new, has_committed: false, is_closed: false, broken, unused }
+    }
+
+    pub(super) async fn pipeline(
+        mut self,
+        pipeline: &Pipeline,
+        mut out: Output,
+    ) -> Result<Output, Problem> {
+        if pipeline.requests.iter().any(|request| request.kind == RequestKind::Close) {
+            self.unused = unused(pipeline.statements()).into_iter().map(str::to_owned).collect();
+        }
+        out.put("{\"results\":[");
+        for (at, request) in pipeline.requests.iter().enumerate() {
+            // The field `type` comes last, because a result can still fail after its first rows.
+            out.put(if at == 0 { "{" } else { ",{" });
+            match self.request(request, &mut out).await {
+                Ok(()) => out.put("\"type\":\"ok\"}"),
+                Err(problem) => {
+                    out.put("\"type\":\"error\",\"error\":");
+                    json::put(&mut out.bytes, &problem);
+                    out.put("}");
+                }
+            }
+            self.flush_if_full(&mut out).await?;
+        }
+        if let Some(problem) = self.broken.take_if(|_| !out.has_begun()) {
+            return Err(problem);
+        }
+        // libSQL's Rust client describes each statement on a stream that it then leaves open.
+        let describes = |request: &StreamRequest| request.kind == RequestKind::Describe;
+        self.is_closed |= !pipeline.requests.is_empty()
+            && pipeline.requests.iter().all(describes)
+            && self.is_blank();
+        out.put("],");
+        self.put_baton(self.stream.state(), &mut out.bytes);
+        out.put("}");
+        self.park();
+        Ok(out)
+    }
+
+    pub(super) async fn cursor(
+        mut self,
+        batch: &Batch,
+        mut out: Output,
+    ) -> Result<Output, Problem> {
+        // A cursor cannot close its stream. If a blank stream stayed open, the client's next query
+        // would depend on this member, and fail after 10 s. So the node closes such a stream.
+        let only_uses_rows =
+            |sql: &str| Verb::of(sql) == Verb::Select || Verb::of(sql).counts_changes();
+        let mut texts = batch.steps.iter().map(|step| step.stmt.sql.as_deref());
+        let keeps_state = texts.all(|sql| sql.is_some_and(only_uses_rows));
+        let stays_blank = self.is_blank() && keeps_state;
+        // The baton leaves before the rows, so it must cover any state that the steps may leave.
+        let mut early = self.stream.state();
+        early.is_irreplaceable |= !keeps_state;
+        early.has_counters = true;
+        out.bytes.extend(if stays_blank { NO_BATON.into() } else { self.first_line(early) });
+        let first_line = out.bytes.len();
+        if let Err(problem) = self.steps(batch, true, &mut out).await {
+            if !out.has_begun() {
+                return Err(problem);
+            }
+            out.put("{\"type\":\"error\",\"error\":");
+            json::put(&mut out.bytes, &problem);
+            out.put("}\n");
+        } else if !out.has_begun() {
+            self.is_closed = stays_blank || self.is_blank();
+            out.bytes.splice(..first_line, self.first_line(self.stream.state()));
+        }
+        self.is_closed |= stays_blank;
+        self.park();
+        Ok(out)
+    }
+
+    /// True when a new stream would behave like this one.
+    fn is_blank(&self) -> bool {
+        self.broken.is_none()
+            && self.stream.lost.is_none()
+            && self.stream.texts.is_empty()
+            && self.stream.session.session.is_plain()
+    }
+
+    /// Returns the first line of a cursor.
+    fn first_line(&self, carried: Carried) -> Vec<u8> {
+        let mut line = b"{".to_vec();
+        self.put_baton(carried, &mut line);
+        line.extend_from_slice(b"}\n");
+        line
+    }
+
+    fn put_baton(&self, carried: Carried, out: &mut Vec<u8>) {
+        let ticket = self.stream.ticket.as_ref().filter(|_| !self.is_closed);
+        out.extend_from_slice(b"\"baton\":");
+        json::put(out, &ticket.map(|ticket| ticket.baton(carried)));
+        out.extend_from_slice(b",\"base_url\":null");
+    }
+
+    /// Lets the stream wait for its next request, unless it has ended.
+    fn park(mut self) {
+        if self.is_closed {
+            self.stream.note_end(StreamEnd::Closed);
+        } else if self.broken.is_none() {
+            tokio::spawn(self.stream.wait());
+        }
+    }
+
+    async fn flush_if_full(&mut self, out: &mut Output) -> Result<(), Problem> {
+        if let Some(problem) = self.broken.as_ref().filter(|_| !out.has_begun()) {
+            return Err(problem.clone());
+        }
+        self.stream.session.flush_if_full(out).await
+    }
+
+    /// Breaks the stream. Returns the error for the client.
+    fn fail(&mut self, mut problem: Problem) -> Problem {
+        if self.has_committed && problem.status == StatusCode::SERVICE_UNAVAILABLE {
+            // That status says that nothing was executed.
+            problem = unknown(&problem.message);
+        }
+        self.broken.get_or_insert(problem).clone()
+    }
+
+    /// Turns a statement's failure into its error. A change of leader breaks the stream.
+    fn explain(&mut self, failure: Failure, out: &Output) -> Problem {
+        let is_lost = match failure {
+            Failure::NotLeader | Failure::LeadershipLost => true,
+            Failure::TransactionEnded(_) => self.stream.session.has_lost_leader(&self.call),
+            _ => false,
+        };
+        if !is_lost {
+            return failure.into();
+        }
+        self.stream.note_end(StreamEnd::LeaderChanged);
+        self.fail(if self.has_committed || matches!(failure, Failure::LeadershipLost) {
+            unknown("the leader has changed")
+        } else if self.is_new && !out.has_begun() {
+            // The request runs again on the next leader.
+            Problem::not_leader()
+        } else {
+            StreamEnd::LeaderChanged.problem()
+        })
+    }
+
+    /// Fails unless the next statement may run.
+    fn check_usable(&mut self) -> Result<(), Problem> {
+        if let Some(problem) = &self.broken {
+            return Err(problem.clone());
+        }
+        if self.is_closed {
+            return Err(StreamEnd::Closed.problem());
+        }
+        self.stream.session.follow_rules(&self.call).map_err(|problem| self.fail(problem))
+    }
+
+    /// Runs one request. Writes its field `response` with a comma, even if it fails half-way.
+    async fn request(&mut self, request: &StreamRequest, out: &mut Output) -> Result<(), Problem> {
+        self.check_usable()?;
+        let missing = || wrong("a request lacks a field that its type needs");
+        let done = match request.kind {
+            RequestKind::Execute => {
+                let shown = Shown::Between(r#""response":{"type":"execute","result":"#, "},");
+                self.execute(request.stmt.as_ref().ok_or_else(missing)?, shown, out)
+                    .await
+                    .map(|()| "")
+            }
+            RequestKind::Batch => {
+                Box::pin(self.batch(request.batch.as_ref().ok_or_else(missing)?, out))
+                    .await
+                    .map(|()| "")
+            }
+            RequestKind::Sequence => {
+                let text = self.text(request.sql.as_deref(), request.sql_id)?;
+                Box::pin(self.sequence(&text, out))
+                    .await
+                    .map(|()| r#""response":{"type":"sequence"},"#)
+            }
+            RequestKind::Describe => {
+                let text = self.text(request.sql.as_deref(), request.sql_id)?;
+                Box::pin(self.describe(&text, out)).await.map(|()| "")
+            }
+            RequestKind::StoreSql => {
+                let (id, sql) = request.sql_id.zip(request.sql.as_deref()).ok_or_else(missing)?;
+                self.store(id, sql).map(|()| r#""response":{"type":"store_sql"},"#)
+            }
+            RequestKind::CloseSql => {
+                let removed = self.stream.texts.remove(&request.sql_id.ok_or_else(missing)?);
+                let held = &mut self.stream.texts_held;
+                held.resize(held.bytes() - removed.map_or(0, |text| text.len() as u64))?;
+                Ok(r#""response":{"type":"close_sql"},"#)
+            }
+            RequestKind::GetAutocommit => {
+                Ok(match self.stream.session.session.client_has_transaction() {
+                    true => r#""response":{"type":"get_autocommit","is_autocommit":false},"#,
+                    false => r#""response":{"type":"get_autocommit","is_autocommit":true},"#,
+                })
+            }
+            RequestKind::Close => {
+                self.is_closed = true;
+                Ok(r#""response":{"type":"close"},"#)
+            }
+        };
+        done.map(|response| out.put(response))
+    }
+
+    fn text<'a>(&self, sql: Option<&'a str>, id: Option<i32>) -> Result<Text<'a>, Problem> {
+        match (sql, id) {
+            (Some(sql), None) => Ok(Text::Sent(sql)),
+            (None, Some(id)) => {
+                let stored = self.stream.texts.get(&id).cloned();
+                let unknown = || wrong("no SQL text is stored with this sql_id");
+                let lost = || self.stream.lost.map_or_else(unknown, StreamEnd::problem);
+                stored.map(Text::Stored).ok_or_else(lost)
+            }
+            _ => Err(wrong("a statement needs either sql or sql_id")),
+        }
+    }
+
+    fn store(&mut self, id: i32, sql: &str) -> Result<(), Problem> {
+        let Stream { texts, texts_held, .. } = &mut self.stream;
+        if texts.contains_key(&id) {
+            // Later statements would run the wrong text.
+            return Err(self.fail(wrong("an SQL text is already stored with this sql_id")));
+        }
+        if texts.len() >= limits::PREPARED_STATEMENTS_MAX {
+            return Err(Problem::bad(
+                "SQL_STORE_TOO_MANY",
+                "this stream has too many stored texts",
+            ));
+        }
+        texts_held.resize(texts_held.bytes() + sql.len() as u64)?;
+        texts.insert(id, sql.into());
+        Ok(())
+    }
+
+    /// Runs one statement. After an error nothing is written, unless the stream is broken.
+    async fn execute(
+        &mut self,
+        stmt: &Stmt,
+        shown: Shown<'_>,
+        out: &mut Output,
+    ) -> Result<(), Problem> {
+        let sql = self.text(stmt.sql.as_deref(), stmt.sql_id)?;
+        let params = values_of(stmt, &sql)?;
+        let form = match shown {
+            _ if stmt.want_rows == Some(false) => RowForm::None,
+            Shown::Between(..) => RowForm::Hrana,
+            Shown::Entries(_) => RowForm::Cursor,
+        };
+        let answer = self.start(&sql, params, form, out).await?;
+        match shown {
+            Shown::Between(before, _) => {
+                out.put(before);
+                out.put("{\"cols\":[");
+            }
+            Shown::Entries(step) => {
+                out.put(&format!(r#"{{"type":"step_begin","step":{step},"cols":["#))
+            }
+        }
+        out.bytes.extend_from_slice(&answer.sink().columns);
+        out.put(if let Shown::Between(..) = shown { "],\"rows\":[" } else { "]}\n" });
+        let ran = self.stream.session.send_rows(&self.call, answer, out).await;
+        match (shown, &ran) {
+            (Shown::Between(..), Ok(ran)) => put_counts("],", &sql, ran, "}", out),
+            (Shown::Between(..), Err(_)) => out.put("]}"),
+            (Shown::Entries(_), Ok(ran)) => {
+                put_counts("{\"type\":\"step_end\",", &sql, ran, "}\n", out)
+            }
+            (Shown::Entries(_), Err(_)) => {}
+        }
+        if let Shown::Between(_, after) = shown {
+            out.put(after);
+        }
+        ran.map(drop).map_err(|problem| self.fail(problem))
+    }
+
+    /// Begins one statement of the client.
+    async fn start(
+        &mut self,
+        sql: &str,
+        params: Vec<Value>,
+        form: RowForm,
+        out: &Output,
+    ) -> Result<Answer<JsonSink>, Problem> {
+        self.check_not_lost(sql)?;
+        if self.unused.iter().any(|unused| unused == sql) {
+            let refusal = Box::pin(self.stream.session.refusal_of_unused(sql)).await;
+            refusal.map_err(|failure| self.explain(failure, out))?.map_or(Ok(()), Err)?;
+        }
+        let session = &mut self.stream.session;
+        let answer = match AlterColumn::parse(sql) {
+            Some(alter) => Box::pin(alter.run(session)).await.map(|()| {
+                Answer::Done(Ran::default(), JsonSink::new(form, session.record.account()))
+            }),
+            None => session.start(&for_sqlite(sql), params, form).await,
+        };
+        self.follow_transaction(sql, answer.as_ref().err());
+        let (lost, stream) = (self.stream.lost, &mut self.stream);
+        let in_transaction = stream.session.session.client_has_transaction();
+        stream.lost = lost.filter(|_| in_transaction || stream.carried.is_irreplaceable);
+        if answer.is_ok() {
+            stream.carried.follow(sql, in_transaction);
+            stream.has_lost_counters &= Verb::of(sql) != Verb::Insert;
+        }
+        answer.map_err(|failure| match lost {
+            Some(end) => end.problem(),
+            None => self.explain(failure, out),
+        })
+    }
+
+    /// Fails if the result of `sql` could depend on the lost state of a replaced stream.
+    fn check_not_lost(&self, sql: &str) -> Result<(), Problem> {
+        if let Some(end) = self.stream.lost
+            && !matches!(sql::control(sql), Some(Control::Commit | Control::Rollback))
+        {
+            let remedy = match self.stream.carried.is_irreplaceable {
+                true => "any temporary tables are lost too, so connect again",
+                false => "send ROLLBACK first",
+            };
+            let problem = end.problem();
+            return Err(Problem { message: format!("{}; {remedy}", problem.message), ..problem });
+        }
+        if self.stream.has_lost_counters && reads_counters(sql) {
+            let why = "the stream has ended, and last_insert_rowid() and changes() are lost: use \
+                       the result of the write itself, or RETURNING";
+            return Err(Problem::bad(STREAM_EXPIRED, why));
+        }
+        Ok(())
+    }
+
+    /// Notes what a statement has done to the transaction.
+    fn follow_transaction(&mut self, sql: &str, failure: Option<&Failure>) {
+        let session = &mut self.stream.session;
+        let breaks_constraint = matches!(failure, Some(Failure::Sql(error))
+            if error.primary() == rusqlite::ffi::SQLITE_CONSTRAINT);
+        if breaks_constraint && sql::control(sql) == Some(Control::Commit) {
+            session.session.demand_rollback();
+        } else if !session.session.client_has_transaction() {
+            let is_harmless =
+                sql::is_read_only(sql) || sql::control(sql) == Some(Control::Rollback);
+            // With ON CONFLICT FAIL, a statement commits the rows before its error.
+            self.has_committed |= !is_harmless && (failure.is_none() || breaks_constraint);
+            session.is_read_only = false;
+        } else if failure.is_none() && sql::control(sql) == Some(Control::Begin) {
+            // libSQL's own syntax. SQLite takes the word for the transaction's name.
+            session.is_read_only =
+                sql::words(sql).any(|word| word.eq_ignore_ascii_case("READONLY"));
+        }
+    }
+
+    async fn batch(&mut self, batch: &Batch, out: &mut Output) -> Result<(), Problem> {
+        out.put(r#""response":{"type":"batch","result":{"step_results":["#);
+        let errors = self.steps(batch, false, out).await;
+        out.put("],\"step_errors\":");
+        json::put(&mut out.bytes, errors.as_deref().unwrap_or_default());
+        out.put("}},");
+        errors.map(drop)
+    }
+
+    /// Runs the steps of a batch, and writes their results. Returns the error of each step, unless
+    /// `as_entries` is set.
+    async fn steps(
+        &mut self,
+        batch: &Batch,
+        as_entries: bool,
+        out: &mut Output,
+    ) -> Result<Vec<Option<Problem>>, Problem> {
+        let mut conditions = batch.steps.iter().enumerate();
+        if !conditions.all(|(at, step)| step.condition.iter().all(|it| it.looks_back_from(at))) {
+            return Err(self.fail(wrong("a condition names a step that does not come before it")));
+        }
+        let (mut succeeded, mut errors) = (Vec::new(), Vec::new());
+        let mut held = self.stream.session.record.account().hold_nothing();
+        for (at, step) in batch.steps.iter().enumerate() {
+            self.check_usable()?;
+            let is_autocommit = !self.stream.session.session.client_has_transaction();
+            let comma = if at == 0 { "" } else { "," };
+            let shown = if as_entries { Shown::Entries(at) } else { Shown::Between(comma, "") };
+            let done = match step.condition.iter().all(|it| it.holds(&succeeded, is_autocommit)) {
+                true => Some(self.execute(&step.stmt, shown, out).await),
+                false => None,
+            };
+            self.broken.clone().map_or(Ok(()), Err)?;
+            succeeded.push(done.as_ref().map(Result::is_ok));
+            let mut error = done.and_then(Result::err);
+            if let Some(Problem { message, .. }) = &mut error {
+                *message = message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)].to_owned();
+                held.resize(held.bytes() + message.len() as u64)
+                    .map_err(|it| self.fail(it.into()))?;
+            }
+            if !as_entries {
+                if succeeded[at] != Some(true) {
+                    out.put(if at == 0 { "null" } else { ",null" });
+                }
+                errors.push(error);
+            } else if let Some(problem) = error {
+                out.put(&format!(r#"{{"type":"step_error","step":{at},"error":"#));
+                json::put(&mut out.bytes, &problem);
+                out.put("}\n");
+            }
+            self.flush_if_full(out).await.map_err(|problem| self.fail(problem))?;
+        }
+        Ok(errors)
+    }
+
+    async fn sequence(&mut self, text: &str, out: &Output) -> Result<(), Problem> {
+        check_script(text)?;
+        for piece in sql::pieces(text) {
+            self.check_usable()?;
+            bind(piece.text, &mut std::iter::empty(), &BTreeMap::new())?;
+            self.start(piece.text, Vec::new(), RowForm::None, out).await?;
+        }
+        Ok(())
+    }
+
+    async fn describe(&mut self, sql: &str, out: &mut Output) -> Result<(), Problem> {
+        let session = &mut self.stream.session;
+        let sink = JsonSink::new(RowForm::Hrana, session.record.account());
+        // Like ALTER COLUMN, this statement writes, and has neither parameters nor columns.
+        let text = AlterColumn::parse(sql).map_or_else(|| for_sqlite(sql), |_| "ANALYZE".into());
+        let described = session.session.describe_columns(&text, sink).await;
+        let (described, sink) = described.map_err(|failure| self.explain(failure, out))?;
+        let mut params = vec![serde_json::json!({ "name": null }); described.parameters];
+        for (name, number) in sql::parameter_list(sql).into_iter().filter(|(name, _)| *name != "?")
+        {
+            params
+                .get_mut(number.wrapping_sub(1))
+                .into_iter()
+                .for_each(|it| it["name"] = name.into());
+        }
+        out.put(r#""response":{"type":"describe","result":{"params":"#);
+        json::put(&mut out.bytes, &params);
+        out.put(",\"cols\":[");
+        out.bytes.extend_from_slice(&sink.columns);
+        let (explain, readonly) = (described.explain, described.readonly);
+        out.put(&format!(r#"],"is_explain":{explain},"is_readonly":{readonly}}}}},"#));
+        Ok(())
+    }
+}
+
+/// SQL of a statement: from the request itself, or stored before.
+enum Text<'a> {
+    Sent(&'a str),
+    Stored(Arc<str>),
+}
+
+impl std::ops::Deref for Text<'_> {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        match self {
+            Text::Sent(text) => text,
+            Text::Stored(text) => text,
+        }
+    }
+}
+
+fn values_of(stmt: &Stmt, sql: &str) -> Result<Vec<Value>, Problem> {
+    let mut positional = stmt.args.iter().flatten().map(|argument| argument.0.clone());
+    let named = stmt.named_args.iter().flatten().map(|it| (it.name.as_str(), &it.value.0));
+    let values = bind(sql, &mut positional, &named.collect())?;
+    check_all_bound(positional).map(|()| values)
+}
+
+fn put_counts(before: &str, sql: &str, ran: &Ran, after: &str, out: &mut Output) {
+    out.put(before);
+    out.put("\"affected_row_count\":");
+    json::put(&mut out.bytes, &changes(sql, ran));
+    out.put(",\"last_insert_rowid\":");
+    json::put(&mut out.bytes, &ran.wrote.then(|| ran.last_insert_rowid.to_string()));
+    out.put(after);
+}

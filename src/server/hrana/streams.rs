@@ -1,0 +1,305 @@
+//! Streams between two requests, and their batons.
+//!
+//! A waiting stream belongs to a task, which watches its time limits. The next request asks that
+//! task for the stream.
+//!
+//! *Invariant*: a baton works once, for one user. The exception is a lone `close`, which also works
+//! with the baton before: a client that lost an answer must be able to release its transaction.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use parking_lot::Mutex;
+use ring::hmac;
+use subtle::ConstantTimeEq as _;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::member::Member;
+use crate::metrics::{Counter, Gauge, Series, series};
+use crate::tls::random_text;
+use quire_base::memory::Held;
+use quire_base::{NodeId, limits};
+
+use super::carried::Carried;
+use crate::server::http::problem::{Problem, STREAM_EXPIRED, TRANSACTION_LOST};
+use crate::server::http::request::HttpRequest;
+use crate::server::http::statement::JsonSession;
+
+/// Number of ended streams for which the reason is remembered.
+const ENDED_MAX: usize = 4096;
+
+/// Position of the [`Carried`] state in a baton: the last two bytes of the sequence number.
+const CARRIED_AT: usize = 22;
+
+pub(crate) struct Streams {
+    node: NodeId,
+    /// Key of this process. So a restart ends all batons.
+    key: hmac::Key,
+    table: Mutex<Table>,
+    count: Gauge,
+    ends: Series<Counter>,
+}
+
+#[derive(Default)]
+struct Table {
+    last_id: u64,
+    open: BTreeMap<u64, Entry>,
+    /// Id, last sequence number and reason of the streams that ended last.
+    ended: VecDeque<(u64, u64, StreamEnd)>,
+}
+
+struct Entry {
+    user: String,
+    /// Number in the baton that the next request must show.
+    sequence: u64,
+    ask: mpsc::Sender<oneshot::Sender<Stream>>,
+}
+
+pub(super) struct Stream {
+    pub session: JsonSession,
+    /// SQL texts that the client has stored, and their memory.
+    pub texts: BTreeMap<i32, Arc<str>>,
+    pub texts_held: Held,
+    /// `None` if the stream ends with its first request.
+    pub ticket: Option<Ticket>,
+    /// State for the next baton. The session knows better if a transaction is open.
+    pub carried: Carried,
+    /// Set while statements are refused, because they belong to a stream that ended this way.
+    pub lost: Option<StreamEnd>,
+    /// Set while `last_insert_rowid()` and `changes()` differ from those of the replaced stream.
+    pub has_lost_counters: bool,
+}
+
+/// A stream's entry in the table. Dropping it ends the stream's batons.
+pub(super) struct Ticket {
+    streams: Arc<Streams>,
+    id: u64,
+    asked: mpsc::Receiver<oneshot::Sender<Stream>>,
+    /// Reason to remember if the ticket is dropped now.
+    pub end: StreamEnd,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum StreamEnd {
+    Closed,
+    Idle,
+    /// A request failed as a whole, or its client left.
+    Broken,
+    ByOperator,
+    LeaderChanged,
+    MemberGone,
+}
+
+impl StreamEnd {
+    fn label_and_reason(self) -> (&'static str, &'static str) {
+        match self {
+            StreamEnd::Closed => ("closed", "it was closed"),
+            StreamEnd::Idle => ("idle", "it was not used for 10 s"),
+            StreamEnd::Broken => ("broken", "an earlier request on it failed"),
+            StreamEnd::ByOperator => ("operator", "an operator ended it"),
+            StreamEnd::LeaderChanged => ("leader", "the leader has changed"),
+            StreamEnd::MemberGone => ("gone", "its member has stopped or restarted"),
+        }
+    }
+
+    pub(super) fn problem(self) -> Problem {
+        let code = if self == StreamEnd::LeaderChanged { TRANSACTION_LOST } else { STREAM_EXPIRED };
+        let why = self.label_and_reason().1;
+        Problem::bad(
+            code,
+            format!("the stream has ended, and any open transaction was rolled back: {why}"),
+        )
+    }
+}
+
+pub(super) struct Baton {
+    pub node: NodeId,
+    id: u64,
+    sequence: u64,
+    pub carried: Carried,
+    signature: [u8; 16],
+}
+
+impl Baton {
+    /// Reads a baton. Only the member that it names can check the signature.
+    pub(super) fn parse(text: &str) -> Result<Baton, Problem> {
+        let bytes = URL_SAFE_NO_PAD.decode(text).unwrap_or_default();
+        let ([node, id, sequence, first, second], []) = bytes.as_chunks::<8>() else {
+            return Err(Problem::bad("BATON_INVALID", "the baton is not one of this cluster"));
+        };
+        let [a, b, c, d, e, f, flags, settings] = *sequence;
+        let carried = Carried::decode([flags, settings]);
+        let [node, id, sequence] = [*node, *id, [a, b, c, d, e, f, 0, 0]].map(u64::from_le_bytes);
+        let signature = [*first, *second].as_flattened().try_into().unwrap_or_default();
+        Ok(Baton { node, id, sequence, carried, signature })
+    }
+
+    /// Returns a baton of no stream. The request that shows it gets a new stream with this state.
+    pub(super) fn without_stream(node: NodeId, carried: Carried) -> String {
+        URL_SAFE_NO_PAD.encode([&unsigned(node, 0, 0, carried)[..], &[0; 16]].concat())
+    }
+}
+
+fn unsigned(node: NodeId, id: u64, sequence: u64, carried: Carried) -> Vec<u8> {
+    let numbers = [node, id, sequence].map(u64::to_le_bytes);
+    [&numbers.as_flattened()[..CARRIED_AT], &carried.encode()].concat()
+}
+
+impl Streams {
+    pub(crate) fn new(member: &Member) -> Arc<Streams> {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, random_text(32).as_bytes());
+        let (count, ends) =
+            (member.metrics().streams.clone(), member.metrics().streams_ended.clone());
+        Arc::new(Streams { node: member.id(), key, table: Mutex::default(), count, ends })
+    }
+
+    /// Returns the bytes of a baton: three numbers and their signature.
+    fn sign(&self, id: u64, sequence: u64, carried: Carried) -> Vec<u8> {
+        let mut bytes = unsigned(self.node, id, sequence, carried);
+        bytes.extend_from_slice(&hmac::sign(&self.key, &bytes).as_ref()[..16]);
+        bytes
+    }
+
+    /// Makes an entry for a new stream, before the stream runs anything.
+    pub(super) fn reserve(self: &Arc<Streams>, call: &HttpRequest) -> Result<Ticket, Problem> {
+        let user = call.context().access.rules().user_of(&call.caller).to_owned();
+        let (mut table, share) = (self.table.lock(), limits::STREAMS_MAX / 4 * 3);
+        let of_user = || table.open.values().filter(|entry| entry.user == user).count();
+        if table.open.len() >= limits::STREAMS_MAX
+            || table.open.len() >= share && of_user() >= share
+        {
+            let why = "too many streams are open: close each stream after its use";
+            return Err(Problem::unavailable("TOO_MANY_STREAMS", why));
+        }
+        let ((ask, asked), id) = (mpsc::channel(1), table.last_id + 1);
+        table.last_id = id;
+        table.open.insert(id, Entry { user, sequence: 0, ask });
+        self.count.inc();
+        Ok(Ticket { streams: self.clone(), id, asked, end: StreamEnd::Broken })
+    }
+
+    /// Takes the stream of a baton. Waits if the stream still sends the answer of a cursor.
+    /// Returns the reason for its end if the stream is gone, and a new one may replace it.
+    pub(super) async fn take(
+        &self,
+        call: &HttpRequest,
+        baton: &Baton,
+        only_closes: bool,
+    ) -> Result<Result<Stream, StreamEnd>, Problem> {
+        let signed = self.sign(baton.id, baton.sequence, baton.carried);
+        if !bool::from(signed[24..].ct_eq(&baton.signature)) {
+            return Ok(Err(StreamEnd::MemberGone));
+        }
+        let mut last_sequence = baton.sequence;
+        let (rules, (give, given)) = (call.context().access.rules(), oneshot::channel());
+        if let Some(entry) = self.table.lock().open.get_mut(&baton.id) {
+            let is_due = entry.sequence == baton.sequence
+                || only_closes && entry.sequence == baton.sequence + 1;
+            if entry.user != rules.user_of(&call.caller) {
+                return Err(Problem::bad("BATON_INVALID", "the baton belongs to another user"));
+            }
+            if !is_due || entry.ask.try_send(give).is_err() {
+                return Err(Problem::bad("BATON_INVALID", "the baton was used before"));
+            }
+            entry.sequence += 1;
+            last_sequence = entry.sequence;
+        } else {
+            drop(give);
+        }
+        let Ok(Ok(mut stream)) = tokio::time::timeout(limits::STREAM_IDLE_MAX, given).await else {
+            let table = self.table.lock();
+            return match table.ended.iter().rev().find(|(id, ..)| *id == baton.id) {
+                // The baton was used before, so this request may be a repeat.
+                Some((_, last, end)) if *last != last_sequence && !baton.carried.in_transaction => {
+                    Err(end.problem())
+                }
+                found => Ok(Err(found.map_or(StreamEnd::Idle, |(.., end)| *end))),
+            };
+        };
+        if stream.session.has_lost_leader(call) {
+            stream.note_end(StreamEnd::LeaderChanged);
+            return Ok(Err(StreamEnd::LeaderChanged));
+        }
+        Ok(Ok(stream))
+    }
+}
+
+impl Ticket {
+    /// Returns the baton for the next request.
+    pub(super) fn baton(&self, carried: Carried) -> String {
+        let sequence = self.streams.table.lock().open.get(&self.id).map_or(0, |it| it.sequence);
+        URL_SAFE_NO_PAD.encode(self.streams.sign(self.id, sequence, carried))
+    }
+}
+
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        self.streams.count.dec();
+        series(&self.streams.ends, &[("reason", self.end.label_and_reason().0)]).inc();
+        let mut table = self.streams.table.lock();
+        let sequence = table.open.remove(&self.id).map_or(0, |entry| entry.sequence);
+        if table.ended.len() == ENDED_MAX {
+            table.ended.pop_front();
+        }
+        table.ended.push_back((self.id, sequence, self.end));
+    }
+}
+
+impl Stream {
+    pub(super) fn new(session: JsonSession, ticket: Option<Ticket>) -> Stream {
+        let texts_held = session.record.account().hold_nothing();
+        let (texts, carried) = (BTreeMap::new(), Carried::default());
+        Stream { session, texts, texts_held, ticket, carried, lost: None, has_lost_counters: false }
+    }
+
+    /// Gives this new stream the state of a stream that is gone.
+    pub(super) async fn replace(
+        &mut self,
+        call: &HttpRequest,
+        carried: Carried,
+        end: StreamEnd,
+    ) -> Result<(), Problem> {
+        self.session.follow_rules(call)?;
+        for pragma in carried.pragmas() {
+            self.session.run(&pragma).await?;
+        }
+        (self.carried, self.has_lost_counters) = (carried, carried.has_counters);
+        if carried.in_transaction || carried.is_irreplaceable {
+            self.session.session.inherit_lost_transaction(end.label_and_reason().1);
+            self.lost = Some(end);
+        }
+        Ok(())
+    }
+
+    /// Returns the state that the next baton carries.
+    pub(super) fn state(&self) -> Carried {
+        let mut carried = self.carried;
+        carried.in_transaction = self.session.session.client_has_transaction();
+        carried
+    }
+
+    pub(super) fn note_end(&mut self, end: StreamEnd) {
+        self.ticket.iter_mut().for_each(|ticket| ticket.end = end);
+    }
+
+    /// Waits for the stream's next request, or ends the stream.
+    pub(super) async fn wait(mut self) {
+        let mut idle = std::pin::pin!(tokio::time::sleep(limits::STREAM_IDLE_MAX));
+        let end = loop {
+            let (Some(ticket), session) = (&mut self.ticket, &mut self.session) else { return };
+            tokio::select! {
+                biased;
+                // If the request has gone meanwhile, the stream ends here.
+                Some(give) = ticket.asked.recv() => return drop(give.send(self)),
+                () = session.session.expire_when_idle(session.waited) => {
+                    session.record.finish(false);
+                }
+                () = session.record.asked_to_end() => break StreamEnd::ByOperator,
+                () = &mut idle => break StreamEnd::Idle,
+            }
+        };
+        self.note_end(end);
+    }
+}

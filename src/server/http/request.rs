@@ -1,0 +1,608 @@
+//! One HTTP request: who makes it, its body, and its way to the member that must serve it.
+//!
+//! *Invariant*: only a member can name the caller of a request. A request is forwarded once at
+//! most, and is repeated only if it only reads, or was certainly not executed. A request that
+//! waits while it counts as a client is in the list of sessions, and an operator can end it.
+
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::{FromRequest, FromRequestParts as _, RawPathParams, Request};
+use axum::http::header::{ACCEPT, AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, HOST, ORIGIN};
+use axum::http::request::Parts;
+use axum::http::uri::Authority;
+use axum::http::{HeaderValue, Method, StatusCode, Version, header::AsHeaderName};
+use axum::response::Response;
+use base64::Engine as _;
+use bytes::{Bytes, BytesMut};
+use futures::FutureExt as _;
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Body as _;
+use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::access::{Access, Caller, Need};
+use crate::member::{Failure, Member};
+use crate::metrics::series;
+use quire_base::memory::Held;
+use quire_base::{DatabaseName, Freshness, NodeId, Permission, address, limits};
+
+use super::forward::{Forwarder, Unanswered};
+use super::options;
+use super::output::{Output, PIECE_BYTES, respond};
+use super::problem::{Answer, CODE_HEADER, JSON, NOT_LEADER, Problem};
+use crate::server::client::records::SessionRecord;
+use crate::server::context::ConnectionContext;
+use crate::server::net::accepted::Origin;
+use crate::server::net::sockets::ConnectionPermit;
+
+/// Header of a forwarded request, with the [`Caller`] as JSON.
+const CALLER_HEADER: &str = "quire-caller";
+
+pub(crate) const KEY_HEADER: &str = "idempotency-key";
+
+/// Database of a URL without one.
+pub(crate) const MAIN: &str = "main";
+
+/// Pause between two attempts to reach a leader.
+const LEADER_PAUSE: Duration = Duration::from_millis(25);
+
+/// Longest wait for the body of a refused request: before the answer, and after it.
+const DISCARD_BEFORE_MAX: Duration = Duration::from_secs(1);
+const DISCARD_AFTER_MAX: Duration = Duration::from_secs(10);
+
+/// Largest JSON that is parsed on a thread that serves sockets.
+const QUICK_JSON_BYTES_MAX: usize = 256 << 10;
+
+/// Memory that a parsed item of a JSON array or object is assumed to need.
+const ITEM_BYTES: usize = 128;
+
+/// The parts of a node that all HTTP connections share.
+pub(crate) struct Services {
+    pub context: ConnectionContext,
+    pub stopping: watch::Receiver<bool>,
+    forwarder: Forwarder,
+}
+
+pub(crate) struct HttpConnection {
+    pub services: Arc<Services>,
+    pub permit: ConnectionPermit,
+    /// The caller, as far as the connection proves it.
+    pub caller: Caller,
+    pub origin: Origin,
+}
+
+/// The body of a request, until a route takes it.
+#[derive(Clone, Default)]
+pub(crate) struct UnreadBody(Arc<Mutex<Option<Body>>>);
+
+/// A request. Clones share it.
+#[derive(Clone)]
+pub(crate) struct HttpRequest(Arc<RequestParts>);
+
+pub(crate) struct RequestParts {
+    connection: Arc<HttpConnection>,
+    pub head: Parts,
+    pub caller: Caller,
+    /// The variable part of the route's path, if it has one.
+    pub name: Option<String>,
+    pub is_forwarded: bool,
+    unread: UnreadBody,
+    body: OnceLock<Bytes>,
+    /// Memory of a large body, before and after it is parsed.
+    held: Mutex<Option<Held>>,
+    /// Set once the request counts as a client. A client of the control socket needs no permit.
+    permit: OnceLock<Option<ConnectionPermit>>,
+    /// Entry in the list of sessions. A request that runs SQL here has the entry of its session.
+    record: Mutex<Option<Arc<SessionRecord>>>,
+}
+
+impl std::ops::Deref for HttpRequest {
+    type Target = RequestParts;
+
+    fn deref(&self) -> &RequestParts {
+        &self.0
+    }
+}
+
+impl UnreadBody {
+    pub(crate) fn new(body: Body) -> UnreadBody {
+        UnreadBody(Arc::new(Mutex::new(Some(body))))
+    }
+
+    fn take(&self, limit: Duration) -> BodyReader {
+        let body = self.0.lock().take().unwrap_or_default();
+        BodyReader { body, home: self.clone(), limit, time_left: limit, bytes: 0 }
+    }
+
+    /// Reads and drops the rest of the body, within a time limit. Otherwise the request would be
+    /// reset, and a client that is still sending would not show the answer.
+    pub(crate) async fn discard(&self, access: &Arc<Access>, version: Version) {
+        let Some(mut body) = self.0.lock().take().filter(|it| !it.is_end_stream()) else { return };
+        let read = async move { while let Some(Ok(_)) = body.frame().await {} };
+        if version == Version::HTTP_2 {
+            Box::pin(access.let_stranger_wait(DISCARD_BEFORE_MAX, read)).await;
+        } else {
+            // The answer goes first, or `Expect: 100-continue` would ask the client for the body.
+            let access = access.clone();
+            tokio::spawn(async move { access.let_stranger_wait(DISCARD_AFTER_MAX, read).await });
+        }
+    }
+}
+
+impl Services {
+    pub(crate) fn new(
+        context: ConnectionContext,
+        stopping: watch::Receiver<bool>,
+    ) -> Arc<Services> {
+        Arc::new(Services { context, stopping, forwarder: Forwarder::default() })
+    }
+}
+
+impl<S: Send + Sync> FromRequest<S> for HttpRequest {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, _: &S) -> Result<HttpRequest, Problem> {
+        let (mut head, _) = request.into_parts();
+        let connection: Arc<HttpConnection> =
+            head.extensions.remove().ok_or_else(Problem::not_leader)?;
+        let path = RawPathParams::from_request_parts(&mut head, &()).await;
+        let path = path.map_err(|_| Problem::bad("BAD_REQUEST", "the path is not UTF-8"))?;
+        let name = path.iter().next().map(|(_, name)| name.to_owned());
+        let forwarded =
+            head.headers.get(CALLER_HEADER).filter(|_| connection.origin == Origin::Member);
+        let is_forwarded = forwarded.is_some();
+        let caller = match forwarded {
+            Some(caller) => serde_json::from_slice(caller.as_bytes()).map_err(malformed)?,
+            None => {
+                check_head(&connection, &head)?;
+                options::check(&head.method, &head.uri)?;
+                identify(&connection, &head).await?
+            }
+        };
+        let (unread, held) = (head.extensions.remove().unwrap_or_default(), Mutex::default());
+        let (body, permit) = (OnceLock::new(), OnceLock::new());
+        Ok(HttpRequest(Arc::new(RequestParts {
+            connection,
+            head,
+            caller,
+            name,
+            is_forwarded,
+            unread,
+            body,
+            held,
+            permit,
+            record: Mutex::default(),
+        })))
+    }
+}
+
+fn malformed(error: impl std::fmt::Display) -> Problem {
+    Problem::bad("BAD_REQUEST", format!("the JSON is wrong: {error}"))
+}
+
+/// Refuses compressed bodies, and requests that a web page makes in its visitor's name.
+fn check_head(connection: &HttpConnection, head: &Parts) -> Result<(), Problem> {
+    let context = &connection.services.context;
+    let refuse = |status, reason, why: String| {
+        series(&context.member.metrics().refused, &[("door", "http"), ("reason", reason)]).inc();
+        Err(Problem::new(status, "REFUSED", why))
+    };
+    if head.headers.get(CONTENT_ENCODING).is_some_and(|encoding| encoding != "identity") {
+        let why = "this node takes no compressed bodies".to_owned();
+        return refuse(StatusCode::UNSUPPORTED_MEDIA_TYPE, "compressed", why);
+    }
+    if head.headers.contains_key(ORIGIN) {
+        let why = "this node takes no requests from web pages: they have an Origin header";
+        return refuse(StatusCode::FORBIDDEN, "origin", why.to_owned());
+    }
+    // A hostile page can point its own name at this node. Without tokens, only the name shows that.
+    if connection.caller.is_trusted() || !context.access.rules().is_open() {
+        return Ok(());
+    }
+    let host = head.headers.get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    let Some(host) = host.as_ref().or(head.uri.authority()).map(Authority::host) else {
+        return Ok(());
+    };
+    let is_known = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+        || context.names.iter().any(|name| name.eq_ignore_ascii_case(host))
+        || address::is_local(&format!("{host}:1"));
+    if is_known {
+        return Ok(());
+    }
+    let why = format!("this node does not know its name {host}: add it to extra_names");
+    refuse(StatusCode::MISDIRECTED_REQUEST, "host", why)
+}
+
+/// Returns the caller, with the proof from the header `Authorization`.
+async fn identify(connection: &HttpConnection, head: &Parts) -> Result<Caller, Problem> {
+    let mut caller = connection.caller.clone();
+    let header = head.headers.get(AUTHORIZATION).and_then(|header| header.to_str().ok());
+    let shown = header.and_then(|header| header.split_once(' '));
+    let Some((scheme, shown)) = shown.filter(|_| !caller.is_trusted()) else { return Ok(caller) };
+    if !scheme.eq_ignore_ascii_case("Basic") {
+        caller.show_token(shown.trim());
+        return Ok(caller);
+    }
+    let decoded =
+        base64::engine::general_purpose::STANDARD.decode(shown.trim()).unwrap_or_default();
+    let decoded = String::from_utf8_lossy(&decoded);
+    let (user, password) = decoded.split_once(':').unwrap_or_default();
+    let access = &connection.services.context.access;
+    if Caller::is_token(password) {
+        caller.show_token(password);
+    } else if !access.rules().is_open() && !caller.is_exposed {
+        let shown =
+            access.show_password(&mut caller, connection.permit.address(), (user, password));
+        if !Box::pin(shown).await {
+            let why = "too many wrong passwords come from this address: wait, or use a token";
+            return Err(Problem::unavailable("UNAVAILABLE", why));
+        }
+    }
+    Ok(caller)
+}
+
+/// Returns the deepest nesting of a JSON text, and its number of items.
+fn measure(json: &[u8]) -> (usize, usize) {
+    let (mut depth, mut deepest, mut items, mut in_string) = (0_usize, 0, 0, false);
+    let mut bytes = json.iter();
+    while let Some(byte) = bytes.next() {
+        match (byte, in_string) {
+            (b'"', _) => in_string = !in_string,
+            (b'\\', true) => _ = bytes.next(),
+            (b'[' | b'{', false) => {
+                (depth, deepest, items) = (depth + 1, deepest.max(depth + 1), items + 1)
+            }
+            (b']' | b'}', false) => depth = depth.saturating_sub(1),
+            (b',', false) => items += 1,
+            _ => {}
+        }
+    }
+    (deepest, items)
+}
+
+impl RequestParts {
+    pub(crate) fn context(&self) -> &ConnectionContext {
+        &self.connection.services.context
+    }
+
+    pub(crate) fn member(&self) -> &Arc<Member> {
+        &self.context().member
+    }
+
+    /// Waits until the node stops.
+    pub(crate) fn stopped(&self) -> impl Future<Output = ()> + Send + use<> {
+        let mut stopping = self.connection.services.stopping.clone();
+        async move { drop(stopping.wait_for(|stop| *stop).await) }
+    }
+
+    pub(crate) fn header(&self, name: impl AsHeaderName) -> Option<&str> {
+        self.head.headers.get(name)?.to_str().ok()
+    }
+
+    /// Returns a value of the URL's query. A key without a value has the empty text.
+    pub(crate) fn option(&self, key: &str) -> Option<&str> {
+        let mut pairs =
+            self.head.uri.query()?.split('&').map(|it| it.split_once('=').unwrap_or((it, "")));
+        pairs.find_map(|(name, value)| (name == key).then_some(value))
+    }
+
+    pub(crate) fn flag(&self, key: &str) -> Result<bool, Problem> {
+        options::flag(&self.head.uri, key)
+    }
+
+    /// True when the path asks for this member's own copy: `/db/NAME@local/`.
+    pub(crate) fn is_local(&self) -> bool {
+        self.name.as_ref().is_some_and(|name| name.ends_with("@local"))
+    }
+
+    pub(crate) fn database(&self) -> Result<DatabaseName, Problem> {
+        let name = self.name.as_deref().unwrap_or(MAIN);
+        let name = DatabaseName::new(name.strip_suffix("@local").unwrap_or(name));
+        name.map_err(|error| Problem::bad("BAD_REQUEST", error))
+    }
+
+    /// Fails unless the caller has what it needs. Returns its permission.
+    pub(crate) async fn require(&self, need: Need<'_>) -> Result<Permission, Problem> {
+        Ok(self.context().access.admit(&self.caller, need).await?)
+    }
+
+    /// Like [`RequestParts::require`], for the database of the path.
+    pub(crate) async fn require_on_database(
+        &self,
+        needed: Permission,
+    ) -> Result<DatabaseName, Problem> {
+        let name = self.database()?;
+        self.require(Need::On(name.as_str(), needed)).await?;
+        Ok(name)
+    }
+
+    pub(crate) fn audit(&self, act: impl std::fmt::Display) {
+        self.context().access.audit(&self.caller, act);
+    }
+
+    /// Counts this request as a client until the request has ended. Administration does not count.
+    pub(crate) fn take_permit(&self) -> Result<(), Problem> {
+        if self.permit.get().is_none() {
+            // A member passes the requests of its control socket on with a trusted caller.
+            let is_counted = self.connection.origin == Origin::Client || !self.caller.is_trusted();
+            let permit = is_counted.then(|| self.connection.permit.for_request()).transpose();
+            let permit = permit.map_err(|why| Problem::unavailable("TOO_MANY_CLIENTS", why))?;
+            self.permit.get_or_init(|| permit);
+        }
+        Ok(())
+    }
+
+    /// Puts the request into the list of sessions, if it counts as a client.
+    fn list(&self) -> Option<Arc<SessionRecord>> {
+        self.permit.get()?;
+        let add = || {
+            let from = self.caller.from.clone();
+            let record = self.context().sessions.add(self.member(), from, false, true);
+            record.note_database(self.database().as_ref().map_or("", DatabaseName::as_str));
+            record.begin(&format!("{} {}", self.head.method, self.head.uri.path()));
+            record
+        };
+        Some(self.record.lock().get_or_insert_with(add).clone())
+    }
+
+    fn unlist(&self) {
+        self.record.lock().take();
+    }
+
+    /// Lists the request as a session, and runs `work` unless an operator ends that session. Only
+    /// one such call may wait at a time.
+    pub(crate) async fn unless_ended<T>(
+        &self,
+        work: impl Future<Output = T>,
+    ) -> Result<T, Problem> {
+        let Some(record) = self.list() else { return Ok(work.await) };
+        tokio::select! {
+            biased;
+            () = record.asked_to_end() => {
+                Err(Problem::bad("SQLITE_INTERRUPT", "an operator ended the request"))
+            }
+            done = work => Ok(done),
+        }
+    }
+
+    /// Waits until this member has all acknowledged writes. Waits a few seconds for a leader.
+    pub(crate) async fn catch_up(&self) -> Result<(), Problem> {
+        let (member, deadline) = (self.member(), Instant::now() + limits::HTTP_LEADER_WAIT_MAX);
+        loop {
+            let (mut leadership, asked) = (member.watch_leadership(), member.leadership().leader);
+            let check = async {
+                tokio::select! {
+                    biased;
+                    checked = member.check_level(Freshness::default()) => checked,
+                    // A leader that hangs would use up the whole time.
+                    _ = leadership.wait_for(|now| now.leader != asked) => Err(Failure::NotLeader),
+                }
+            };
+            match self.unless_ended(check).await? {
+                Err(Failure::NotLeader) if Instant::now() < deadline => {}
+                checked => return Ok(checked?),
+            }
+            tokio::time::sleep(LEADER_PAUSE).await;
+        }
+    }
+
+    /// Fails unless this node serves the databases to clients now.
+    pub(crate) fn check_serves(&self) -> Result<(), Problem> {
+        let (member, refuse) = (self.member(), |why| Problem::unavailable(NOT_LEADER, why));
+        member.check_belongs().map_err(|failure| refuse(failure.to_string()))?;
+        let shut = member
+            .refusal_reason()
+            .map(|why| format!("node {} lets no clients in yet: {why}", member.id()));
+        shut.map(refuse).map_or(Ok(()), Err)
+    }
+
+    /// Takes the body, to read it piece by piece.
+    pub(crate) fn take_body(&self) -> BodyReader {
+        self.unread.take(self.context().frame_timeout)
+    }
+
+    /// Reads the whole body. The caller must be known by now.
+    pub(crate) async fn read_body(&self) -> Result<&Bytes, Problem> {
+        let (mut reader, max) = (self.take_body(), self.context().frame_bytes_max);
+        let too_large = || {
+            let why = format!("a body has at most {max} bytes (limits.frame_bytes)");
+            Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "TOO_LARGE", why)
+        };
+        if reader.body.size_hint().lower() > max as u64 {
+            return Err(too_large());
+        }
+        let mut whole = BytesMut::new();
+        loop {
+            // Most bodies are there at once, and their requests need no entry in the list.
+            let piece = match reader.next().now_or_never() {
+                Some(piece) => piece,
+                None => Box::pin(self.unless_ended(reader.next())).await?,
+            };
+            let Some(piece) = piece? else { break };
+            let bytes = whole.len() + piece.len();
+            if bytes > max {
+                return Err(too_large());
+            }
+            // The buffer grows by doubling.
+            self.hold(2 * bytes)?;
+            whole.extend_from_slice(&piece);
+        }
+        self.unlist();
+        Ok(self.body.get_or_init(|| whole.freeze()))
+    }
+
+    /// Charges `bytes` to the memory for clients, until the request has ended.
+    fn hold(&self, bytes: usize) -> Result<(), Problem> {
+        if bytes > limits::REQUEST_BYTES_FREE {
+            let mut held = self.held.lock();
+            let held =
+                held.get_or_insert_with(|| self.member().memory().open_account().hold_nothing());
+            held.resize_arriving(bytes as u64)?;
+        }
+        Ok(())
+    }
+
+    /// Charges the memory of the body, and of `items` values that were made from it.
+    pub(crate) fn hold_items(&self, items: usize) -> Result<(), Problem> {
+        self.hold(2 * self.body.get().map_or(0, Bytes::len) + items * ITEM_BYTES)
+    }
+
+    /// Parses a body. An empty body counts as `{}`.
+    pub(crate) async fn parse<T: DeserializeOwned + Send + 'static>(
+        &self,
+        body: &Bytes,
+    ) -> Result<T, Problem> {
+        let json = if body.is_empty() { Bytes::from_static(b"{}") } else { body.clone() };
+        let (depth, items) = measure(&json);
+        if depth > limits::JSON_DEPTH_MAX {
+            return Err(malformed(format!("it is nested deeper than {}", limits::JSON_DEPTH_MAX)));
+        }
+        self.hold_items(items)?;
+        if json.len() <= QUICK_JSON_BYTES_MAX {
+            return serde_json::from_slice(&json).map_err(malformed);
+        }
+        let parsed = self.member().env().executor.blocking(move || serde_json::from_slice(&json));
+        Box::pin(parsed).await.ok_or_else(Problem::not_leader)?.map_err(malformed)
+    }
+
+    pub(crate) async fn read_json<T: DeserializeOwned + Send + 'static>(
+        &self,
+    ) -> Result<T, Problem> {
+        self.parse(self.read_body().await?).await
+    }
+}
+
+impl HttpRequest {
+    /// Answers with `here` if this node leads, and else with the leader's answer. Waits a few
+    /// seconds for a leader. `here` must fail with [`NOT_LEADER`] only if it has done nothing.
+    pub(crate) async fn at_leader<F: Future<Output = Answer>>(
+        &self,
+        here: impl Fn() -> F,
+    ) -> Answer {
+        let (member, mut deadline) = (self.member(), None);
+        loop {
+            let mut problem = Problem::not_leader();
+            if member.leading_term().is_ok() {
+                self.unlist();
+                match here().await {
+                    Err(refused) if refused.code == NOT_LEADER => problem = refused,
+                    answer => return answer,
+                }
+            } else if let Some((leader, _)) = member.leadership().leader {
+                match Box::pin(self.forward(leader)).await {
+                    Ok(answer)
+                        if answer.headers().get(CODE_HEADER).is_some_and(|it| it == NOT_LEADER) => {
+                    }
+                    Ok(answer) => return Ok(answer),
+                    Err(Unanswered::NotSent) => {}
+                    Err(Unanswered::Lost) if self.head.method == Method::GET => {}
+                    Err(Unanswered::Lost) => {
+                        return Err(Problem::unknown("the leader did not answer"));
+                    }
+                }
+            }
+            let deadline =
+                *deadline.get_or_insert_with(|| Instant::now() + limits::HTTP_LEADER_WAIT_MAX);
+            // The member that has forwarded a request looks for the leader itself.
+            if self.is_forwarded || Instant::now() >= deadline {
+                return Err(problem);
+            }
+            Box::pin(self.unless_ended(tokio::time::sleep(LEADER_PAUSE))).await?;
+        }
+    }
+
+    /// Passes the request, with the body that was read, on to the member `to`.
+    pub(crate) async fn forward(&self, to: NodeId) -> Result<Response, Unanswered> {
+        if self.is_forwarded {
+            return Err(Unanswered::NotSent);
+        }
+        let path = self.head.uri.path_and_query().map_or("/", |path| path.as_str());
+        let mut request =
+            Request::builder().method(&self.head.method).uri(format!("http://member{path}"));
+        for name in [ACCEPT.as_str(), CONTENT_TYPE.as_str(), KEY_HEADER] {
+            if let Some(value) = self.head.headers.get(name) {
+                request = request.header(name, value);
+            }
+        }
+        let caller = serde_json::to_vec(&self.caller).unwrap_or_default();
+        let caller =
+            HeaderValue::from_maybe_shared(Bytes::from(caller)).map_err(|_| Unanswered::NotSent)?;
+        let body = Full::new(self.body.get().cloned().unwrap_or_default());
+        let request =
+            request.header(CALLER_HEADER, caller).body(body).map_err(|_| Unanswered::NotSent)?;
+        let services = &self.connection.services;
+        let sent = self.unless_ended(services.forwarder.send(&services.context, to, request));
+        let (head, mut body) = sent.await.unwrap_or(Err(Unanswered::Lost))?.into_parts();
+        // The request keeps its permit until the answer has passed.
+        let call = self.clone();
+        let mut response = if body.size_hint().upper().is_some_and(|it| it <= PIECE_BYTES as u64) {
+            Response::new(Body::new(body.map_err(move |error| (error, &call).0)))
+        } else {
+            // A task passes a long answer on. So the request can end while its client does not read.
+            let pass = |mut out: Output| async move {
+                loop {
+                    let next = async {
+                        tokio::select! {
+                            biased;
+                            () = out.closed() => Err(Problem::not_read()),
+                            frame = body.frame() => Ok(frame),
+                        }
+                    };
+                    let Some(frame) = call.unless_ended(next).await?? else { break };
+                    let piece = frame.map_err(Problem::unknown)?.into_data();
+                    out.bytes = piece.unwrap_or_default().into();
+                    call.unless_ended(out.flush()).await??;
+                }
+                Ok(out)
+            };
+            respond(JSON, pass).await.map_err(|_| Unanswered::Lost)?
+        };
+        (*response.status_mut(), *response.headers_mut()) = (head.status, head.headers);
+        Ok(response)
+    }
+}
+
+/// Reads a body. Each [`limits::FRAME_PROGRESS_BYTES`] must arrive within `timeouts.frame`.
+pub(crate) struct BodyReader {
+    body: Body,
+    /// Gets the rest of the body when the reader is dropped.
+    home: UnreadBody,
+    limit: Duration,
+    /// Time that the node still waits for the client. The node's own work does not count.
+    time_left: Duration,
+    /// Bytes since `time_left` was reset.
+    bytes: usize,
+}
+
+impl Drop for BodyReader {
+    fn drop(&mut self) {
+        *self.home.0.lock() = Some(std::mem::take(&mut self.body));
+    }
+}
+
+impl BodyReader {
+    pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, Problem> {
+        if self.body.is_end_stream() {
+            return Ok(None);
+        }
+        let began = Instant::now();
+        let Ok(frame) = tokio::time::timeout(self.time_left, self.body.frame()).await else {
+            let why = "the body did not arrive in time (timeouts.frame)";
+            return Err(Problem::new(StatusCode::REQUEST_TIMEOUT, "TIMEOUT", why));
+        };
+        let frame =
+            frame.transpose().map_err(|_| Problem::bad("BAD_REQUEST", "the body is cut short"))?;
+        let piece = frame.and_then(|frame| frame.into_data().ok());
+        self.bytes += piece.as_ref().map_or(0, Bytes::len);
+        self.time_left = self.time_left.saturating_sub(began.elapsed());
+        if self.bytes >= limits::FRAME_PROGRESS_BYTES {
+            (self.bytes, self.time_left) = (0, self.limit);
+        }
+        Ok(piece)
+    }
+}

@@ -1,0 +1,175 @@
+//! Requests that manage databases, users and tokens. The leader carries them out and logs them.
+
+use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::access::{Accounts, Need, PEERS_UNCHECKED, TokenScope, UserChange};
+use crate::member::{Failure, losses};
+use quire_base::Permission;
+
+use crate::server::admin::databases;
+use crate::server::http::problem::{Answer, Problem, json};
+use crate::server::http::request::HttpRequest;
+
+/// Has the leader log `act` and run `change`. The answer is the result of `change`.
+async fn act<T: Serialize, F>(call: &HttpRequest, act: String, change: impl Fn() -> F) -> Answer
+where
+    F: Future<Output = Result<T, Failure>>,
+{
+    call.at_leader(|| async {
+        call.audit(&act);
+        let result = serde_json::to_value(change().await?).unwrap_or_default();
+        Ok(json(&if result.is_null() { json!({}) } else { result }))
+    })
+    .await
+}
+
+/// Admits an admin. Returns the variable part of the path.
+async fn admit(call: &HttpRequest) -> Result<&str, Problem> {
+    call.require(Need::ADMIN).await?;
+    Ok(call.name.as_deref().unwrap_or_default())
+}
+
+pub(super) async fn list_databases(call: HttpRequest) -> Answer {
+    call.require(Need::AnyRole).await?;
+    call.at_leader(|| async {
+        call.member().confirm_by_quorum().await?;
+        let mut names = databases::readable(call.member(), &call.context().access, &call.caller);
+        names.sort();
+        Ok(json(
+            &json!({ "databases": names.iter().map(|name| name.as_str()).collect::<Vec<_>>() }),
+        ))
+    })
+    .await
+}
+
+/// Creates a database, unless it exists. So a client may repeat the request.
+pub(super) async fn create_database(call: HttpRequest) -> Answer {
+    let name = call.require_on_database(Permission::Schema).await?;
+    call.at_leader(|| async {
+        let member = call.member();
+        let is_new = matches!(member.existing(&name).await, Err(Failure::NoDatabase(_)));
+        if is_new {
+            call.audit(format_args!("create the database {name}"));
+        }
+        member.open_database(&name).await?;
+        let mut response = json(&json!({ "created": is_new }));
+        *response.status_mut() = if is_new { StatusCode::CREATED } else { StatusCode::OK };
+        Ok(response)
+    })
+    .await
+}
+
+pub(super) async fn drop_database(call: HttpRequest) -> Answer {
+    admit(&call).await?;
+    let (name, context) = (call.database()?, call.context());
+    let drop = || async {
+        let gate = context.schema.as_deref();
+        let (roles, tokens) =
+            databases::drop(&context.member, &context.access, gate, &name).await?;
+        let has_removed = !roles.is_empty() || !tokens.is_empty();
+        Ok(has_removed.then(|| json!({ "removed_roles": roles, "removed_tokens": tokens })))
+    };
+    act(&call, format!("drop the database {name}"), drop).await
+}
+
+pub(super) async fn list_users(call: HttpRequest) -> Answer {
+    admit(&call).await?;
+    call.at_leader(|| async {
+        let rules = call.context().access.rules();
+        let access = if rules.is_open() { "open" } else { "users" };
+        Ok(json(&json!({ "access": access, "users": rules.users() })))
+    })
+    .await
+}
+
+pub(super) async fn export_accounts(call: HttpRequest) -> Answer {
+    admit(&call).await?;
+    act(&call, "export the users".to_owned(), || call.context().access.export_accounts()).await
+}
+
+pub(super) async fn import_accounts(call: HttpRequest) -> Answer {
+    admit(&call).await?;
+    let (accounts, access): (Accounts, _) = (call.read_json().await?, &call.context().access);
+    let is_on = accounts.turns_access_on();
+    let warning = (is_on && !access.checks_peers()).then_some(PEERS_UNCHECKED);
+    let import = || async {
+        access.import_accounts(&accounts).await?;
+        Ok(json!({ "warning": warning }))
+    };
+    let and = if is_on { ", and turn access control on" } else { "" };
+    act(&call, format!("import {} users{and}", accounts.users.len()), import).await
+}
+
+pub(super) async fn put_user(call: HttpRequest) -> Answer {
+    let name = admit(&call).await?;
+    let change: UserChange = call.read_json().await?;
+    let roles = change.roles.as_ref().map(|roles| format!(" with the roles {roles:?}"));
+    let line = format!("add or change the user {name}{}", roles.unwrap_or_default());
+    act(&call, line, || call.context().access.put_user(name, &change)).await
+}
+
+pub(super) async fn remove_user(call: HttpRequest) -> Answer {
+    let name = admit(&call).await?;
+    act(&call, format!("remove the user {name}"), || call.context().access.remove_user(name)).await
+}
+
+pub(super) async fn add_token(call: HttpRequest) -> Answer {
+    let name = admit(&call).await?;
+    let scope: TokenScope = call.read_json().await?;
+    let access = &call.context().access;
+    let add = || async {
+        let token = access.add_token(name, &scope).await?;
+        Ok(json!({ "token": token, "warning": scope.warning(&access.rules(), name) }))
+    };
+    act(&call, format!("make a token for the user {name}"), add).await
+}
+
+pub(super) async fn remove_token(call: HttpRequest) -> Answer {
+    let id = admit(&call).await?;
+    // An operator may paste the whole token. Only its id may reach the log.
+    let id = id.split('_').nth(1).unwrap_or(id);
+    act(&call, format!("remove the token {id}"), || call.context().access.remove_token(id)).await
+}
+
+pub(super) async fn set_access(call: HttpRequest) -> Answer {
+    #[derive(Deserialize)]
+    #[serde(tag = "access", rename_all = "lowercase")]
+    enum Setting {
+        Open,
+        Users,
+    }
+    admit(&call).await?;
+    let is_on = matches!(call.read_json().await?, Setting::Users);
+    let access = &call.context().access;
+    let warning = (is_on && !access.checks_peers()).then_some(PEERS_UNCHECKED);
+    let turn = || async { Ok(json!({ "token": access.turn(is_on).await?, "warning": warning })) };
+    act(&call, format!("turn access control {}", if is_on { "on" } else { "off" }), turn).await
+}
+
+pub(super) async fn invite(call: HttpRequest) -> Answer {
+    admit(&call).await?;
+    let invite = || async { Ok(json!({ "invitation": call.context().access.invite().await? })) };
+    act(&call, "invite a node".to_owned(), invite).await
+}
+
+pub(super) async fn rename_certificate(call: HttpRequest) -> Answer {
+    #[derive(Deserialize)]
+    struct Named {
+        name: String,
+    }
+    let id = admit(&call)
+        .await?
+        .parse()
+        .map_err(|_| Problem::bad("BAD_REQUEST", "a node's id is a number"))?;
+    let Named { name } = call.read_json().await?;
+    let line = format!("demand a certificate for {name} from node {id}");
+    act(&call, line, || call.context().access.rename_certificate(id, &name)).await
+}
+
+pub(super) async fn clear_losses(call: HttpRequest) -> Answer {
+    admit(&call).await?;
+    let clear = || async { Ok(json!({ "cleared": losses::clear(call.member()).await? })) };
+    act(&call, "clear the record of lost writes".to_owned(), clear).await
+}

@@ -1,0 +1,310 @@
+//! `/db/NAME/changes`: turns the recording of changes on and off, and sends changes as server-sent
+//! events. `sqlite::connection::changes` records them.
+//!
+//! Any member serves a consumer from its own copy. That copy has only committed transactions.
+//!
+//! *Invariant*: each change that is sent begins where the one before it ended. If that cannot be,
+//! the stream ends, and the next request gets status 410.
+
+use std::time::Duration;
+
+use axum::http::header::{ACCEPT, CACHE_CONTROL};
+use axum::http::{HeaderValue, StatusCode};
+use serde::Deserialize;
+
+use crate::access::Need;
+use crate::member::{Failure, Session};
+use crate::sqlite::{AllRows, BatchStatement, CHANGES_TABLES, Cancel, Value, preupdate};
+use quire_base::{DatabaseName, Freshness, Permission, ReadLevel, limits};
+
+use crate::server::http::once::Position;
+use crate::server::http::output::{Output, respond};
+use crate::server::http::problem::{Answer, CODE_HEADER, Problem, json, typed};
+use crate::server::http::request::HttpRequest;
+use crate::server::net::accepted::Counted;
+
+const EVENTS: &str = "text/event-stream";
+
+/// Interval of the comments that keep a quiet stream open.
+const COMMENT_EVERY: Duration = Duration::from_secs(15);
+
+/// Shortest time between two reads of one consumer. A busy database's changes so go in groups.
+const READ_PAUSE: Duration = Duration::from_millis(2);
+
+const ENDS: &str = "SELECT recording, \
+    coalesce((SELECT position - length(change) FROM _quire_changes ORDER BY position \
+    LIMIT 1), 0), \
+    coalesce((SELECT max(position) FROM _quire_changes), 0) FROM _quire_changes_kept";
+
+/// Reads the next change, and 64 KiB of later ones. Without a change, the last two values are NULL.
+const NEXT: &str = "SELECT recording, position, change FROM _quire_changes_kept \
+    LEFT JOIN _quire_changes ON position > ?1 \
+    AND position <= (SELECT min(position) FROM _quire_changes WHERE position > ?1) + 65536";
+
+/// Reads the end of the next change, and whether that change is beyond the limits of the recording.
+const EXPIRED: &str = "SELECT position, \
+    unixepoch() - at > (SELECT seconds FROM _quire_changes_kept) \
+    OR (SELECT max(position) FROM _quire_changes) - position \
+    > (SELECT bytes FROM _quire_changes_kept) \
+    FROM _quire_changes WHERE position > ?1 ORDER BY position LIMIT 1";
+
+/// Limits of the kept changes. A missing limit stays as it is.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Kept {
+    keep_seconds: Option<u32>,
+    keep_bytes: Option<u64>,
+}
+
+/// Turns the recording on, or changes how much is kept. Answers with both limits.
+pub(super) async fn turn_on(call: HttpRequest) -> Answer {
+    let name = call.require_on_database(Permission::Admin).await?;
+    let Kept { keep_seconds, keep_bytes } = call.read_json().await?;
+    if !preupdate::IS_BUILT_IN {
+        let why = "this node was built without SQLite's preupdate hook: see docs/changes.md";
+        return Err(Problem::bad("REFUSED", why));
+    }
+    let create =
+        CHANGES_TABLES.map(|(name, columns)| format!("CREATE TABLE IF NOT EXISTS {name}{columns}"));
+    let mut all = create.to_vec();
+    all.push(format!(
+        "INSERT OR IGNORE INTO _quire_changes_kept(rowid, recording, seconds, bytes) \
+         VALUES(1, {}, {}, {})",
+        rand::random::<i64>(),
+        limits::CHANGES_KEPT_FOR.as_secs(),
+        limits::CHANGES_KEPT_BYTES
+    ));
+    for (column, limit) in [("seconds", keep_seconds.map(u64::from)), ("bytes", keep_bytes)] {
+        let limit = limit.map(|limit| i64::try_from(limit).unwrap_or(i64::MAX));
+        all.extend(limit.map(|it| format!("UPDATE _quire_changes_kept SET {column} = {it}")));
+    }
+    call.at_leader(|| async {
+        call.member().check_voters_record().await?;
+        let mut session = change_tables(&call, &name, "record", &all).await?;
+        let kept = read(&mut session, "SELECT seconds, bytes FROM _quire_changes_kept", vec![]);
+        let [Value::Integer(seconds), Value::Integer(bytes)] = kept.await?.concat()[..] else {
+            return Err(not_recorded(&name));
+        };
+        Ok(json(&serde_json::json!({ "keep_seconds": seconds, "keep_bytes": bytes })))
+    })
+    .await
+}
+
+pub(super) async fn turn_off(call: HttpRequest) -> Answer {
+    let name = call.require_on_database(Permission::Admin).await?;
+    let drop = CHANGES_TABLES.map(|(name, _)| format!("DROP TABLE IF EXISTS {name}"));
+    call.at_leader(|| async {
+        change_tables(&call, &name, "stop recording", &drop).await?;
+        Ok(json(&serde_json::json!({})))
+    })
+    .await
+}
+
+/// On the leader: runs `all` as one transaction. Returns its session.
+async fn change_tables(
+    call: &HttpRequest,
+    name: &DatabaseName,
+    act: &str,
+    all: &[String],
+) -> Result<Session, Problem> {
+    call.audit(format_args!("{act} the changes of {name}"));
+    // An earlier build would lead without recording.
+    call.member().check_builds(|said| said.checks_access).await?;
+    let mut session = Session::new(call.member().clone(), call.member().open_existing(name).await?);
+    session.set_permission(Permission::Node);
+    let statement = |sql: &String| BatchStatement {
+        sql: sql.clone(),
+        params: vec![],
+        changes: None,
+        may_return: false,
+    };
+    let statements = all.iter().map(statement).collect();
+    session.batch(statements, &Cancel::default(), AllRows::default()).await?;
+    Ok(session)
+}
+
+struct Consumer {
+    call: HttpRequest,
+    session: Session,
+    /// End of the last change that was sent.
+    sent: Position,
+}
+
+pub(super) async fn consume(call: HttpRequest) -> Answer {
+    let wants_events =
+        call.header(ACCEPT).is_some_and(|accept| accept.to_ascii_lowercase().contains(EVENTS));
+    let mut response = match open_stream(&call).await {
+        // After any status but 200, an EventSource never connects again.
+        Err(problem) if wants_events && problem.status == StatusCode::SERVICE_UNAVAILABLE => {
+            // No empty line follows: it would end an event without an id, and so clear the last id.
+            let why = serde_json::to_string(&problem).unwrap_or_default();
+            let mut response = typed(EVENTS, format!("retry: 1000\n: {why}\n"));
+            response.headers_mut().insert(CODE_HEADER, HeaderValue::from_static(problem.code));
+            response
+        }
+        answer => answer?,
+    };
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
+    Ok(response)
+}
+
+async fn open_stream(call: &HttpRequest) -> Answer {
+    let name = call.require_on_database(Permission::Read).await?;
+    call.take_permit()?;
+    call.check_serves()?;
+    let member = call.member();
+    // The consumer may come from a member that was ahead of this one.
+    call.catch_up().await?;
+    let database = member.find_database(&name).ok_or(Failure::NoDatabase(name.clone()))?;
+    let mut session = Session::new(member.clone(), database);
+    session.set_level(ReadLevel::Local);
+    let [Value::Integer(recording), Value::Integer(oldest), Value::Integer(newest)] =
+        read(&mut session, ENDS, Vec::new()).await?.concat()[..]
+    else {
+        return Err(not_recorded(&name));
+    };
+    let end = Position::new(call, session.database_id(), recording, newest);
+    let at = |offset| Position { offset, ..end };
+    // Replacements of EventSource that cannot set a header send the option `lastEventId`.
+    let given = [call.header("last-event-id"), call.option("lastEventId"), call.option("after")];
+    let given = given.into_iter().flatten().find(|text| !text.is_empty());
+    let sent = match given {
+        None | Some("now") => end,
+        Some("0" | "oldest") => at(skip_expired(&mut session, oldest, newest).await?),
+        Some(text) => Position::parse(text).ok_or_else(|| {
+            Problem::bad(
+                "BAD_REQUEST",
+                "the position must be the id of an event, `oldest` or `now`",
+            )
+        })?,
+    };
+    // A change may expire at any moment, so a position that was just chosen is not judged again.
+    let is_chosen = matches!(given, None | Some("now" | "0" | "oldest"));
+    let is_kept = sent == at(sent.offset)
+        && (oldest..=newest).contains(&sent.offset)
+        && (is_chosen || end_of_expired(&mut session, sent.offset).await?.is_none());
+    let mut consumer = Consumer { call: call.clone(), sent, session };
+    if !is_kept || consumer.read_next().await?.is_none() {
+        member.metrics().changes_forgotten.inc();
+        let message = "the changes after this position are no longer kept, or the database was \
+                       replaced: read the tables again, and continue after `position`";
+        let mut gone = json(&serde_json::json!({
+            "code": "CHANGES_FORGOTTEN", "message": message, "position": end.to_string(),
+        }));
+        *gone.status_mut() = StatusCode::GONE;
+        return Ok(gone);
+    }
+    respond(EVENTS, |out| consumer.send_all(out)).await
+}
+
+/// Returns the end of the change after `offset`, if that change has expired. Only writes remove
+/// changes, so a quiet database still has such changes.
+async fn end_of_expired(session: &mut Session, offset: i64) -> Result<Option<i64>, Problem> {
+    Ok(match read(session, EXPIRED, vec![offset.into()]).await?.concat()[..] {
+        [Value::Integer(end), Value::Integer(1)] => Some(end),
+        _ => None,
+    })
+}
+
+/// Returns the end of the expired changes from `low` to `high`, by a binary search.
+async fn skip_expired(session: &mut Session, mut low: i64, mut high: i64) -> Result<i64, Problem> {
+    let newest = high;
+    while low < high {
+        let middle = low.midpoint(high).min(high - 1);
+        match end_of_expired(session, middle).await? {
+            Some(end) => low = end,
+            None => high = middle,
+        }
+    }
+    Ok(low.min(newest))
+}
+
+fn not_recorded(name: &DatabaseName) -> Problem {
+    let why = format!("the database {name} records no changes: run `quire changes on {name}`");
+    Problem::new(StatusCode::CONFLICT, "CHANGES_OFF", why)
+}
+
+async fn read(
+    session: &mut Session,
+    sql: &str,
+    params: Vec<Value>,
+) -> Result<Vec<Vec<Value>>, Problem> {
+    match session.query(sql, params, &Cancel::default(), AllRows::default()).await {
+        Ok(rows) => Ok(rows.into_sink().0),
+        Err(Failure::Sql(error)) if error.is_no_table() => Err(not_recorded(session.name())),
+        Err(failure) => Err(failure.into()),
+    }
+}
+
+impl Consumer {
+    /// Returns the next events, and the position after them. `None` if a change is missing.
+    async fn read_next(&mut self) -> Result<Option<(Vec<u8>, Position)>, Problem> {
+        let rows = read(&mut self.session, NEXT, vec![self.sent.offset.into()]).await?;
+        let Some([Value::Integer(recording), ..]) = rows.first().map(Vec::as_slice) else {
+            return Ok(None);
+        };
+        let mut end =
+            Position::new(&self.call, self.session.database_id(), *recording, self.sent.offset);
+        if end != self.sent {
+            return Ok(None);
+        }
+        let mut events = Vec::new();
+        for row in &rows {
+            let [_, Value::Integer(position), Value::Blob(change)] = &row[..] else { continue };
+            if position.checked_sub(end.offset) != Some(change.len() as i64) {
+                return Ok(None);
+            }
+            end.offset = *position;
+            for part in [format!("id: {end}\ndata: ").as_bytes(), change, b"\n\n"] {
+                events.extend_from_slice(part);
+            }
+        }
+        Ok(Some((events, end)))
+    }
+
+    async fn send_all(mut self, mut out: Output) -> Result<Output, Problem> {
+        let call = self.call.clone();
+        let _counted = Counted::new(&call.member().metrics().changes_consumers);
+        // The first event gives the consumer a position, even if no change ever follows.
+        out.put(&format!("retry: 500\nevent: ready\nid: {}\ndata: {{}}\n\n", self.sent));
+        out.flush().await?;
+        // The end is no error for the consumer: it connects again, and is then told any reason.
+        tokio::select! {
+            biased;
+            () = call.stopped() => {}
+            _ = call.unless_ended(self.follow(&mut out)) => {}
+        }
+        Ok(out)
+    }
+
+    async fn follow(&mut self, out: &mut Output) -> Result<(), Problem> {
+        let (call, name) = (self.call.clone(), self.session.name().clone());
+        let mut rules = call.context().access.watch();
+        let account = call.member().memory().open_account();
+        let mut comments =
+            tokio::time::interval_at(tokio::time::Instant::now() + COMMENT_EVERY, COMMENT_EVERY);
+        loop {
+            call.context().access.check(&call.caller, Need::On(name.as_str(), Permission::Read))?;
+            let next_version = self.session.watched()?.next_version();
+            let Some((events, end)) = self.read_next().await? else { return Ok(()) };
+            let held = account.hold(events.capacity() as u64)?;
+            out.bytes = events;
+            out.flush().await?;
+            drop(held);
+            let is_at_end = std::mem::replace(&mut self.sent, end) == end;
+            tokio::select! {
+                biased;
+                () = out.closed() => return Ok(()),
+                _ = comments.tick() => {
+                    // A member without a leader gets no changes. The consumer must try another.
+                    call.member().check_level(Freshness::default()).await?;
+                    out.put(":\n\n");
+                    out.flush().await?;
+                }
+                _ = rules.changed() => {}
+                () = async {}, if !is_at_end => {}
+                () = next_version => tokio::time::sleep(READ_PAUSE).await,
+            }
+        }
+    }
+}

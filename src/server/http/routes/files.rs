@@ -1,0 +1,258 @@
+//! Whole databases over HTTP: `/db/NAME/file` is an SQLite file, and `/db/NAME/backup` a backup.
+//!
+//! A download is a snapshot of this member's copy, after it has caught up with the leader. For an
+//! upload, this member is a client of the leader, as `quire import` is. So the same checks apply,
+//! and an upload survives a change of leader.
+//!
+//! *Invariant*: a few megabytes of a file are in memory at a time. A failed upload changes nothing.
+
+use std::pin::{Pin, pin};
+use std::time::Duration;
+
+use anyhow::{anyhow, ensure};
+use axum::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH};
+use axum::http::{HeaderValue, StatusCode};
+use bytes::Bytes;
+use futures::{Stream, TryStreamExt as _};
+
+use crate::access::Need;
+use crate::backup::job::{header_of, pieces};
+use crate::backup::sqlite_file::{FileHeader, HEADER_BYTES, SQLITE_MAGIC, prepare_first_page};
+use crate::backup::stream::{BackupDecoder, BackupEncoder, Collected};
+use crate::backup::{self, Header};
+use crate::member::Failure;
+use quire_base::memory::Held;
+use quire_base::{DatabaseName, Permission, limits};
+use quire_client::{Client, DriverError, Import, ImportTarget, Options};
+
+use crate::server::http::output::{Output, respond};
+use crate::server::http::problem::{Answer, Problem, json};
+use crate::server::http::request::HttpRequest;
+
+/// Memory that one upload or download is assumed to need.
+const TRANSFER_BYTES: u64 = 16 << 20;
+
+/// Time limit of each step of an upload, including the search for a leader.
+const STEP_MAX: Duration = Duration::from_secs(30);
+
+type Pieces = Pin<Box<dyn Stream<Item = anyhow::Result<Bytes>> + Send>>;
+
+fn reserve(call: &HttpRequest, bytes: u64) -> Result<Held, Problem> {
+    call.take_permit()?;
+    // A node with little memory for clients can still make one transfer at a time.
+    let account = call.member().memory().open_account();
+    Ok(account.hold(bytes.min(call.member().memory().bytes_max() / 3))?)
+}
+
+pub(super) async fn get_file(call: HttpRequest) -> Answer {
+    download(call, false).await
+}
+
+pub(super) async fn get_backup(call: HttpRequest) -> Answer {
+    download(call, true).await
+}
+
+async fn download(call: HttpRequest, as_backup: bool) -> Answer {
+    let name = call.require_on_database(Permission::Admin).await?;
+    let (held, member) = (reserve(&call, TRANSFER_BYTES)?, call.member().clone());
+    call.check_serves()?;
+    if !call.is_local() {
+        call.catch_up().await?;
+    }
+    let store = member.catalog().by_name(&name).ok_or(Failure::NoDatabase(name.clone()))?;
+    call.audit(format_args!("copy the database {name}"));
+    let snapshot = store.snapshot_applied().map_err(Failure::from)?;
+    let header = header_of(&member, &snapshot, &name);
+    let (content_type, suffix) =
+        if as_backup { ("application/zstd", "db.zst") } else { ("application/vnd.sqlite3", "db") };
+    let mut headers = vec![
+        (CONTENT_DISPOSITION.as_str(), format!("attachment; filename=\"{name}.{suffix}\"")),
+        ("quire-version", header.version.to_string()),
+        ("quire-digest", format!("{:032x}", header.digest)),
+    ];
+    headers.extend((!as_backup).then(|| (CONTENT_LENGTH.as_str(), header.bytes().to_string())));
+    let send = |out| async move {
+        let _held = held;
+        let pages = Box::pin(pieces(snapshot));
+        call.unless_ended(send_pages(&call, &header, pages, as_backup, out)).await?
+    };
+    let mut response = respond(content_type, send).await?;
+    for (name, value) in headers {
+        response.headers_mut().extend(
+            HeaderValue::try_from(value).map(|it| (axum::http::HeaderName::from_static(name), it)),
+        );
+    }
+    Ok(response)
+}
+
+async fn send_pages(
+    call: &HttpRequest,
+    header: &Header,
+    pages: Pieces,
+    as_backup: bool,
+    mut out: Output,
+) -> Result<Output, Problem> {
+    let failed = |error| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "SQLITE_IOERR", error);
+    let mut all: Pieces = pages;
+    if as_backup {
+        let next = async |mut encoder: BackupEncoder<Pieces>| {
+            Ok(encoder.next().await?.map(|frame| (Bytes::from(frame), encoder)))
+        };
+        all = Box::pin(futures::stream::try_unfold(
+            BackupEncoder::new(header, all).map_err(failed)?,
+            next,
+        ));
+    }
+    while let Some(piece) = all.try_next().await.map_err(failed)? {
+        call.context().access.check(&call.caller, Need::On(&header.database, Permission::Admin))?;
+        out.bytes = piece.into();
+        out.flush().await?;
+    }
+    Ok(out)
+}
+
+/// Imports an SQLite file.
+pub(super) async fn put_file(call: HttpRequest) -> Answer {
+    let (name, _held) = admit_upload(&call, "import").await?;
+    let mut file = Collected::new(body_pieces(&call));
+    file.fill(HEADER_BYTES).await.map_err(refused)?;
+    let (page_size, pages) = read_header(&call, &file.bytes).map_err(refused)?;
+    let total = u64::from(page_size) * u64::from(pages);
+    let next = move |(mut file, sent): (Collected<Pieces>, u64)| async move {
+        let bytes = usize::try_from(total - sent)?.min(limits::IMPORT_PIECE_BYTES);
+        let is_whole = file.fill(bytes).await?;
+        ensure!(
+            is_whole,
+            "the file is cut short: it has {} of {total} bytes",
+            sent + file.bytes.len() as u64
+        );
+        let mut piece = file.bytes.split_to(bytes);
+        if sent == 0 {
+            prepare_first_page(&mut piece, pages);
+        }
+        Ok((bytes > 0).then(|| (piece.freeze(), (file, sent + bytes as u64))))
+    };
+    let (replace, check) = (call.flag("replace")?, !call.flag("no_check")?);
+    let target = ImportTarget { name: name.as_str().into(), page_size, pages, replace, check };
+    upload(&call, target, None, Box::pin(futures::stream::try_unfold((file, 0), next))).await
+}
+
+/// Returns the page size and the number of pages of the file that begins with `start`.
+fn read_header(call: &HttpRequest, start: &[u8]) -> anyhow::Result<(u32, u32)> {
+    ensure!(!start.starts_with(&backup::MAGIC), "the body is a backup: send it to /db/NAME/backup");
+    ensure!(
+        start.starts_with(SQLITE_MAGIC),
+        "the body is no SQLite database (a dump needs `quire import`)"
+    );
+    let header = FileHeader::read(start).map_err(|why| anyhow!("the file {why}"))?;
+    ensure!(
+        quire_store::pages::is_page_size(header.page_size as usize),
+        "the file has a wrong page size"
+    );
+    ensure!(
+        !header.has_reserved_bytes,
+        "the file has reserved bytes in its pages: use `quire import`"
+    );
+    let length = call.header(CONTENT_LENGTH).and_then(|length| length.parse::<u64>().ok());
+    let counted =
+        length.and_then(|length| u32::try_from(length / u64::from(header.page_size)).ok());
+    let pages = header.pages.or(counted).filter(|pages| *pages > 0);
+    Ok((
+        header.page_size,
+        pages.ok_or_else(|| anyhow!("the file does not say its size: send a Content-Length"))?,
+    ))
+}
+
+/// Restores a backup. A database that fails the check is restored too, with a warning.
+pub(super) async fn put_backup(call: HttpRequest) -> Answer {
+    let (name, _held) = admit_upload(&call, "restore").await?;
+    let decoder = BackupDecoder::open(body_pieces(&call)).await.map_err(refused)?;
+    let Header { page_size, pages, digest, .. } = decoder.header;
+    let next = async |mut decoder: BackupDecoder<Pieces>| {
+        Ok(decoder.next().await?.map(|it| (it, decoder)))
+    };
+    let (replace, check) = (call.flag("replace")?, !call.flag("no_check")?);
+    let target = ImportTarget { name: name.as_str().into(), page_size, pages, replace, check };
+    upload(&call, target, Some(digest), Box::pin(futures::stream::try_unfold(decoder, next))).await
+}
+
+async fn admit_upload(call: &HttpRequest, act: &str) -> Result<(DatabaseName, Held), Problem> {
+    call.require(Need::ADMIN).await?;
+    let (name, held) = (call.database()?, reserve(call, TRANSFER_BYTES)?);
+    call.audit(format_args!("{act} the database {name}"));
+    Ok((name, held))
+}
+
+fn body_pieces(call: &HttpRequest) -> Pieces {
+    let start = (call.clone(), call.take_body());
+    Box::pin(futures::stream::try_unfold(start, |(call, mut body)| async move {
+        let piece = call.unless_ended(body.next()).await.and_then(|piece| piece);
+        Ok(piece.map_err(|problem| anyhow!(problem.message))?.map(|piece| (piece, (call, body))))
+    }))
+}
+
+fn refused(why: impl std::fmt::Display) -> Problem {
+    // The leader's advice names the flags of the command.
+    let why = why.to_string().replace("--replace", "?replace").replace("--no-check", "?no_check");
+    Problem::bad("REFUSED", format!("{why}; nothing was changed"))
+}
+
+fn explain(error: DriverError) -> Problem {
+    match error {
+        DriverError::Sqlite { .. } => refused(error),
+        error => Problem::unavailable("UNAVAILABLE", format!("{error}; nothing was changed")),
+    }
+}
+
+async fn upload(
+    call: &HttpRequest,
+    target: ImportTarget,
+    digest: Option<u128>,
+    pages: Pieces,
+) -> Answer {
+    let call = call.clone();
+    // In a task of its own, so that the import is removed at once if the client leaves.
+    let task = tokio::spawn(async move {
+        let members = call.member().leadership().members.into_iter();
+        let addresses =
+            members.map(|member| quire_base::address::for_members(&member.address).to_owned());
+        let dial = call.context().members.clone();
+        let options = Options { dial, call_timeout: STEP_MAX, ..Options::default() };
+        let bytes = u64::from(target.pages) * u64::from(target.page_size);
+        let client = Client::new(addresses, options).map_err(explain)?;
+        let mut import = client.import(target).await.map_err(explain)?;
+        let sent = send(&call, &mut import, digest, pages).await;
+        if sent.is_err() {
+            // If this fails, the leader removes the import after `timeouts.import`.
+            let _ = import.cancel().await;
+        }
+        let mut answer = serde_json::json!({ "bytes": bytes });
+        if let Some(warning) = sent? {
+            answer["warning"] = warning.into();
+        }
+        Ok(json(&answer))
+    });
+    task.await.unwrap_or_else(|error| Err(Problem::unknown(error)))
+}
+
+/// Sends the pages. A restore has a `digest`, and returns the finding of its check.
+async fn send(
+    call: &HttpRequest,
+    import: &mut Import,
+    digest: Option<u128>,
+    pages: Pieces,
+) -> Result<Option<String>, Problem> {
+    let mut pages = pin!(pages);
+    while let Some(piece) = pages.try_next().await.map_err(refused)? {
+        call.context().access.check(&call.caller, Need::ADMIN)?;
+        import.send(piece).await.map_err(explain)?;
+    }
+    let finished = match digest {
+        Some(_) => import.finish_leniently(digest).await,
+        None => import.finish(None).await.map(|()| None),
+    };
+    finished.map_err(|error| match error {
+        DriverError::Sqlite { .. } => refused(error),
+        error => Problem::unknown(error),
+    })
+}

@@ -1,0 +1,180 @@
+//! The state of this node: health, members, metrics and slow statements.
+//!
+//! *Invariant*: every answer is this node's own, and comes even without a leader.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use axum::extract::Request;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse as _, Response};
+use serde_json::json;
+
+use crate::access::Need;
+use crate::backup::schedule;
+use crate::member::Concern;
+use crate::metrics::{Gauge, Series, series};
+use quire_base::{ReadLevel, address};
+
+use crate::server::context::ConnectionContext;
+use crate::server::http::problem::{Answer, JSON, json, typed};
+use crate::server::http::request::{HttpConnection, HttpRequest};
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+/// Number of databases that have a series of their own. The others share the label `other`.
+const DATABASE_SERIES_MAX: usize = 100;
+
+pub(super) async fn live() -> Response {
+    typed("text/plain", "ok\n")
+}
+
+/// Answers a probe. It is no [`HttpRequest`], because a probe may use any host name and plain text.
+pub(super) async fn ready(request: Request) -> Response {
+    let Some(connection) = request.extensions().get::<Arc<HttpConnection>>() else {
+        return live().await;
+    };
+    let context = &connection.services.context;
+    let must_lead = match crate::server::http::options::flag(request.uri(), "leader") {
+        Ok(must_lead) => must_lead,
+        Err(problem) => return problem.into_response(),
+    };
+    let follows = || {
+        (must_lead && context.member.leading_term().is_err())
+            .then(|| "this node does not lead".into())
+    };
+    let Some(why) = why_not_ready(context).or_else(follows) else { return live().await };
+    let mut response = typed("text/plain", format!("unavailable: {why}\n"));
+    *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+    response
+}
+
+fn why_not_ready(context: &ConnectionContext) -> Option<String> {
+    let status = context.member.status();
+    let no_leader =
+        || context.member.leadership().leader.is_none().then(|| "it knows no leader".into());
+    let no_rules =
+        || context.access.rules().is_outdated().then(|| "it does not know the users yet".into());
+    status.why.or(status.wrong).or_else(no_leader).or_else(no_rules)
+}
+
+pub(super) async fn openapi() -> Response {
+    typed(JSON, include_str!("../openapi.json"))
+}
+
+pub(super) async fn version(call: HttpRequest) -> Answer {
+    call.require(Need::AnyRole).await?;
+    Ok(json(&json!({ "quire": VERSION, "sqlite": rusqlite::version(), "hrana": [2, 3] })))
+}
+
+pub(super) async fn cluster(call: HttpRequest) -> Answer {
+    call.require(Need::AnyRole).await?;
+    let (context, status) = (call.context(), call.member().status());
+    let member = |it: &crate::member::diagnosis::MemberStatus| {
+        let (address, role) = (address::for_clients(&it.address), it.role.to_string());
+        json!({ "id": it.id, "address": address, "role": role, "lag_entries": it.behind })
+    };
+    let secret = context.tls.as_ref().and_then(|tls| tls.secret());
+    Ok(json(&json!({
+        "node": context.member.id(),
+        "cluster": crate::backup::owner::cluster_name(&context.member),
+        "term": status.term,
+        "leader": context.member.leadership().leader.map(|(id, _)| id),
+        "members": status.members.iter().map(member).collect::<Vec<_>>(),
+        "trouble": why_not_ready(context),
+        "warnings": context.member.concerns().warnings(),
+        "access": if context.access.rules().is_open() { "open" } else { "users" },
+        "authorities": secret.map(|secret| secret.fingerprints()).unwrap_or_default(),
+    })))
+}
+
+pub(super) async fn slow(call: HttpRequest) -> Answer {
+    call.require(Need::ADMIN).await?;
+    Ok(json(&json!({ "statements": call.context().sessions.slow() })))
+}
+
+pub(super) async fn metrics(call: HttpRequest) -> Answer {
+    call.require(Need::AnyRole).await?;
+    let context = call.context();
+    // Without a leader, a node that has just started cannot read. The other metrics must not wait.
+    let backups = tokio::time::timeout(std::time::Duration::from_secs(1), last_backups(context));
+    let backups = backups.await.unwrap_or_default();
+    // One scrape at a time: each clears and fills the series of gauges.
+    static SCRAPING: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
+    let _scraping = SCRAPING.lock();
+    let metrics = context.member.metrics();
+    set_all(&metrics.backup_last_success_timestamp_seconds, "database", backups);
+    set_consensus(context);
+    set_node(context);
+    Ok(typed(OPENMETRICS, metrics.text()))
+}
+
+/// Replaces all series of a gauge with one label.
+fn set_all<L: ToString>(
+    gauges: &Series<Gauge>,
+    label: &'static str,
+    all: impl IntoIterator<Item = (L, f64)>,
+) {
+    gauges.clear();
+    for (value, number) in all {
+        series(gauges, &[(label, &value.to_string())]).set(number);
+    }
+}
+
+fn set_consensus(context: &ConnectionContext) {
+    let (member, metrics) = (&context.member, context.member.metrics());
+    let (core, entries) = (member.core(), |last: Option<u64>| last.map_or(0, |index| index + 1));
+    let applied = entries(core.applied_index());
+    let committed = entries(core.committed_index()).max(applied);
+    metrics.proposals_applied.inner().store(applied, Ordering::Relaxed);
+    metrics.proposals_committed.inner().store(committed, Ordering::Relaxed);
+    metrics.proposals_pending.set(entries(core.progress().0).saturating_sub(committed) as f64);
+    metrics.apply_lag_entries.set((committed - applied) as f64);
+    let (leads, has_quorum) = (member.leading_term().is_ok(), member.status().why.is_none());
+    metrics.is_leader.set(f64::from(leads));
+    metrics.has_leader.set(f64::from(has_quorum && member.leadership().leader.is_some()));
+    let lags = core.lags().into_iter().filter(|_| leads);
+    set_all(&metrics.member_lag_entries, "node", lags.map(|(id, lag)| (id, lag as f64)));
+    let silences = core.silences().into_iter().filter(|(id, _)| leads && *id != member.id());
+    let seconds = |(id, time): (_, Option<std::time::Duration>)| {
+        (id, time.map_or(f64::MAX, |it| it.as_secs_f64()))
+    };
+    set_all(&metrics.member_answered_seconds, "node", silences.map(seconds));
+}
+
+fn set_node(context: &ConnectionContext) {
+    let (member, metrics) = (&context.member, context.member.metrics());
+    set_all(&metrics.build_info, "version", [(VERSION, 1.0)]);
+    metrics.ready.set(f64::from(why_not_ready(context).is_none()));
+    let concerns = Concern::ALL.map(|it| (it.name(), f64::from(member.concerns().has(it))));
+    set_all(&metrics.concerns, "kind", concerns);
+    let (in_memory, in_files) = member.catalog().overlay_held();
+    metrics.pages_overlay_bytes.set((in_memory + in_files) as f64);
+    metrics.disk_free_bytes.set(member.catalog().room().beyond_bytes() as f64);
+    let memory = [("used", member.memory().used_bytes()), ("limit", member.memory().bytes_max())];
+    set_all(&metrics.memory_bytes, "account", memory.map(|(name, bytes)| (name, bytes as f64)));
+    let (sessions, transactions) = context.sessions.counts();
+    metrics.sessions.set(sessions as f64);
+    metrics.transactions_open.set(transactions as f64);
+    let expiries = context.tls.iter().flat_map(|tls| tls.expiries());
+    set_all(
+        &metrics.tls_certificate_expiry_seconds,
+        "use",
+        expiries.map(|(name, end)| (name, end as f64)),
+    );
+}
+
+/// Returns the time of the last success of each scheduled database: the oldest, if it has several.
+async fn last_backups(context: &ConnectionContext) -> Vec<(String, f64)> {
+    let mut times = std::collections::BTreeMap::<String, f64>::new();
+    for status in schedule::read(&context.member, ReadLevel::Local).await.unwrap_or_default() {
+        let name = status.schedule.database.to_string();
+        let has_room = times.len() < DATABASE_SERIES_MAX || times.contains_key(&name);
+        let time =
+            times.entry(if has_room { name } else { "other".to_owned() }).or_insert(f64::MAX);
+        *time = time.min(status.succeeded_ms as f64 / 1000.0);
+    }
+    times.into_iter().collect()
+}

@@ -1,0 +1,45 @@
+//! A connection on its way from the listener to the code that serves it.
+
+use crate::access::Caller;
+use crate::member::Member;
+use crate::metrics::{Gauge, series};
+
+use super::sockets::{ConnectionPermit, WatchedStream};
+
+pub(crate) struct Accepted {
+    pub stream: WatchedStream,
+    pub permit: ConnectionPermit,
+    pub caller: Caller,
+    pub origin: Origin,
+}
+
+/// Kind of the connection's other side.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// A client. It cannot open or dump a database while this node refuses clients.
+    Client,
+    /// A client of the control socket.
+    Control,
+    /// A member that uses a client's protocol. It is served even while clients are refused.
+    Member,
+}
+
+/// Adds 1 to a gauge while it lives.
+pub(crate) struct Counted(Gauge);
+
+impl Counted {
+    pub(crate) fn new(gauge: &Gauge) -> Counted {
+        gauge.inc();
+        Counted(gauge.clone())
+    }
+
+    pub(crate) fn connection(member: &Member, protocol: &str) -> Counted {
+        Counted::new(&series(&member.metrics().connections, &[("door", protocol)]))
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.0.dec();
+    }
+}

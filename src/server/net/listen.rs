@@ -1,0 +1,298 @@
+//! Listener and addresses: `host:port`, the path of a Unix socket (`/run/q.sock`, `unix:q.sock`),
+//! or an abstract Unix name (`@name`). The accept loop hands each connection to the dispatcher.
+//!
+//! An application that embeds the node, or a test, can also hand over connected streams through a
+//! channel (`Listener::Streams`).
+//!
+//! *Invariant*: [`Sockets`](crate::server::Sockets) counts each connection from accept to close. Clients
+//! cannot use up the file descriptors: some are reserved for the rest of the node.
+
+use std::any::Any;
+use std::convert::Infallible;
+use std::io;
+use std::net::IpAddr;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::FileTypeExt as _;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::stream::{FuturesUnordered, StreamExt as _};
+use rustix::process::{Resource, getrlimit};
+use tokio::io::{AsyncReadExt, AsyncWriteExt as _};
+use tokio::net::{TcpListener, UnixListener, UnixStream};
+use tokio::sync::{mpsc, watch};
+
+use crate::access::Caller;
+use crate::raft::connection::{Identity, prepare_tcp};
+use crate::raft::frames::{Admission, PREAMBLE};
+use crate::raft::messages::PeerRefusal;
+use crate::raft::peers;
+use crate::tls::{Tls, Visitor};
+use quire_base::limits;
+use quire_client::wire::Handshake;
+
+use super::accepted::{Accepted, Origin};
+use super::dispatch::Dispatcher;
+use super::sockets::WatchedStream;
+use crate::server::client::records::name_of;
+use crate::server::context::ConnectionContext;
+use quire_base::address::Kind;
+use quire_client::Stream;
+
+/// Pause after a failed accept.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// Pause of the accept loop after it told an idle connection to close. The pause lets that
+/// connection's task free its file descriptor.
+const CLOSE_PAUSE: Duration = Duration::from_millis(1);
+
+/// Most connections that `Listener::lend_entries` serves at a time.
+const BORROWERS_MAX: usize = 32;
+
+pub enum Listener {
+    Tcp(TcpListener),
+    /// A Unix socket with a path or an abstract name.
+    Unix(UnixListener),
+    /// Streams that the application hands over. After the channel's sender is dropped, `accept`
+    /// never returns.
+    Streams(mpsc::Receiver<Box<dyn Stream>>),
+}
+
+struct Incoming {
+    stream: Box<dyn Stream>,
+    /// Address of the other side. `None` for Unix sockets and streams from the application.
+    from: Option<IpAddr>,
+    descriptors: Descriptors,
+}
+
+/// How close the process is to its limit of file descriptors. The last descriptors below the limit
+/// are a reserve for the node's own use.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Descriptors {
+    Plenty,
+    /// The process has begun to use the reserve.
+    Scarce,
+    /// At least half of the reserve is in use.
+    Last,
+}
+
+impl Descriptors {
+    /// Estimates the state from the descriptor number of a new `socket`. The system assigns the
+    /// lowest free number, so all lower numbers are in use.
+    fn at(socket: &impl AsRawFd) -> Descriptors {
+        let Some(max) = getrlimit(Resource::Nofile).current else { return Descriptors::Plenty };
+        let left = max.saturating_sub(u64::try_from(socket.as_raw_fd()).unwrap_or_default());
+        match limits::DESCRIPTORS_RESERVED.min(max / 4) {
+            reserve if left <= reserve / 2 => Descriptors::Last,
+            reserve if left <= reserve => Descriptors::Scarce,
+            _ => Descriptors::Plenty,
+        }
+    }
+}
+
+impl Listener {
+    /// Listens at `address`. Replaces a Unix socket file that a crashed node has left behind.
+    pub async fn bind(address: &str) -> io::Result<Listener> {
+        match Kind::of(address) {
+            Kind::Tcp => {
+                let listener = TcpListener::bind(address).await?;
+                // The socket already listens. This call only makes its accept queue longer.
+                rustix::net::listen(&listener, limits::CONNECTING_MAX)?;
+                Ok(Listener::Tcp(listener))
+            }
+            Kind::Path(path) => {
+                if UnixStream::connect(path).await.is_ok() {
+                    return Err(io::ErrorKind::AddrInUse.into());
+                }
+                // Only the socket of an earlier run is removed, never another file.
+                if std::fs::symlink_metadata(path).is_ok_and(|old| old.file_type().is_socket()) {
+                    std::fs::remove_file(path)?;
+                }
+                Ok(Listener::Unix(UnixListener::bind(path)?))
+            }
+            Kind::Abstract(name) => Ok(Listener::Unix(UnixListener::bind(format!("\0{name}"))?)),
+        }
+    }
+
+    /// Moves the listener to the current runtime: see [`WatchedStream::move_here`].
+    pub fn move_here(self) -> io::Result<Listener> {
+        Ok(match self {
+            Listener::Tcp(tcp) => Listener::Tcp(TcpListener::from_std(tcp.into_std()?)?),
+            Listener::Unix(unix) => Listener::Unix(UnixListener::from_std(unix.into_std()?)?),
+            streams @ Listener::Streams(_) => streams,
+        })
+    }
+
+    /// Serves log entries to other nodes while this node repairs its log at startup. The other
+    /// nodes may need the entries to repair their own logs. Never returns.
+    pub async fn lend_entries(
+        &mut self,
+        identity: &Identity,
+        tls: Option<&Tls>,
+        read: impl Fn(Bytes) -> BoxFuture<'static, Result<Bytes, PeerRefusal>>,
+    ) -> Infallible {
+        let serve = async |stream| {
+            let peer = tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, accept_peer(stream, tls));
+            if let Ok(Some(stream)) = peer.await {
+                // The timeout ends even a busy connection. The peer can then connect again.
+                let lending = peers::lend_entries(stream, identity, &read);
+                let _ = tokio::time::timeout(limits::FRAME_TIMEOUT, lending).await;
+            }
+        };
+        let mut served = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                biased;
+                Some(()) = served.next() => {}
+                incoming = self.accept(), if served.len() < BORROWERS_MAX => match incoming {
+                    Ok(incoming) => served.push(serve(incoming.stream)),
+                    Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
+                }
+            }
+        }
+    }
+
+    async fn accept(&mut self) -> io::Result<Incoming> {
+        match self {
+            Listener::Tcp(listener) => {
+                let (stream, from) = loop {
+                    let (stream, from) = listener.accept().await?;
+                    // This fails if the other side has already closed the connection.
+                    if prepare_tcp(&stream).is_ok() {
+                        break (stream, from);
+                    }
+                };
+                let descriptors = Descriptors::at(&stream);
+                let from = Some(from.ip().to_canonical());
+                Ok(Incoming { stream: Box::new(stream), from, descriptors })
+            }
+            Listener::Unix(listener) => {
+                let (stream, _) = listener.accept().await?;
+                let descriptors = Descriptors::at(&stream);
+                Ok(Incoming { stream: Box::new(stream), from: None, descriptors })
+            }
+            Listener::Streams(streams) => match streams.recv().await {
+                Some(stream) => {
+                    Ok(Incoming { stream, from: None, descriptors: Descriptors::Plenty })
+                }
+                None => std::future::pending().await,
+            },
+        }
+    }
+}
+
+/// Reads the start of a peer's connection, with the same demand for TLS as the dispatcher has.
+async fn accept_peer(stream: Box<dyn Stream>, tls: Option<&Tls>) -> Option<Box<dyn Stream>> {
+    let (mut stream, mut word) = (WatchedStream::alone(stream), [0; Handshake::BYTES]);
+    stream.read_exact(&mut word).await.ok()?;
+    if word == PREAMBLE {
+        return tls.is_none_or(|tls| !tls.demands_peers()).then_some(Box::new(stream));
+    }
+    stream.unread(&word);
+    let (mut stream, Visitor::Peer { .. }) = tls?.accept(stream).await.ok()? else { return None };
+    stream.read_exact(&mut word).await.ok()?;
+    (word == PREAMBLE).then_some(Box::new(stream))
+}
+
+/// Tells a peer without a certificate what it lacks. Discards all that the peer sends.
+pub(crate) async fn refuse_plain_peer(stream: &mut WatchedStream) {
+    let why = "its cluster demands TLS, and this node has shown no certificate: start this node \
+               with the cluster's --secret-file, with an --invite-file, or with a --peer-cert-file";
+    let refusal = Admission::Refused(why.to_owned().into()).encode().to_bytes();
+    let sent = tokio::time::timeout(limits::REFUSAL_READ_MAX, stream.write_all(&refusal)).await;
+    if let Ok(Ok(())) = sent {
+        stream.let_read().await;
+    }
+}
+
+/// All sources of a node's connections.
+pub struct Listeners {
+    pub public: Listener,
+    /// Connections of the application that embeds the node. They are trusted.
+    pub in_process: Listener,
+    /// The control socket. Its connections are trusted if they come from this user or from root.
+    pub control: Option<UnixListener>,
+}
+
+/// Waits for a connection to the control socket. Other users' connections are closed.
+async fn accept_control(control: &mut Option<Listener>) -> io::Result<Incoming> {
+    let Some(listener) = control else { return std::future::pending().await };
+    loop {
+        let incoming = listener.accept().await?;
+        let unix = (&*incoming.stream as &dyn Any).downcast_ref::<UnixStream>();
+        let user = unix.and_then(|unix| unix.peer_cred().ok()).map(|peer| peer.uid());
+        if user == Some(0) || user == Some(rustix::process::geteuid().as_raw()) {
+            return Ok(incoming);
+        }
+    }
+}
+
+/// Accepts connections until `stopping` is true. Then waits until the clients are answered and
+/// their connections have ended, for at most [`limits::SHUTDOWN_CLOSE_MAX`].
+pub async fn serve(
+    listeners: Listeners,
+    context: ConnectionContext,
+    mut stopping: watch::Receiver<bool>,
+) {
+    // Each served client holds a clone of `serving`. So `served` closes when all have ended.
+    let (serving, mut served) = mpsc::channel::<()>(1);
+    let dispatcher = Dispatcher::new(context, stopping.clone(), serving.downgrade());
+    let (context, Listeners { mut public, mut in_process, control }) =
+        (&dispatcher.context, listeners);
+    let mut control = control.map(Listener::Unix);
+    let mut log_time = tokio::time::interval(limits::CLOSINGS_LOG_EVERY);
+    loop {
+        let (incoming, origin, trusted_as) = tokio::select! {
+            biased;
+            _ = stopping.wait_for(|stop| *stop) => break,
+            _ = log_time.tick() => {
+                context.closings.log_repeated();
+                continue;
+            }
+            incoming = in_process.accept() => (incoming, Origin::Client, Some("this process")),
+            incoming = accept_control(&mut control) => {
+                (incoming, Origin::Control, Some("control socket"))
+            }
+            incoming = public.accept() => (incoming, Origin::Client, None),
+        };
+        match incoming {
+            Ok(Incoming { stream, from, descriptors }) => {
+                // The node needs the last descriptors for its files. So it closes the least
+                // recently active socket. No minimum idle time applies here.
+                if descriptors == Descriptors::Last && context.sockets.close_silent() {
+                    tokio::time::sleep(CLOSE_PAUSE).await;
+                }
+                let scarce = descriptors != Descriptors::Plenty;
+                let Some(permit) = context.sockets.admit(from, scarce) else {
+                    let why =
+                        "too many connections are open: close some, or raise limits.connections";
+                    dispatcher.refuse("unknown", "room", why);
+                    continue;
+                };
+                let mut caller = Caller::stranger(&name_of(&*stream));
+                trusted_as.inspect(|name| caller.trust(name));
+                let stream = WatchedStream::new(stream, &permit);
+                tokio::spawn(dispatcher.clone().dispatch(Accepted {
+                    stream,
+                    permit,
+                    caller,
+                    origin,
+                }));
+            }
+            Err(error) => {
+                // The usual reason is a lack of file descriptors.
+                context.closings.note(format!(
+                    "accept failed: {error}. If file descriptors ran out, raise their limit \
+                     (ulimit -n)"
+                ));
+                // Frees a file descriptor, because more connections may be waiting.
+                let closed = context.sockets.close_silent();
+                tokio::time::sleep(if closed { CLOSE_PAUSE } else { ACCEPT_PAUSE }).await;
+            }
+        }
+    }
+    drop((public, in_process, control, serving));
+    let _ = tokio::time::timeout(limits::SHUTDOWN_CLOSE_MAX, served.recv()).await;
+    context.closings.log_repeated();
+}

@@ -1,0 +1,450 @@
+//! Limits of connections. Each socket takes one *permit* from accept to close. Only a client with an
+//! open database counts for `limits.connections`. So health checks, administration and members can
+//! still connect when clients have reached that limit.
+//!
+//! *Invariant*: the number of sockets is bounded. If there are too many, the node closes the socket
+//! that has been idle longest. It never chooses a socket that has an open database, or that carries
+//! log entries or snapshots.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::net::{TcpStream, UnixStream};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+use tokio_rustls::server::TlsStream;
+
+use quire_base::limits;
+use quire_client::Stream;
+
+/// Reason in the log when an idle connection is closed to make room for another one.
+pub(crate) const CLOSED_FOR_ANOTHER: &str =
+    "the node needed room for another connection, and this one was silent and had no database open";
+
+pub struct Sockets {
+    clients_max: usize,
+    clients_per_address_max: usize,
+    began: Instant,
+    taken: Mutex<Taken>,
+}
+
+#[derive(Default)]
+struct Taken {
+    next_id: u64,
+    sockets: BTreeMap<u64, Arc<SocketState>>,
+    clients: usize,
+    /// Number of clients by address. `None`: Unix sockets and streams from the application.
+    by_address: BTreeMap<Option<IpAddr>, usize>,
+}
+
+pub struct SocketState {
+    began: Instant,
+    heard_ms: AtomicU64,
+    /// Set while the socket must not be closed to make room for another one.
+    kept: AtomicBool,
+    /// Number of HTTP requests that use a database. They keep the socket too.
+    requests: AtomicUsize,
+    close: Notify,
+}
+
+/// Permit of one socket. Dropping it frees the permit.
+pub struct ConnectionPermit {
+    sockets: Arc<Sockets>,
+    /// `None` for the permit of one HTTP request.
+    id: Option<u64>,
+    state: Arc<SocketState>,
+    from: Option<IpAddr>,
+    /// Set if few file descriptors were left when the socket was accepted. Such a socket cannot be
+    /// counted as a client, so `take_client` fails.
+    scarce: bool,
+    is_client: bool,
+}
+
+/// Reason why a client cannot open a database, with advice.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LimitReached {
+    #[error(
+        "this node has {max} connections of clients (limits.connections): close unused ones, or \
+         raise the setting"
+    )]
+    Clients {
+        /// Value of `limits.connections`.
+        max: usize,
+    },
+    #[error(
+        "this node has {max} connections from {from} (limits.connections_per_address): close \
+         unused ones, or raise the setting"
+    )]
+    Address {
+        /// Value of `limits.connections_per_address`, or its default.
+        max: usize,
+        /// The address, or "Unix sockets".
+        from: String,
+    },
+    #[error(
+        "this node has no file descriptors for more clients: raise the limit of its process \
+         (ulimit -n, or LimitNOFILE of its service)"
+    )]
+    Descriptors,
+}
+
+impl Sockets {
+    /// Creates permits for `clients_max` clients. Each address gets at most `per_address_max` of
+    /// them. A `per_address_max` of 0 means three quarters of the permits.
+    pub fn new(clients_max: usize, per_address_max: usize) -> Arc<Sockets> {
+        let clients_per_address_max = match per_address_max {
+            0 => (clients_max - clients_max / 4).max(1),
+            set => set,
+        };
+        let (began, taken) = (Instant::now(), Mutex::default());
+        Arc::new(Sockets { clients_max, clients_per_address_max, began, taken })
+    }
+
+    /// Gives a new socket its permit. If too many are open, or file descriptors are `scarce`, closes
+    /// an idle socket first. `None`: the caller has to close the new socket.
+    pub fn admit(self: &Arc<Self>, from: Option<IpAddr>, scarce: bool) -> Option<ConnectionPermit> {
+        let mut taken = self.taken.lock();
+        let now_ms = millis(self.began.elapsed());
+        if taken.sockets.len() >= self.clients_max.saturating_add(limits::SOCKETS_SPARE) {
+            if !taken.close_silent(now_ms) {
+                return None;
+            }
+        } else if scarce {
+            // Closes a socket only if it has been idle for `SOCKET_SILENCE_MIN`. If there is no
+            // such socket, the new socket is still accepted.
+            taken.close_silent(now_ms.saturating_sub(millis(limits::SOCKET_SILENCE_MIN)));
+        }
+        let state = SocketState::new(self.began);
+        let id = taken.next_id;
+        taken.next_id += 1;
+        taken.sockets.insert(id, state.clone());
+        let sockets = self.clone();
+        Some(ConnectionPermit { sockets, id: Some(id), state, from, scarce, is_client: false })
+    }
+
+    /// Closes the longest idle socket that is not [kept](SocketState::keep). Returns false if
+    /// there is none.
+    pub fn close_silent(&self) -> bool {
+        self.taken.lock().close_silent(u64::MAX)
+    }
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+impl Taken {
+    /// Like [`Sockets::close_silent`], but only for sockets with no activity after `heard_ms`.
+    fn close_silent(&mut self, heard_ms: u64) -> bool {
+        let heard = |state: &SocketState| state.heard_ms.load(Ordering::Relaxed);
+        let others = self.sockets.iter().filter(|(_, state)| !state.is_kept());
+        let longest = others.min_by_key(|(_, state)| heard(state));
+        let Some(id) = longest.filter(|(_, state)| heard(state) <= heard_ms).map(|(id, _)| *id)
+        else {
+            return false;
+        };
+        if let Some(state) = self.sockets.remove(&id) {
+            state.close.notify_one();
+        }
+        true
+    }
+}
+
+impl SocketState {
+    fn new(began: Instant) -> Arc<SocketState> {
+        Arc::new(SocketState {
+            began,
+            heard_ms: AtomicU64::new(millis(began.elapsed())),
+            kept: AtomicBool::new(false),
+            requests: AtomicUsize::new(0),
+            close: Notify::new(),
+        })
+    }
+
+    fn is_kept(&self) -> bool {
+        self.kept.load(Ordering::Relaxed) || self.requests.load(Ordering::Relaxed) > 0
+    }
+
+    /// Waits until the socket has to be closed to make room for another one.
+    pub async fn closed(&self) {
+        self.close.notified().await;
+    }
+
+    /// Sets whether the socket stays open when another one needs a permit.
+    pub fn keep(&self, kept: bool) {
+        self.kept.store(kept, Ordering::Relaxed);
+        self.touch();
+    }
+
+    fn touch(&self) {
+        if !self.kept.load(Ordering::Relaxed) {
+            self.heard_ms.store(millis(self.began.elapsed()), Ordering::Relaxed);
+        }
+    }
+}
+
+impl ConnectionPermit {
+    pub fn state(&self) -> &Arc<SocketState> {
+        &self.state
+    }
+
+    /// Returns the address of the other side. `None` for Unix sockets and streams.
+    pub fn address(&self) -> Option<IpAddr> {
+        self.from
+    }
+
+    /// Counts one HTTP request on this socket as a client, until the result is dropped.
+    pub fn for_request(&self) -> Result<ConnectionPermit, LimitReached> {
+        let (sockets, state) = (self.sockets.clone(), self.state.clone());
+        state.requests.fetch_add(1, Ordering::Relaxed);
+        let mut permit = ConnectionPermit { sockets, id: None, state, is_client: false, ..*self };
+        permit.take_client().map(|()| permit)
+    }
+
+    /// Counts this socket as a client for `limits.connections`, unless it is already counted.
+    pub fn take_client(&mut self) -> Result<(), LimitReached> {
+        if self.is_client {
+            return Ok(());
+        }
+        if self.scarce {
+            return Err(LimitReached::Descriptors);
+        }
+        let Sockets { clients_max: max, clients_per_address_max: per_address_max, .. } =
+            *self.sockets;
+        let mut taken = self.sockets.taken.lock();
+        if taken.clients >= max {
+            return Err(LimitReached::Clients { max });
+        }
+        let of_address = taken.by_address.entry(self.from).or_default();
+        if *of_address >= per_address_max {
+            let from = self.from.map_or("Unix sockets".to_owned(), |address| address.to_string());
+            return Err(LimitReached::Address { max: per_address_max, from });
+        }
+        *of_address += 1;
+        taken.clients += 1;
+        self.is_client = true;
+        Ok(())
+    }
+
+    pub fn give_client_back(&mut self) {
+        if !std::mem::take(&mut self.is_client) {
+            return;
+        }
+        let mut taken = self.sockets.taken.lock();
+        taken.clients -= 1;
+        if let Some(of_address) = taken.by_address.get_mut(&self.from) {
+            *of_address -= 1;
+            if *of_address == 0 {
+                taken.by_address.remove(&self.from);
+            }
+        }
+    }
+}
+
+impl Drop for ConnectionPermit {
+    fn drop(&mut self) {
+        self.give_client_back();
+        match self.id {
+            Some(id) => drop(self.sockets.taken.lock().sockets.remove(&id)),
+            None => _ = self.state.requests.fetch_sub(1, Ordering::Relaxed),
+        }
+    }
+}
+
+/// A socket that records the time of its last read or write, so that idle sockets can be found.
+pub(crate) struct WatchedStream {
+    stream: Box<dyn Stream>,
+    state: Arc<SocketState>,
+    /// Bytes that the next read returns first.
+    unread: Bytes,
+}
+
+impl WatchedStream {
+    pub(crate) fn new(stream: Box<dyn Stream>, permit: &ConnectionPermit) -> WatchedStream {
+        WatchedStream { stream, state: permit.state.clone(), unread: Bytes::new() }
+    }
+
+    /// Wraps a stream that has no permit.
+    pub(crate) fn alone(stream: Box<dyn Stream>) -> WatchedStream {
+        WatchedStream { stream, state: SocketState::new(Instant::now()), unread: Bytes::new() }
+    }
+
+    /// Gives back bytes that were just read.
+    pub(crate) fn unread(&mut self, bytes: &[u8]) {
+        self.unread = Bytes::copy_from_slice(bytes);
+    }
+
+    /// Lets the other side read why it was refused, before the connection is closed. A client reads
+    /// only after it has sent its whole request. If the node closed earlier, the client's write
+    /// would fail and it would miss the answer. So the node reads and drops the rest.
+    pub(crate) async fn let_read(&mut self) {
+        let until_closed = async {
+            self.shutdown().await?;
+            tokio::io::copy(self, &mut tokio::io::sink()).await
+        };
+        // An error means that the client has gone.
+        let _ = tokio::time::timeout(limits::REFUSAL_READ_MAX, until_closed).await;
+    }
+
+    pub(crate) fn stream(&self) -> &dyn Stream {
+        &*self.stream
+    }
+
+    /// Moves the socket to the current tokio runtime. Otherwise the runtime that accepted the
+    /// socket would still deliver its I/O events, and would delay them when busy.
+    pub(crate) fn move_here(&mut self) -> io::Result<()> {
+        if let Some(tls) = (&mut *self.stream as &mut dyn Any).downcast_mut::<TlsStream<Self>>() {
+            return tls.get_mut().0.move_here();
+        }
+        let stream = std::mem::replace(&mut self.stream, Box::new(tokio::io::empty()));
+        self.stream = match unbox::<TcpStream>(stream) {
+            Ok(tcp) => Box::new(TcpStream::from_std(tcp.into_std()?)?),
+            Err(other) => match unbox::<UnixStream>(other) {
+                Ok(unix) => Box::new(UnixStream::from_std(unix.into_std()?)?),
+                // Streams from the application or a test belong to no runtime.
+                Err(other) => other,
+            },
+        };
+        Ok(())
+    }
+}
+
+/// Returns the content of the box if it is a `T`, or else the box.
+pub(crate) fn unbox<T: 'static>(stream: Box<dyn Stream>) -> Result<Box<T>, Box<dyn Stream>> {
+    let content: &dyn Any = &*stream;
+    if !content.is::<T>() {
+        return Err(stream);
+    }
+    let content: Box<dyn Any> = stream;
+    content.downcast().map_err(|_| unreachable!("the type was checked"))
+}
+
+impl AsyncRead for WatchedStream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if !self.unread.is_empty() {
+            let bytes = self.unread.len().min(buffer.remaining());
+            buffer.put_slice(&self.unread.split_to(bytes));
+            return Poll::Ready(Ok(()));
+        }
+        let read = Pin::new(&mut self.stream).poll_read(context, buffer);
+        if read.is_ready() {
+            self.state.touch();
+        }
+        read
+    }
+}
+
+impl AsyncWrite for WatchedStream {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.stream).poll_write(context, bytes);
+        if written.is_ready() {
+            self.state.touch();
+        }
+        written
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
+        if written.is_ready() {
+            self.state.touch();
+        }
+        written
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use futures::FutureExt;
+
+    use super::*;
+
+    fn address(last: u8) -> Option<IpAddr> {
+        Some(Ipv4Addr::new(10, 0, 0, last).into())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_address_leaves_places_to_others() {
+        let sockets = Sockets::new(4, 0);
+        let client = |from: u8| {
+            let mut permit = sockets.admit(address(from), false).unwrap();
+            permit.take_client().map(|()| permit)
+        };
+        let mut greedy: Vec<_> = (0..3).map(|_| client(1).unwrap()).collect();
+        let refused = client(1).err().unwrap();
+        assert_eq!(refused, LimitReached::Address { max: 3, from: "10.0.0.1".to_owned() });
+        let other = client(2).unwrap();
+        assert_eq!(client(3).err(), Some(LimitReached::Clients { max: 4 }));
+        drop(greedy.pop());
+        drop((client(3).unwrap(), other));
+        assert!(client(1).is_ok());
+        drop(greedy);
+        let taken = sockets.taken.lock();
+        assert!(taken.clients == 0 && taken.by_address.is_empty() && taken.sockets.is_empty());
+    }
+
+    /// Past bug: idle connections stayed open until no file descriptor was left.
+    #[tokio::test(start_paused = true)]
+    async fn the_longest_silent_socket_makes_room() {
+        let sockets = Sockets::new(1, 0);
+        let admit = || sockets.admit(None, false);
+        let mut open: Vec<_> = (0..=limits::SOCKETS_SPARE).map(|_| admit().unwrap()).collect();
+        tokio::time::advance(Duration::from_millis(10)).await;
+        open[0].take_client().unwrap();
+        open[0].state().keep(true);
+        open[1].state().touch();
+        let new = admit().unwrap();
+        let closed = |permit: &ConnectionPermit| permit.state().closed().now_or_never().is_some();
+        assert!(closed(&open[2]), "the first silent connection without a database");
+        assert!(!closed(&open[0]) && !closed(&open[1]) && !closed(&open[3]) && !closed(&new));
+        open.iter().for_each(|permit| permit.state().keep(true));
+        new.state().keep(true);
+        assert!(admit().is_none(), "no connection is silent");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn few_descriptors_are_left_to_those_who_need_no_database() {
+        let sockets = Sockets::new(100, 0);
+        let silent = sockets.admit(None, false).unwrap();
+        tokio::time::advance(limits::SOCKET_SILENCE_MIN).await;
+        let mut permit = sockets.admit(None, true).unwrap();
+        assert!(silent.state().closed().now_or_never().is_some());
+        assert_eq!(permit.take_client(), Err(LimitReached::Descriptors));
+        assert!(sockets.admit(None, true).is_some(), "the new connection is served");
+    }
+}
